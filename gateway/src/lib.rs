@@ -37,7 +37,7 @@
 //! | [`http`] | listeners |
 //! | [`config`] | what the operator wrote, and everything that is wrong with it |
 //! | [`telemetry`] | every metric, as a typed function |
-//! | [`service`] | the running gateway: its staged start, its backends, what looks after it, its changes |
+//! | [`service`] | the running gateway: one staged start for serve, check and reload; backends; the monitor |
 //! | [`kit`] | the plugin author's tools: scaffold, build, published signatures |
 //! | [`failpoint`] | where tests stop or kill the process |
 //! | [`cli`] | the commands: parse, print, exit |

@@ -1,14 +1,15 @@
 //! The running gateway: started in stages, looked after and changed while it serves, drained when it is told to stop.
 //!
-//! Knows all parts and puts them together; the parts know nothing of it. What it says on standard output and which code
-//! the process ends with is the command line's.
+//! Knows all parts and puts them together; the parts know nothing of it. Output and exit codes are the caller's: the
+//! command line, or another program that runs a gateway by [`Service`] or tries a configuration by [`check()`].
 
 pub(crate) mod backends;
+mod check;
 mod consumers;
-pub(crate) mod monitor;
+mod monitor;
 mod process;
 mod reload;
-pub(crate) mod start;
+mod start;
 
 use std::fmt::Display;
 use std::path::Path;
@@ -38,6 +39,8 @@ use monitor::Monitor;
 use reload::Reload;
 use start::{Given, Policy, Stage};
 
+pub use check::{Reach, check};
+
 /// How long running events may take once no more are accepted. An unsettled claim is safe.
 const DRAIN: Duration = Duration::from_secs(30);
 
@@ -45,7 +48,7 @@ const DRAIN: Duration = Duration::from_secs(30);
 const ENDING: Duration = Duration::from_secs(5);
 
 /// What the gateway runs on, swapped whole.
-pub(crate) struct Live {
+struct Live {
     /// What was configured.
     pub loaded: Loaded,
     /// The plugins.
@@ -54,14 +57,17 @@ pub(crate) struct Live {
     pub keys: Option<Arc<Keys>>,
 }
 
-/// Why the gateway does not serve, or no longer.
-#[derive(Debug)]
-pub(crate) enum Refusal {
+/// The reason that a gateway does not serve, or did not stop in order.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
     /// The configuration does not fit.
+    #[error("{0}")]
     Configuration(Problems),
     /// Something else went wrong.
+    #[error("{0}")]
     Failed(String),
-    /// Told twice to stop, it ended without waiting for what was at work.
+    /// A second signal ended the drain before the deliveries at work had finished.
+    #[error("ended by a second signal")]
     Hurried,
 }
 
@@ -72,7 +78,8 @@ impl Refusal {
 }
 
 /// Where a gateway listens.
-pub(crate) struct Addresses {
+#[derive(Debug)]
+pub struct Addresses {
     /// For providers.
     pub ingress: String,
     /// For operators.
@@ -83,8 +90,21 @@ pub(crate) struct Addresses {
     pub queue: Option<String>,
 }
 
-/// A gateway that could be started.
-pub(crate) struct Service {
+/// A started gateway that does not listen yet.
+///
+/// ```no_run
+/// use hookgate::service::Service;
+///
+/// let service = Service::start("hookgate.toml".as_ref())?;
+/// service.serve(|at| println!("deliveries go to {}", at.ingress))?;
+/// # Ok::<(), hookgate::service::Refusal>(())
+/// ```
+///
+/// # Limits
+///
+/// A service acts for its whole process: it switches core dumps off, raises the limit on open files, and handles SIGTERM,
+/// SIGINT and SIGHUP. It blocks on a runtime of its own, so call it from a plain thread: in an asynchronous task it panics.
+pub struct Service {
     runtime: Runtime,
     live: Arc<ArcSwap<Live>>,
     tls: Option<TlsAcceptor>,
@@ -141,7 +161,7 @@ fn log(problems: &Problems) {
 
 impl Service {
     /// Takes all stages of a start but the listeners.
-    pub(crate) fn start(file: &Path) -> Result<Self, Refusal> {
+    pub fn start(file: &Path) -> Result<Self, Refusal> {
         // Before any secret is read.
         process::shield();
         let clock: SharedClock = Arc::new(SystemClock);
@@ -205,8 +225,8 @@ impl Service {
         })
     }
 
-    /// Serves until a signal, and tells once it does.
-    pub(crate) fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), Refusal> {
+    /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` once all listeners are open.
+    pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), Refusal> {
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
         let served = self.serve_all(access, consumers, tell);

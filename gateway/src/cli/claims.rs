@@ -6,7 +6,6 @@
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
@@ -15,7 +14,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::timeout;
 
 use super::{CONFIG, FAILED, OK, help};
-use crate::clock::{Clock as _, SharedClock, SystemClock};
+use crate::backend::Backend as _;
+use crate::clock::{Clock as _, SystemClock};
 use crate::config::secret::Process;
 use crate::config::{self, Problems, Settings};
 use crate::crypto::Key;
@@ -131,11 +131,9 @@ fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
 }
 
 async fn directly(settings: &Settings, key: &str, forgets: bool) -> Result<Looked, ClaimsError> {
-    let clock: SharedClock = Arc::new(SystemClock);
-    let remote = settings.backend.remote_only();
-    let opened = Backends::open(&remote, &clock, &settings.timing).await;
+    let opened = Backends::open_remote(settings).await;
     let opened = opened.map_err(|error| ClaimsError::Open(error.to_string()))?;
-    let looked = claims::look(&opened.store, key, forgets).await;
+    let looked = claims::look(opened.store(), key, forgets).await;
     looked.map_err(|error| ClaimsError::Store(error.to_string()))
 }
 

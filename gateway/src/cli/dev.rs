@@ -2,15 +2,13 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use clap::Subcommand;
 
 use super::{CONFIG, FAILED, OK, help};
-use crate::clock::{SharedClock, SystemClock};
 use crate::config::secret::Process;
 use crate::config::{self, Settings};
-use crate::service::backends::{Backends, Queues, Stores};
+use crate::service::backends::{Backends, Created};
 
 /// The commands for development.
 #[derive(Debug, Subcommand)]
@@ -53,24 +51,10 @@ fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    runtime.block_on(async {
-        let clock: SharedClock = Arc::new(SystemClock);
-        let opened = Backends::open(&settings.backend, &clock, &settings.timing).await;
-        let opened = opened.map_err(|error| error.to_string())?;
-        match &opened.store {
-            Stores::DynamoDb(store) => {
-                store.create_table().await?;
-                let _ = writeln!(out, "the table is there");
-            }
-            Stores::Embedded(_) | Stores::Memory(_) | Stores::Redis(_) => {}
-        }
-        match &opened.queue {
-            Queues::Sqs(queue) => {
-                queue.create_queues().await?;
-                let _ = writeln!(out, "the queue and its dead-letter queue are there");
-            }
-            Queues::Embedded(_) | Queues::Memory(_) => {}
-        }
-        Ok(())
-    })
+    runtime.block_on(Backends::create(settings, |created| {
+        let _ = match created {
+            Created::Table => writeln!(out, "the table is there"),
+            Created::Queues => writeln!(out, "the queue and its dead-letter queue are there"),
+        };
+    }))
 }

@@ -27,7 +27,7 @@ pub(super) fn run(file: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Ok(()) => return OK,
         Err(Refusal::Configuration(problems)) => (CONFIG, problems.to_string()),
         Err(Refusal::Failed(why)) => (FAILED, format!("error: {why}")),
-        Err(Refusal::Hurried) => (FAILED, "ended by a second signal".into()),
+        Err(hurried @ Refusal::Hurried) => (FAILED, hurried.to_string()),
     };
     let _ = writeln!(err, "{message}");
     code

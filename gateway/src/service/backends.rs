@@ -5,9 +5,9 @@ use std::sync::Arc;
 use crate::aws;
 use crate::backend::Backend;
 use crate::clock::skew::Skew;
-use crate::clock::{SharedClock, Span};
+use crate::clock::{SharedClock, Span, SystemClock};
 use crate::config::secret::{Process, SecretRef};
-use crate::config::settings::{BackendSettings, QueueSettings, StoreSettings};
+use crate::config::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
 use crate::delivery::Message;
 use crate::embedded::{self, Embedded};
 use crate::inspect::{Finding, Inspect, Inspection, QueueFacts};
@@ -46,8 +46,8 @@ pub(crate) enum Queues {
 
 /// A store and a queue, which may be one database.
 pub(crate) struct Backends {
-    pub(crate) store: Stores,
-    pub(crate) queue: Queues,
+    store: Stores,
+    queue: Queues,
     fused: Option<Arc<Embedded>>,
     /// The clocks that are compared with this machine's.
     pub(crate) skews: Vec<Arc<Skew>>,
@@ -68,6 +68,13 @@ pub(crate) enum OpenError {
 pub(crate) struct Look {
     pub(crate) findings: Vec<(&'static str, Finding)>,
     pub(crate) queue: Option<QueueFacts>,
+}
+
+/// A resource that [`Backends::create`] made, or found made.
+pub(crate) enum Created {
+    Table,
+    /// The queue and its dead-letter queue.
+    Queues,
 }
 
 impl Backends {
@@ -134,6 +141,37 @@ impl Backends {
             fused,
             skews,
         })
+    }
+
+    /// Opens the remote ones alone, for a command beside a running gateway: an embedded database is that gateway's.
+    pub(crate) async fn open_remote(settings: &Settings) -> Result<Self, OpenError> {
+        let clock: SharedClock = Arc::new(SystemClock);
+        Self::open(&settings.backend.remote_only(), &clock, &settings.timing).await
+    }
+
+    /// Creates the table and the queues that a stand-in for AWS lacks, and reports each as soon as it exists.
+    pub(crate) async fn create(
+        settings: &Settings,
+        mut report: impl FnMut(Created),
+    ) -> Result<(), String> {
+        let clock: SharedClock = Arc::new(SystemClock);
+        let opened = Self::open(&settings.backend, &clock, &settings.timing).await;
+        let opened = opened.map_err(|error| error.to_string())?;
+        match &opened.store {
+            Stores::DynamoDb(store) => {
+                store.create_table().await?;
+                report(Created::Table);
+            }
+            Stores::Embedded(_) | Stores::Memory(_) | Stores::Redis(_) => {}
+        }
+        match &opened.queue {
+            Queues::Sqs(queue) => {
+                queue.create_queues().await?;
+                report(Created::Queues);
+            }
+            Queues::Embedded(_) | Queues::Memory(_) => {}
+        }
+        Ok(())
     }
 
     /// Looks at both.

@@ -22,21 +22,21 @@ use crate::telemetry::SharedTelemetry;
 
 /// What is needed of consumers before anything listens.
 #[derive(Default)]
-pub(crate) struct Consumers {
+pub(super) struct Consumers {
     address: Option<SocketAddr>,
     keys: AccessKeys,
     tls: Option<TlsAcceptor>,
 }
 
 /// The listener, open and not yet served.
-pub(crate) struct Opened {
+pub(super) struct Opened {
     listener: TcpListener,
     handler: Arc<Sqs<Embedded>>,
     tls: Option<TlsAcceptor>,
 }
 
 /// The listener while it serves.
-pub(crate) struct Serving {
+pub(super) struct Serving {
     receives: CancellationToken,
     connections: watch::Sender<()>,
     served: JoinHandle<()>,
@@ -44,7 +44,7 @@ pub(crate) struct Serving {
 
 impl Consumers {
     /// Reads keys and certificate.
-    pub(crate) fn read(loaded: &Loaded) -> (Self, Problems) {
+    pub(super) fn read(loaded: &Loaded) -> (Self, Problems) {
         let (keys, tls, problems) = loaded.consumers(&Process);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
@@ -52,7 +52,7 @@ impl Consumers {
     }
 
     /// Opens the listener, where there is to be one.
-    pub(crate) async fn open(
+    pub(super) async fn open(
         self,
         queues: Option<Arc<Embedded>>,
         clock: &SharedClock,
@@ -74,14 +74,14 @@ impl Consumers {
 
 impl Opened {
     /// Returns where it is, for the line that says so.
-    pub(crate) fn url(&self) -> String {
+    pub(super) fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let address = self.listener.local_addr();
         address.map_or_else(|_| "?".into(), |address| format!("{scheme}://{address}"))
     }
 
     /// Serves it.
-    pub(crate) fn serve(self, limits: Limits, telemetry: SharedTelemetry) -> Serving {
+    pub(super) fn serve(self, limits: Limits, telemetry: SharedTelemetry) -> Serving {
         let receives = self.handler.stop();
         let (connections, mut stopped) = watch::channel(());
         let stop = async move { while stopped.changed().await.is_ok() {} };
@@ -103,7 +103,7 @@ impl Opened {
 
 impl Serving {
     /// Ends what waits, and waits for what is at work.
-    pub(crate) async fn stop(self) {
+    pub(super) async fn stop(self) {
         self.receives.cancel();
         drop(self.connections);
         let _ = self.served.await;

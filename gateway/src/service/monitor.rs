@@ -32,7 +32,7 @@ const SKEW_WARNED: Duration = Duration::from_secs(2);
 
 /// Returns the problems that a look found, as of the configuration's sections; errors among them only where `refuses`
 /// says so, else warnings.
-pub(crate) fn problems(
+pub(super) fn problems(
     loaded: &Loaded,
     look: &Look,
     refuses: impl Fn(&Finding) -> bool,
@@ -65,7 +65,7 @@ pub(crate) fn problems(
 }
 
 /// Looks at the backends while the gateway serves.
-pub(crate) struct Monitor {
+pub(super) struct Monitor {
     live: Arc<ArcSwap<Live>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
@@ -76,7 +76,7 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    pub(crate) fn new(
+    pub(super) fn new(
         live: Arc<ArcSwap<Live>>,
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
@@ -100,7 +100,7 @@ impl Monitor {
     }
 
     /// Takes over what a look found. False where a backend could not be used.
-    pub(crate) fn take(&self, look: &Look) -> bool {
+    pub(super) fn take(&self, look: &Look) -> bool {
         if let Some(facts) = &look.queue {
             let wanted = self.live.load().loaded.settings.max_message;
             let limits = QueueLimits {
@@ -168,7 +168,7 @@ impl Monitor {
     }
 
     /// Looks on, for ever.
-    pub(crate) async fn watch(&self) {
+    pub(super) async fn watch(&self) {
         let pressure = &self.gateway.pressure;
         let mut polls = interval(pressure.interval());
         let mut checks = interval(RECHECK);

@@ -23,7 +23,7 @@ use crate::tenants::Tenants;
 
 /// What a stage was about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(super) enum Stage {
     /// What the file says by itself.
     Configuration,
     /// The certificate and its key.
@@ -41,7 +41,7 @@ pub(crate) enum Stage {
 }
 
 /// What becomes of the problems that the stages find.
-pub(crate) trait Policy {
+pub(super) trait Policy {
     /// What ends the start.
     type Refusal;
 
@@ -71,7 +71,7 @@ pub(crate) trait Policy {
 }
 
 /// What the stages are given.
-pub(crate) struct Given<'a> {
+pub(super) struct Given<'a> {
     /// Time.
     pub clock: &'a SharedClock,
     /// Metrics.
@@ -81,7 +81,7 @@ pub(crate) struct Given<'a> {
 }
 
 /// A gateway's parts, but for backends and listeners.
-pub(crate) struct Parts {
+pub(super) struct Parts {
     /// What was configured.
     pub loaded: Loaded,
     /// What terminates TLS.
@@ -103,7 +103,7 @@ pub(crate) struct Parts {
 }
 
 /// Takes the stages.
-pub(crate) fn assemble<P: Policy>(
+pub(super) fn assemble<P: Policy>(
     file: &Path,
     given: &Given<'_>,
     policy: &mut P,

@@ -25,4 +25,5 @@ mod providers;
 mod redis;
 mod samples;
 mod schema;
+mod service;
 mod sizes;

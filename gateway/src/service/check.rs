@@ -1,0 +1,177 @@
+//! A start that serves nothing: it collects every problem of a configuration, its plugins, secrets and backends.
+//!
+//! A check opens no listener and no embedded database, so it can run beside a gateway that uses the same configuration.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::backends::Backends;
+use super::monitor;
+use super::start::{self, Given, Policy, Stage};
+use crate::clock::{SharedClock, SystemClock};
+use crate::config::problem::KeyPath;
+use crate::config::secret::Process;
+use crate::config::{self, Loaded, Problem, Problems};
+use crate::http::client;
+use crate::plugin::SandboxError;
+use crate::telemetry::{self, SharedTelemetry, Telemetry};
+use crate::tenants::Tenants;
+
+/// The time that the backends have to answer, all together.
+const AT_MOST: Duration = Duration::from_secs(15);
+
+/// The time that a running gateway has to send its metrics.
+const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
+
+/// The extent of a [`check`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// The configuration, its plugins and its secrets.
+    Offline,
+    /// The store, the queue and a running gateway too.
+    Live,
+}
+
+/// Every problem is worth knowing: none ends the check but where there is nothing to go on with.
+struct Collect(Problems);
+
+impl Policy for Collect {
+    type Refusal = Problems;
+
+    fn judge(&mut self, _: Stage, found: Problems) -> Result<(), Problems> {
+        self.0.extend_new(found);
+        Ok(())
+    }
+
+    fn unreadable(&mut self, found: Problems) -> Problems {
+        found
+    }
+
+    fn no_sandbox(&mut self, error: &SandboxError) -> Problems {
+        let mut all = self.0.clone();
+        all.add(Problem::error(
+            KeyPath::new(&["plugins"]),
+            error.to_string(),
+        ));
+        all
+    }
+
+    fn knows_plugins(&self) -> bool {
+        !self.0.has_errors_in(&["plugins"])
+    }
+}
+
+/// Returns every problem of a configuration: takes the stages of a start, then asks the live backends.
+///
+/// # Panics
+///
+/// With [`Reach::Live`], if it is called from an asynchronous task: it blocks on a runtime of its own.
+pub fn check(file: &Path, reach: Reach) -> Problems {
+    let clock: SharedClock = Arc::new(SystemClock);
+    let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
+    let given = Given {
+        clock: &clock,
+        telemetry: &telemetry,
+        running: None,
+    };
+    let mut collect = Collect(Problems::of(file));
+    let parts = match start::assemble(file, &given, &mut collect) {
+        Ok(parts) => parts,
+        Err(problems) => return problems,
+    };
+    let (loaded, mut problems) = (&parts.loaded, collect.0);
+    if let Some(tenants) = &parts.tenants {
+        problems.extend(loaded.located(rules(loaded, tenants)));
+    }
+    if reach == Reach::Live {
+        problems.extend(loaded.databases());
+        let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
+        if knows_backends && loaded.settings.backend.is_remote() {
+            problems.extend(backends(loaded));
+        }
+        problems.extend(unstable_ids(loaded));
+    }
+    problems
+}
+
+/// Tells by what each source's events are told from one another.
+fn rules(loaded: &Loaded, tenants: &Tenants) -> Problems {
+    let mut notes = loaded.problems.none();
+    for settings in &loaded.settings.sources {
+        let source = tenants.find(settings.tenant.as_str(), settings.name.as_str());
+        if let Some(rule) = source.and_then(|source| config::rule(source)) {
+            notes.add(Problem::note(settings.path(), rule));
+        }
+    }
+    notes
+}
+
+/// Returns what a running gateway noticed of its providers' ids. That none runs is no problem.
+fn unstable_ids(loaded: &Loaded) -> Problems {
+    let mut problems = loaded.problems.none();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let Ok(runtime) = runtime else {
+        return problems;
+    };
+    let (token, _) = loaded.admin_token(&Process);
+    let metrics = runtime.block_on(async {
+        let asked = client::get_as(token.as_ref(), loaded.settings.admin_listen, "/metrics");
+        timeout(GATEWAY_AT_MOST, asked).await.ok()?.ok()
+    });
+    let Some((_, metrics)) = metrics else {
+        return problems;
+    };
+    let metrics = String::from_utf8_lossy(&metrics);
+    for source in &loaded.settings.sources {
+        let name = telemetry::unstable_ids_of(&source.tenant, &source.name);
+        let line = metrics.lines().find_map(|line| line.strip_prefix(&name));
+        let count = line
+            .and_then(|count| count.trim().parse().ok())
+            .unwrap_or(0_u64);
+        if count > 0 {
+            let what = format!(
+                "{count} events had a body that had come under another id minutes before: the provider's retries \
+                 may carry new ids, and each retry would be one more event"
+            );
+            problems.add(Problem::warning(source.path(), what).hint(
+                "let `options` name an id that stays the same over retries, or leave the id out and let \
+                 `no_event_id = \"hash\"` take the content as id",
+            ));
+        }
+    }
+    problems
+}
+
+/// Returns what the live backends have against the configuration.
+fn backends(loaded: &Loaded) -> Problems {
+    let settings = &loaded.settings;
+    let mut problems = loaded.problems.none();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            problems.add(Problem::error(KeyPath::new(&["store"]), error.to_string()));
+            return problems;
+        }
+    };
+    let look = runtime.block_on(async {
+        let opened = Backends::open_remote(settings).await;
+        let opened = opened.map_err(|error| error.to_string())?;
+        let look = timeout(AT_MOST, opened.look()).await;
+        look.map_err(|_| "the backends did not answer in time".to_owned())
+    });
+    match look {
+        Ok(look) => monitor::problems(loaded, &look, |_| true),
+        Err(error) => {
+            problems.add(Problem::error(KeyPath::new(&["store"]), error));
+            problems
+        }
+    }
+}
