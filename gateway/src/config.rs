@@ -4,14 +4,18 @@
 //! refused, quantities carry their unit, and a secret's value never stands here: only where it is. Nothing in
 //! this file checks one field against another; that is `validate`'s, and what needs plugins or secrets is
 //! [`sources`]'. Adapters never see these types, only the plain settings that come of them.
+//!
+//! `[store]`, `[queue]` and `[aws]` have a file each, with their settings: a new kind of backend is added in one place.
 
 pub mod admin;
+mod aws;
 mod document;
 mod fetch;
 pub mod listen;
 mod machine;
 mod policy;
 pub mod problem;
+mod queue;
 #[cfg(test)]
 mod reference;
 pub mod retention;
@@ -19,6 +23,7 @@ pub mod secret;
 pub mod settings;
 mod sizes;
 pub mod sources;
+mod store;
 #[cfg(test)]
 mod tests;
 mod units;
@@ -34,11 +39,14 @@ use crate::delivery::Ordering;
 use crate::plugin::SignedBody;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
 
+use aws::Aws;
 use document::Document;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
+use queue::Queue;
 use secret::{SecretRef, SecretRefs, Surroundings};
 pub use settings::Settings;
+use store::Store;
 use units::{Rate, Size, Time, Ttl};
 
 /// The whole file.
@@ -217,258 +225,6 @@ impl Default for Plugins {
     }
 }
 
-/// The claim store, which knows what became of every event.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Store {
-    /// `"embedded"` (default): a database on this machine's disk, one with the queue where that is embedded
-    /// too. `"dynamodb"`: a table that many gateways share. `"redis"`: a Redis or Valkey that they share.
-    /// `"memory"`: for measuring only, since nothing is durable, and only the newest 16384 claims are kept.
-    pub kind: StoreKind,
-    /// The directory of the embedded database. Default `"data"`. For `kind = "embedded"` only.
-    pub path: Option<PathBuf>,
-    /// How long an event is remembered, so that its deliveries are duplicates: a duration, or `"auto"`
-    /// (default): a day longer than the queue and its dead-letter queue keep messages, 15 days for a queue in memory;
-    /// and a day longer than the provider goes on retrying.
-    pub claim_ttl: Ttl,
-    /// The table of `kind = "dynamodb"`.
-    pub dynamodb: DynamoDb,
-    /// The servers of `kind = "redis"`.
-    pub redis: Redis,
-}
-
-impl Default for Store {
-    fn default() -> Self {
-        Self {
-            kind: StoreKind::Embedded,
-            path: None,
-            claim_ttl: Ttl::Auto,
-            dynamodb: DynamoDb::default(),
-            redis: Redis::default(),
-        }
-    }
-}
-
-/// The table of `kind = "dynamodb"`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct DynamoDb {
-    /// The table's name. Required. Its key is `pk`, a string; its time to live is on `expires_at`.
-    pub table: Option<String>,
-}
-
-/// The servers of `kind = "redis"`: Redis 5 or newer, or Valkey.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Redis {
-    /// Where they are, as `"redis://HOST:PORT"`, or `"rediss://HOST:PORT"` for TLS: the server, or some of the
-    /// cluster's, or the sentinels. Required.
-    pub nodes: Vec<String>,
-    /// Whether they are a cluster. Default `false`.
-    pub cluster: bool,
-    /// The name by which sentinels know the primary: the nodes are sentinels then.
-    pub sentinel_master: Option<String>,
-    /// Where the sentinels' password is, as `"env:NAME"` or `"file:PATH"`.
-    pub sentinel_password: Option<SecretRef>,
-    /// The user. Default: the server's default user.
-    pub username: Option<String>,
-    /// Where the user's password is, as `"env:NAME"` or `"file:PATH"`.
-    pub password: Option<SecretRef>,
-    /// The certificate authorities that TLS trusts, as PEM. Default: the system's.
-    pub certificate_authorities: Option<PathBuf>,
-    /// Whether a server is put up with that may evict claims when its memory is full. Default `false`: such a
-    /// server is refused.
-    pub allow_eviction: bool,
-    /// Whether a server is refused that does not log its writes (AOF). Default `false`: it is warned of.
-    pub require_persistence: bool,
-    /// How many replicas have to confirm that an event is settled. Where fewer do within half a second, it counts as
-    /// settled all the same, and `hookgate_unreplicated` counts it. Default 0: none, and a failover may forget the newest
-    /// claims.
-    pub wait_replicas: u32,
-    /// What every key begins with. Default `"hookgate:"`.
-    pub key_prefix: String,
-}
-
-impl Default for Redis {
-    fn default() -> Self {
-        let settings = crate::store::redis::RedisSettings::default();
-        Self {
-            nodes: Vec::new(),
-            cluster: false,
-            sentinel_master: None,
-            sentinel_password: None,
-            username: None,
-            password: None,
-            certificate_authorities: None,
-            allow_eviction: false,
-            require_persistence: false,
-            wait_replicas: 0,
-            key_prefix: settings.key_prefix,
-        }
-    }
-}
-
-/// The queue that accepted events go to.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Queue {
-    /// `"embedded"` (default), `"sqs"`: a FIFO queue, or `"memory"`: for measuring only, since nothing is durable,
-    /// and only the newest 16384 messages are kept.
-    pub kind: QueueKind,
-    /// The directory of an embedded queue whose store is not embedded. Default `"data"`.
-    pub path: Option<PathBuf>,
-    /// How long the queue remembers a deduplication id. Default `"300s"`, which is SQS FIFO's.
-    pub window: Time,
-    /// The largest message, body and attributes. Default `"1MiB"`. An event whose message would be larger is
-    /// answered 413.
-    pub max_message: Size,
-    /// The queue of `kind = "sqs"`.
-    pub sqs: Sqs,
-    /// The queue of `kind = "embedded"`.
-    pub embedded: EmbeddedQueue,
-    /// The listener for consumers of the embedded queue, which speaks SQS. Default: none.
-    pub listen: Option<Listen>,
-    /// When new events are refused because too much waits.
-    pub pressure: Pressure,
-}
-
-impl Default for Queue {
-    fn default() -> Self {
-        Self {
-            kind: QueueKind::Embedded,
-            path: None,
-            window: Time::seconds(300),
-            max_message: Size(crate::delivery::MAX_MESSAGE),
-            sqs: Sqs::default(),
-            embedded: EmbeddedQueue::default(),
-            listen: None,
-            pressure: Pressure::default(),
-        }
-    }
-}
-
-/// The queue of `kind = "embedded"`, and its dead-letter queue.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct EmbeddedQueue {
-    /// How long a message is kept that no consumer deletes. Default `"14days"`, which is the most. It is deleted then,
-    /// with an error in the log. Nothing is deleted before a consumer has come for the first time, and no message before it
-    /// could be taken for all of that time since the gateway's start.
-    pub retention: Time,
-    /// The same for the dead-letter queue, counted from a message's arrival there. Default `"14days"`.
-    pub dead_letter_retention: Time,
-    /// How often a message is received before it is moved to the dead-letter queue. Default 5.
-    pub max_receives: u32,
-    /// How long a received message is hidden from others, where the consumer does not say. Default `"30s"`, at most 12
-    /// hours.
-    pub visibility: Time,
-}
-
-impl Default for EmbeddedQueue {
-    fn default() -> Self {
-        let policy = crate::queue::consume::Policy::default();
-        Self {
-            retention: Time(policy.retention),
-            dead_letter_retention: Time(policy.dead_retention),
-            max_receives: policy.max_receives,
-            visibility: Time(policy.visibility),
-        }
-    }
-}
-
-/// The listener for consumers of the embedded queue: SQS's own protocol and SDKs, with the queues `events.fifo` and
-/// `events-dead.fifo`. See [consuming](consuming.md).
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Listen {
-    /// The address and port. Default `"127.0.0.1:9324"`; port 0 takes a free one.
-    pub address: String,
-    /// The certificate for TLS, as `server.tls_certificate`. Default: no TLS. Requests are signed, but what they
-    /// bring is readable on its way without it.
-    pub tls_certificate: Option<PathBuf>,
-    /// The certificate's private key, as `server.tls_key`.
-    pub tls_key: Option<PathBuf>,
-    /// Where the secrets of the access keys are, as `"env:NAME"` or `"file:PATH"`, by the keys' ids: at least 16
-    /// characters each. Required. Several are good at once, which is how one is rotated.
-    pub access_keys: BTreeMap<String, SecretRef>,
-}
-
-impl Default for Listen {
-    fn default() -> Self {
-        Self {
-            address: "127.0.0.1:9324".into(),
-            tls_certificate: None,
-            tls_key: None,
-            access_keys: BTreeMap::new(),
-        }
-    }
-}
-
-/// The queue of `kind = "sqs"`.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Sqs {
-    /// The queue's URL. Required. A FIFO queue, so it ends in `.fifo`.
-    pub url: Option<String>,
-    /// How long a batch waits to be filled while others are on their way. Default `"2ms"`. Longer makes fewer
-    /// requests, which are what SQS charges for.
-    pub linger: Time,
-    /// How many batches may be on their way at once. Default 64.
-    pub batches: usize,
-}
-
-impl Default for Sqs {
-    fn default() -> Self {
-        Self {
-            url: None,
-            linger: Time(std::time::Duration::from_millis(2)),
-            batches: 64,
-        }
-    }
-}
-
-/// When new events are refused because too much waits. Duplicates and handshakes are answered as always.
-#[derive(Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Pressure {
-    /// How many messages the queue may hold, in flight and delayed ones included. Default 100000. From here on
-    /// every new event is answered 429, until half of the way to `low_water` is worked off.
-    pub high_water: u64,
-    /// From how many messages on tenants above their fair share of the accepted events are answered 429.
-    /// Default: four fifths of `high_water`.
-    pub low_water: Option<u64>,
-    /// How often the queue's depth is read. Default `"5s"`. A reading six times as old counts no more.
-    pub poll: Time,
-    /// How many events may be at work in this process. Default 10000. More are answered 429.
-    pub max_running: usize,
-    /// How long sending may take, on average, before it counts as between the marks. Default `"1s"`.
-    pub slow_send: Time,
-}
-
-impl Default for Pressure {
-    fn default() -> Self {
-        let limits = crate::pressure::Limits::default();
-        Self {
-            high_water: limits.high_water,
-            low_water: None,
-            poll: Time(limits.poll),
-            max_running: limits.max_running,
-            slow_send: Time(limits.slow_send),
-        }
-    }
-}
-
-/// Where AWS is, for `"dynamodb"` and `"sqs"`. Credentials are never written here: they come from the
-/// environment, a profile, the container or the instance, as for every program that uses AWS.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Aws {
-    /// The region. Default: the environment's, and for SQS the one in the queue's URL.
-    pub region: Option<String>,
-    /// The endpoint of all services, such as `"http://127.0.0.1:4566"`, for stand-ins. Default: AWS's own.
-    pub endpoint: Option<String>,
-}
-
 /// How keys and certificates are fetched from providers, by HTTPS. Only for sources with `key_hosts`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -478,61 +234,6 @@ pub(crate) struct Fetch {
     /// Where hosts are, as `"ADDRESS:PORT"` by name, in the place of what DNS says: private endpoints. Other
     /// hosts are never connected to at private addresses.
     pub addresses: BTreeMap<String, String>,
-}
-
-/// What keeps claims.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum StoreKind {
-    Embedded,
-    DynamoDb,
-    Redis,
-    Memory,
-}
-
-impl StoreKind {
-    /// Returns whether what it holds outlives this process.
-    pub(crate) fn is_durable(self) -> bool {
-        match self {
-            Self::Embedded | Self::DynamoDb | Self::Redis => true,
-            Self::Memory => false,
-        }
-    }
-
-    /// Returns whether it lives in this process, and has no clock but its own.
-    pub(crate) fn is_local(self) -> bool {
-        match self {
-            Self::Embedded | Self::Memory => true,
-            Self::DynamoDb | Self::Redis => false,
-        }
-    }
-}
-
-/// What keeps messages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum QueueKind {
-    Embedded,
-    Sqs,
-    Memory,
-}
-
-impl QueueKind {
-    /// Returns whether what it holds outlives this process.
-    pub(crate) fn is_durable(self) -> bool {
-        match self {
-            Self::Embedded | Self::Sqs => true,
-            Self::Memory => false,
-        }
-    }
-
-    /// Returns whether it lives in this process, and has no clock but its own.
-    pub(crate) fn is_local(self) -> bool {
-        match self {
-            Self::Embedded | Self::Memory => true,
-            Self::Sqs => false,
-        }
-    }
 }
 
 /// What to do about a delivery that the provider was asked for by hand.
@@ -690,4 +391,9 @@ pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
         problems,
         document,
     })
+}
+
+/// Returns the directory of an embedded database: the written one, else `data`, from the configuration's `directory`.
+fn data_directory(directory: &Path, written: Option<&Path>) -> PathBuf {
+    directory.join(written.unwrap_or(Path::new("data")))
 }

@@ -10,9 +10,10 @@ use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
 use super::problem::{KeyPath, Problem, Problems};
+use super::queue::Listen;
 use super::secret::{SecretRef, Surroundings};
 use super::units::shown;
-use super::{Config, Listen, Loaded, QueueKind};
+use super::{Config, Loaded};
 use crate::crypto::sigv4::AccessSecret;
 use crate::http::sqs::AccessKeys;
 use crate::http::tls::{self, TlsFiles};
@@ -43,7 +44,7 @@ pub(super) fn consumers(
     problems: &mut Problems,
 ) -> Option<ConsumerSettings> {
     let listen = config.queue.listen.as_ref()?;
-    if config.queue.kind != QueueKind::Embedded {
+    if !config.queue.kind.is_embedded() {
         let what = "only the embedded queue is consumed here: this queue is not";
         let path = KeyPath::new(&["queue", "listen"]);
         problems.add_new(

@@ -1,12 +1,9 @@
 //! What a configuration names on this machine beside plugins and secrets: its certificate, and its databases' directories.
 
-use std::path::Path;
-
 use tokio_rustls::TlsAcceptor;
 
 use super::Loaded;
 use super::problem::{KeyPath, Problem, Problems};
-use super::settings::{QueueSettings, StoreSettings};
 use crate::embedded;
 use crate::http::tls;
 
@@ -35,21 +32,16 @@ impl Loaded {
     /// Tries the directories of databases on this machine, and changes nothing: a gateway may be running on them.
     pub fn databases(&self) -> Problems {
         let mut problems = self.problems.none();
-        let mut try_out = |section: &str, path: &Path| {
-            if let Err(error) = embedded::try_directory(path) {
+        let backend = &self.settings.backend;
+        for (section, directory) in [
+            ("store", backend.store.directory()),
+            ("queue", backend.queue.directory()),
+        ] {
+            if let Some(Err(error)) = directory.map(embedded::try_directory) {
                 let at = KeyPath::new(&[section, "path"]);
                 // Another user, or another machine, may be the gateway's.
                 problems.add(Problem::warning(at, error.to_string()));
             }
-        };
-        let backend = &self.settings.backend;
-        match &backend.store {
-            StoreSettings::Embedded { path } => try_out("store", path),
-            StoreSettings::DynamoDb(_) | StoreSettings::Redis(_) | StoreSettings::Memory => {}
-        }
-        match &backend.queue {
-            QueueSettings::Embedded { path } => try_out("queue", path),
-            QueueSettings::Store | QueueSettings::Sqs(_) | QueueSettings::Memory => {}
         }
         self.located(problems)
     }

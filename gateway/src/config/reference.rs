@@ -1,4 +1,4 @@
-//! `docs/configuration.md`, made from the fields' documentation in `config.rs`, and the test that it is.
+//! `docs/configuration.md`, made from the fields' documentation, and the test that it is.
 //!
 //! Reads the source's text, as the documentation stands nowhere else at run time: plain structs, each field
 //! on a line of its own. `UPDATE=1` writes the page anew.
@@ -7,12 +7,17 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-const SOURCE: &str = include_str!("../config.rs");
+const SOURCE: &str = concat!(
+    include_str!("../config.rs"),
+    include_str!("store.rs"),
+    include_str!("queue.rs"),
+    include_str!("aws.rs")
+);
 
 const INTRO: &str = "\
 # Configuration
 
-<!-- Made from the comments in gateway/src/config.rs. After changing those:
+<!-- Made from the comments in gateway/src/config.rs and config/{store,queue,aws}.rs. After changing those:
      UPDATE=1 cargo test -p hookgate --lib config::reference -->
 
 One TOML file. Unknown keys are refused. Durations and sizes are text with a unit, such as `\"300s\"`, `\"5m\"`,

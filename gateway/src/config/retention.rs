@@ -14,9 +14,6 @@ use crate::inspect::Retention;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// What SQS can keep a message for at most, in a queue or a dead-letter queue (SQS quotas, message retention).
-const SQS_MOST: Duration = Duration::from_hours(14 * 24);
-
 /// Returns how long claims live at least where that follows the queue: longer than the rule demands.
 pub fn follows(retention: Retention) -> Duration {
     retention.total() + 2 * DAY
@@ -24,14 +21,7 @@ pub fn follows(retention: Retention) -> Duration {
 
 /// Returns the same before the queue has said how long it keeps messages: as if that were as long as can be.
 pub fn follows_unknown(queue: &QueueSettings) -> Duration {
-    if queue.tells_retention() {
-        follows(Retention {
-            queue: SQS_MOST,
-            dead_letters: Some(SQS_MOST),
-        })
-    } else {
-        AUTO_TTL
-    }
+    queue.longest_retention().map_or(AUTO_TTL, follows)
 }
 
 impl Loaded {

@@ -18,11 +18,11 @@ use crate::pipeline::Timing;
 use crate::plugin::SignedBody;
 use crate::plugin::registry::Pins;
 use crate::queue::consume::Policy;
-use crate::queue::sqs::SqsSettings;
-use crate::store::dynamodb::DynamoSettings;
-use crate::store::redis::RedisSettings;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
 use crate::{http, plugin, pressure};
+
+pub use super::queue::QueueSettings;
+pub use super::store::{RedisServers, StoreSettings};
 
 /// How old, and how far ahead, a signature may be unless the source or its plugin says otherwise.
 pub(super) const TOLERANCE: Duration = Duration::from_mins(5);
@@ -138,77 +138,6 @@ impl BackendSettings {
         }
         remote
     }
-}
-
-impl StoreSettings {
-    /// Returns whether it is elsewhere.
-    pub fn is_remote(&self) -> bool {
-        match self {
-            Self::Embedded { .. } | Self::Memory => false,
-            Self::DynamoDb(_) | Self::Redis(_) => true,
-        }
-    }
-}
-
-impl QueueSettings {
-    /// Returns whether it is elsewhere.
-    pub fn is_remote(&self) -> bool {
-        match self {
-            Self::Store | Self::Embedded { .. } | Self::Memory => false,
-            Self::Sqs(_) => true,
-        }
-    }
-
-    /// Returns whether only it can tell how long it keeps messages.
-    pub fn tells_retention(&self) -> bool {
-        match self {
-            Self::Sqs(_) => true,
-            Self::Store | Self::Embedded { .. } | Self::Memory => false,
-        }
-    }
-}
-
-/// The claim store.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum StoreSettings {
-    /// A database on this machine.
-    Embedded {
-        /// Its directory.
-        path: PathBuf,
-    },
-    /// A table of DynamoDB.
-    DynamoDb(DynamoSettings),
-    /// Servers of Redis.
-    Redis(RedisServers),
-    /// Nothing durable.
-    Memory,
-}
-
-/// Servers of Redis, and where their passwords are.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RedisServers {
-    /// All but the passwords.
-    pub settings: RedisSettings,
-    /// Where the user's password is.
-    pub password: Option<SecretRef>,
-    /// Where the sentinels' password is.
-    pub sentinel_password: Option<SecretRef>,
-}
-
-/// The queue.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum QueueSettings {
-    /// The store's database.
-    Store,
-    /// A database on this machine of its own.
-    Embedded {
-        /// Its directory.
-        path: PathBuf,
-    },
-    /// A FIFO queue of SQS.
-    Sqs(SqsSettings),
-    /// Nothing durable.
-    Memory,
 }
 
 /// A source as it was written, with what follows from the file alone.

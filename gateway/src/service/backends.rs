@@ -1,4 +1,8 @@
 //! The backends that a configuration can choose: a closed list, opened here and nowhere else.
+//!
+//! Every match names each kind, so a new store or queue does not compile until each question has its answer.
+
+#![deny(clippy::wildcard_enum_match_arm)]
 
 use std::sync::Arc;
 
@@ -37,6 +41,16 @@ pub(crate) enum Stores {
     Redis(Box<RedisStore>),
 }
 
+impl Stores {
+    /// Returns the store's database if it can hold the queue too.
+    fn database(&self) -> Option<&Arc<Embedded>> {
+        match self {
+            Self::Embedded(embedded) => Some(embedded),
+            Self::Memory(_) | Self::DynamoDb(_) | Self::Redis(_) => None,
+        }
+    }
+}
+
 /// The queues.
 pub(crate) enum Queues {
     Embedded(Arc<Embedded>),
@@ -62,6 +76,8 @@ pub(crate) enum OpenError {
     Redis(#[from] redis::OpenError),
     #[error("store.redis: {0}")]
     Secret(String),
+    #[error("the queue is to be in the store's database, but this kind of store holds no queue")]
+    NoQueue,
 }
 
 /// What a look at the live backends found, with the section of the configuration that each is about.
@@ -95,13 +111,8 @@ impl Backends {
             skews.push(Arc::clone(&skew));
             (skew, Arc::clone(clock))
         };
-        let mut fused = None;
         let store = match &settings.store {
-            StoreSettings::Embedded { path } => {
-                let embedded = embedded(path)?;
-                fused = (settings.queue == QueueSettings::Store).then(|| Arc::clone(&embedded));
-                Stores::Embedded(embedded)
-            }
+            StoreSettings::Embedded { path } => Stores::Embedded(embedded(path)?),
             StoreSettings::Memory => {
                 Stores::Memory(MemoryStore::keeping(Arc::clone(clock), IN_MEMORY))
             }
@@ -123,14 +134,19 @@ impl Backends {
                 Stores::Redis(Box::new(store))
             }
         };
-        let queue = match (&settings.queue, &fused) {
-            (QueueSettings::Store, Some(fused)) => Queues::Embedded(Arc::clone(fused)),
-            (QueueSettings::Embedded { path }, _) => Queues::Embedded(embedded(path)?),
-            (QueueSettings::Sqs(sqs), _) => {
+        let mut fused = None;
+        let queue = match &settings.queue {
+            QueueSettings::Store => {
+                let database = store.database().ok_or(OpenError::NoQueue)?;
+                fused = Some(Arc::clone(database));
+                Queues::Embedded(Arc::clone(database))
+            }
+            QueueSettings::Embedded { path } => Queues::Embedded(embedded(path)?),
+            QueueSettings::Sqs(sqs) => {
                 let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
                 Queues::Sqs(SqsQueue::new(&shared, sqs, compared("sqs")))
             }
-            (QueueSettings::Memory | QueueSettings::Store, _) => {
+            QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
                 Queues::Memory(MemoryQueue::keeping(clock, timing.window, IN_MEMORY))
             }
@@ -324,5 +340,23 @@ impl EventQueue for Queues {
             Self::Memory(queue) => queue.name(),
             Self::Sqs(queue) => queue.name(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::queue::consume::Policy;
+
+    #[tokio::test]
+    async fn a_queue_that_its_store_cannot_hold_is_refused_and_not_kept_in_memory() {
+        let settings = BackendSettings {
+            store: StoreSettings::Memory,
+            queue: QueueSettings::Store,
+            policy: Policy::default(),
+        };
+        let clock: SharedClock = Arc::new(SystemClock);
+        let opened = Backends::open(&settings, &clock, &Timing::default()).await;
+        assert!(matches!(opened, Err(OpenError::NoQueue)));
     }
 }

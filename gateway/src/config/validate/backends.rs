@@ -1,28 +1,15 @@
-//! Store, queue, and what must hold between them.
+//! Rules that hold for every kind of store and queue, and between the two: durability, water marks, bounds on time.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use crate::aws::AwsSettings;
 use crate::config::policy::MAX_LEASE;
 use crate::config::problem::{KeyPath, Problem, Problems};
-use crate::config::secret::SecretRef;
-use crate::config::settings::{BackendSettings, QueueSettings, RedisServers, StoreSettings};
+use crate::config::settings::BackendSettings;
 use crate::config::units::{Ttl, shown};
-use crate::config::{Config, QueueKind, StoreKind, listen};
-use crate::delivery::MAX_MESSAGE;
+use crate::config::{Config, listen, queue, store};
 use crate::pipeline::Timing;
 use crate::pressure;
-use crate::queue::sqs::SqsSettings;
-use crate::store::dynamodb::DynamoSettings;
-use crate::store::redis::{RedisSettings, RedisTimeouts};
-
-/// How long SQS FIFO remembers a deduplication id (SQS developer guide, "Exactly-once processing").
-const SQS_WINDOW: Duration = Duration::from_secs(300);
-
-/// In how many of its messages an SQS FIFO queue looks for groups that are free (SQS developer guide, "FIFO queue
-/// quotas").
-const SQS_LOOKS_AT: u64 = 120_000;
 
 pub(super) fn backend(
     config: &Config,
@@ -31,7 +18,7 @@ pub(super) fn backend(
 ) -> BackendSettings {
     let (store, queue) = (&config.store, &config.queue);
     let kind = |section| KeyPath::new(&[section, "kind"]);
-    let both_embedded = (store.kind, queue.kind) == (StoreKind::Embedded, QueueKind::Embedded);
+    let both_embedded = store.kind.is_embedded() && queue.kind.is_embedded();
     for (section, is_memory) in [
         ("store", !store.kind.is_durable()),
         ("queue", !queue.kind.is_durable()),
@@ -46,13 +33,10 @@ pub(super) fn backend(
         }
     }
     let unused = [
-        (
-            "store",
-            store.path.is_some() && store.kind != StoreKind::Embedded,
-        ),
+        ("store", store.path.is_some() && !store.kind.is_embedded()),
         (
             "queue",
-            queue.path.is_some() && (queue.kind != QueueKind::Embedded || both_embedded),
+            queue.path.is_some() && (!queue.kind.is_embedded() || both_embedded),
         ),
     ];
     for (section, _) in unused.into_iter().filter(|(_, unused)| *unused) {
@@ -63,144 +47,10 @@ pub(super) fn backend(
         };
         problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), what));
     }
-    let at = |path: &Option<PathBuf>| directory.join(path.as_deref().unwrap_or(Path::new("data")));
-    let store = match store.kind {
-        StoreKind::Embedded => StoreSettings::Embedded {
-            path: at(&store.path),
-        },
-        StoreKind::Memory => StoreSettings::Memory,
-        StoreKind::DynamoDb => StoreSettings::DynamoDb(dynamodb(config, problems)),
-        StoreKind::Redis => StoreSettings::Redis(redis(config, directory, problems)),
-    };
-    let queue = match queue.kind {
-        QueueKind::Embedded if both_embedded => QueueSettings::Store,
-        QueueKind::Embedded => QueueSettings::Embedded {
-            path: at(&queue.path),
-        },
-        QueueKind::Memory => QueueSettings::Memory,
-        QueueKind::Sqs => QueueSettings::Sqs(sqs(config, problems)),
-    };
     BackendSettings {
-        store,
-        queue,
+        store: store::settings(config, directory, problems),
+        queue: queue::settings(config, directory, problems),
         policy: listen::policy(config, problems),
-    }
-}
-
-fn dynamodb(config: &Config, problems: &mut Problems) -> DynamoSettings {
-    let table = config.store.dynamodb.table.clone().unwrap_or_default();
-    if table.is_empty() {
-        let path = KeyPath::new(&["store", "dynamodb", "table"]);
-        let problem = Problem::error(path, "it is missing");
-        problems.add_new(problem.hint("name the table, as [store.dynamodb] table = \"NAME\""));
-    }
-    DynamoSettings {
-        aws: aws(config, None, problems),
-        table,
-        timeout: Timing::default().claim_timeout,
-    }
-}
-
-fn redis(config: &Config, directory: &Path, problems: &mut Problems) -> RedisServers {
-    let redis = &config.store.redis;
-    let path = KeyPath::new(&["store", "redis", "nodes"]);
-    if redis.nodes.is_empty() && !problems.has_error_at(&path) {
-        let problem = Problem::error(path, "it is missing");
-        problems.add_new(
-            problem.hint("name the servers, as [store.redis] nodes = [\"redis://HOST:6379\"]"),
-        );
-    }
-    let below = |at: &Option<SecretRef>| at.as_ref().map(|at| at.below(directory));
-    let authorities = redis.certificate_authorities.as_ref();
-    let timing = Timing::default();
-    RedisServers {
-        password: below(&redis.password),
-        sentinel_password: below(&redis.sentinel_password),
-        settings: RedisSettings {
-            nodes: redis.nodes.clone(),
-            cluster: redis.cluster,
-            sentinel_master: redis.sentinel_master.clone(),
-            sentinel_password: None,
-            username: redis.username.clone(),
-            password: None,
-            certificate_authorities: authorities.map(|path| directory.join(path)),
-            allow_eviction: redis.allow_eviction,
-            require_persistence: redis.require_persistence,
-            wait_replicas: redis.wait_replicas,
-            key_prefix: redis.key_prefix.clone(),
-            timeouts: RedisTimeouts {
-                connect: timing.claim_timeout,
-                call: timing.claim_timeout,
-                ..RedisTimeouts::default()
-            },
-        },
-    }
-}
-
-fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
-    let sqs = &config.queue.sqs;
-    let path = || KeyPath::new(&["queue", "sqs", "url"]);
-    let url = sqs.url.clone().unwrap_or_default();
-    if url.is_empty() {
-        let problem = Problem::error(path(), "it is missing");
-        problems.add_new(problem.hint(
-            "name the queue, as [queue.sqs] url = \"https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo\"",
-        ));
-    } else if !url.starts_with("https://") && !url.starts_with("http://") {
-        let what = format!("{url:?} is not a queue's URL");
-        let hint = "write it as https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo";
-        problems.add_new(Problem::error(path(), what).hint(hint));
-    } else if url.strip_suffix(".fifo").is_none() {
-        let what = "it is a standard queue, which keeps neither order nor one copy: FIFO queues end in .fifo";
-        let hint = "make a FIFO queue; a standard queue cannot become one";
-        problems.add_new(Problem::error(path(), what).hint(hint));
-    }
-    if sqs.batches == 0 {
-        let path = KeyPath::new(&["queue", "sqs", "batches"]);
-        problems.add_new(Problem::error(
-            path,
-            "it is zero, which would let nothing through",
-        ));
-    }
-    if config.queue.window.0 != SQS_WINDOW {
-        let path = KeyPath::new(&["queue", "window"]);
-        let problem = Problem::error(path, "SQS FIFO remembers for 300 s, which cannot be chosen");
-        problems.add_new(problem.hint("leave it out"));
-    }
-    SqsSettings {
-        aws: aws(config, region_of(&url), problems),
-        url,
-        timeout: Timing::default().enqueue_timeout,
-        linger: sqs.linger.0,
-        batches: sqs.batches,
-        max_bytes: config.queue.max_message.0.min(MAX_MESSAGE),
-    }
-}
-
-/// Returns the region in a queue's URL at AWS.
-fn region_of(url: &str) -> Option<&str> {
-    let host = url.strip_prefix("https://sqs.")?.split('/').next()?;
-    host.split_once(".amazonaws.com").map(|(region, _)| region)
-}
-
-fn aws(config: &Config, of_url: Option<&str>, problems: &mut Problems) -> AwsSettings {
-    let written = config.aws.region.as_deref();
-    if let (Some(written), Some(of_url)) = (written, of_url)
-        && written != of_url
-    {
-        let what = format!("{written:?} is not the region of `queue.sqs.url`, which is {of_url:?}");
-        problems.add_new(Problem::error(KeyPath::new(&["aws", "region"]), what));
-    }
-    if let Some(endpoint) = &config.aws.endpoint
-        && !endpoint.starts_with("http://")
-        && !endpoint.starts_with("https://")
-    {
-        let what = format!("{endpoint:?} begins with neither http:// nor https://");
-        problems.add_new(Problem::error(KeyPath::new(&["aws", "endpoint"]), what));
-    }
-    AwsSettings {
-        region: written.or(of_url).map(str::to_owned),
-        endpoint: config.aws.endpoint.clone(),
     }
 }
 
@@ -224,15 +74,8 @@ pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Li
         let what = "it is above `high_water`";
         problems.add_new(Problem::error(at("low_water"), what));
     }
-    if config.queue.kind == QueueKind::Sqs && written.high_water > SQS_LOOKS_AT {
-        let what = format!(
-            "SQS FIFO looks for messages that may go in the first {SQS_LOOKS_AT} alone: with so many of one group in \
-             front, everybody else's wait"
-        );
-        let hint = format!(
-            "at most {SQS_LOOKS_AT}; from there on events are told to come later, and none is lost"
-        );
-        problems.add_new(Problem::warning(at("high_water"), what).hint(hint));
+    if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
+        problems.add_new(warning);
     }
     pressure::Limits {
         high_water: written.high_water,
