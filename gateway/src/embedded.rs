@@ -43,6 +43,7 @@ use crate::store::{
 };
 use consume::Queues;
 use file::Opened;
+use moves::Moves;
 use processing::Processing;
 use record::{Encoded, RecordError, encode_claim};
 use writer::Writer;
@@ -66,6 +67,7 @@ pub struct Embedded {
     database: Shared,
     processing: Arc<Processing>,
     queues: Arc<Queues>,
+    moves: Arc<Moves>,
     policy: Policy,
     clock: SharedClock,
     writer: mpsc::Sender<Request>,
@@ -151,6 +153,7 @@ impl Embedded {
             database,
             processing,
             queues,
+            moves: Arc::default(),
             policy,
             clock,
             writer,

@@ -46,7 +46,8 @@
 //! whatever sets TLS up; wasmtime by [`plugin`] alone. The message that goes into the queue is a crate of its own,
 //! `hookgate-message`, which consumers read by.
 //!
-//! A module takes only from those on the lines below its own, which a test holds it to:
+//! A module takes only from those on the lines below its own, and its submodules import one another in no circle. A test
+//! holds both:
 //!
 //! ```text
 //! cli

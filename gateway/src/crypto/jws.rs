@@ -156,7 +156,7 @@ impl<'a> Jws<'a> {
         let Some(algorithm) = algorithm.library() else {
             return self.fits_p521(key, message);
         };
-        let key = super::jwt::decoding_key(key);
+        let key = decoding_key(key);
         let fits = |key: &DecodingKey| {
             jsonwebtoken::crypto::verify(self.signature, message, key, algorithm)
         };
@@ -170,6 +170,18 @@ impl<'a> Jws<'a> {
         let pair = key.zip(signature);
         pair.is_some_and(|(key, signature)| key.verify(message, &signature).is_ok())
     }
+}
+
+/// Returns the key as the library takes it; `None` of a curve that it has not.
+pub(super) fn decoding_key(key: &PublicKey) -> Option<DecodingKey> {
+    Some(match key.algorithm {
+        PublicAlgorithm::Rsa => DecodingKey::from_rsa_der(&key.bytes),
+        PublicAlgorithm::EcdsaP256 | PublicAlgorithm::EcdsaP384 => {
+            DecodingKey::from_ec_der(&key.bytes)
+        }
+        PublicAlgorithm::EcdsaP521 => return None,
+        PublicAlgorithm::Ed25519 => DecodingKey::from_ed_der(&key.bytes),
+    })
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::jws::Jws;
+use super::jws::{Jws, decoding_key};
 use super::{Key, PublicAlgorithm, PublicKey};
 
 /// How long a token is taken after its end, in seconds: what providers' own libraries allow.
@@ -102,18 +102,6 @@ pub fn verify_jwt(
         JwtKeys::Secret(_) => None,
     }?;
     is_timely(&claims, now).then(|| (place, claims.get().to_owned()))
-}
-
-/// Returns the key as the library takes it; `None` of a curve that it has not.
-pub(super) fn decoding_key(key: &PublicKey) -> Option<DecodingKey> {
-    Some(match key.algorithm {
-        PublicAlgorithm::Rsa => DecodingKey::from_rsa_der(&key.bytes),
-        PublicAlgorithm::EcdsaP256 | PublicAlgorithm::EcdsaP384 => {
-            DecodingKey::from_ec_der(&key.bytes)
-        }
-        PublicAlgorithm::EcdsaP521 => return None,
-        PublicAlgorithm::Ed25519 => DecodingKey::from_ed_der(&key.bytes),
-    })
 }
 
 fn first_fitting(

@@ -4,7 +4,7 @@
 //! A receive is as durable as a deletion: until when a message is hidden, and by which handle, outlives this process,
 //! so that a restart gives no second consumer what one is at work on.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redb::{Database, ReadableDatabase, ReadableTable};
@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batch::Batch;
 use super::index::{Entry, Index, Picked};
-use super::moves::Moves;
 use super::record::{self, Encoded, RecordError};
 use super::{Ask, Done, Embedded, ended};
 use crate::clock::millis;
@@ -55,7 +54,6 @@ pub(super) struct Queues {
     index: Mutex<Index>,
     /// Told after each commit.
     pub(super) changed: Notify,
-    pub(super) moves: Moves,
 }
 
 impl Queues {
@@ -63,7 +61,6 @@ impl Queues {
         Self {
             index: Mutex::new(Index::new(policy)),
             changed: Notify::new(),
-            moves: Moves::default(),
         }
     }
 
@@ -452,11 +449,11 @@ impl Consume for Embedded {
     }
 
     fn moves(&self) -> Vec<MoveTask> {
-        self.queues.moves.list()
+        self.moves.list()
     }
 
     fn cancel_move(&self, handle: &str) -> Option<u64> {
-        self.queues.moves.cancel(handle)
+        self.moves.cancel(handle)
     }
 }
 
@@ -466,11 +463,6 @@ impl Embedded {
         let database = self.database().await.map_err(refused)?;
         let next = record::next_sequence(&database);
         next.map_err(|error| QueueError::Refused(error.to_string()))
-    }
-
-    /// Shares what the writer and the moves need.
-    pub(super) fn shared_queues(&self) -> Arc<Queues> {
-        Arc::clone(&self.queues)
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::consume::{Asked, Queues, Told, told};
+use super::consume::{Asked, Told, told};
 use super::{Ask, Embedded, Request};
 use crate::queue::consume::{Consume as _, MoveTask, Moving, QueueId};
 
@@ -79,8 +79,7 @@ impl Embedded {
     pub(super) fn begin_move(&self, per_second: Option<u32>) -> Option<String> {
         let per_second = per_second.unwrap_or(MOST_PER_SECOND);
         let per_second = per_second.clamp(1, MOST_PER_SECOND);
-        let queues = self.shared_queues();
-        let handle = queues.moves.begin(MoveTask {
+        let handle = self.moves.begin(MoveTask {
             handle: uuid::Uuid::new_v4().to_string(),
             started_at: self.clock.wall_ms(),
             per_second,
@@ -89,7 +88,7 @@ impl Embedded {
             state: Moving::Running,
         })?;
         let move_on = MoveOn {
-            queues,
+            moves: Arc::clone(&self.moves),
             writer: self.writer.downgrade(),
             handle: handle.clone(),
             per_second,
@@ -107,7 +106,7 @@ impl Embedded {
 
 /// One move on its way.
 struct MoveOn {
-    queues: Arc<Queues>,
+    moves: Arc<Moves>,
     writer: mpsc::WeakSender<Request>,
     handle: String,
     per_second: u32,
@@ -128,13 +127,13 @@ impl MoveOn {
                 continue;
             }
             let Some(moved) = self.step(before, limit as usize).await else {
-                return self.queues.moves.end(&self.handle, Moving::Failed);
+                return self.moves.end(&self.handle, Moving::Failed);
             };
-            if !self.queues.moves.moved(&self.handle, moved as u64) {
+            if !self.moves.moved(&self.handle, moved as u64) {
                 return;
             }
             if moved < limit as usize {
-                return self.queues.moves.end(&self.handle, Moving::Completed);
+                return self.moves.end(&self.handle, Moving::Completed);
             }
         }
     }

@@ -274,7 +274,9 @@ pub(super) fn add_to_linker(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     add_body(linker)?;
     add_source(linker)?;
     add_handshake(linker)?;
-    verify::add_to(linker)
+    let mut verification = linker.instance("hookgate:provider/verification@1.0.0")?;
+    verify::add_to(&mut verification)?;
+    jws::add_to(&mut verification)
 }
 
 /// Returns what the request line and the headers say, and when.

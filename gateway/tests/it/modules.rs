@@ -1,6 +1,6 @@
 //! The crate's documentation says which module may take from which; here it is held to that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Returns each module's layer by the documentation: the lower, the deeper.
@@ -38,27 +38,64 @@ fn each_file(at: &Path, call: &mut impl FnMut(&Path, &str)) {
     }
 }
 
-#[test]
-fn modules_take_only_from_those_below_them() {
-    let (layers, root) = (layers(), Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    let mut wrong = Vec::new();
-    each_file(&root, &mut |path, text| {
-        let of = path.strip_prefix(&root).unwrap().iter().next().unwrap();
-        let of = of.to_str().unwrap().trim_end_matches(".rs");
-        if ["lib", "main"].contains(&of) {
-            return;
-        }
-        let layer = layers
-            .get(of)
-            .unwrap_or_else(|| panic!("`{of}` is in no layer of lib.rs"));
-        for used in text.split("crate::").skip(1) {
-            let end = used.find(|c: char| !c.is_ascii_lowercase() && c != '_');
-            let used = &used[..end.unwrap_or(used.len())];
-            let is_below = layers.get(used).is_some_and(|used| used < layer);
-            if !used.is_empty() && used != of && !is_below {
-                wrong.push(format!("{}: takes from `{used}`", path.display()));
+/// Returns the paths that a module's code begins with `crate::` or `super::`, from the crate's root.
+fn paths(module: &str, code: &str) -> Vec<String> {
+    let parent = module.trim_end_matches(|c| c != ':');
+    let code = code.replace("super::", &format!("crate::{parent}"));
+    let ends = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+    let mut paths = Vec::new();
+    for text in code.split("crate::").skip(1) {
+        let (path, rest) = text.split_at(text.find(ends).unwrap());
+        let group = rest.strip_prefix('{').and_then(|rest| rest.split_once(';'));
+        let names = group.map_or("", |(names, _)| names).split(ends);
+        paths.extend(names.map(|name| format!("{path}{name}")));
+    }
+    paths
+}
+
+/// Returns each pair of modules with one parent of which the first, or a part of it, takes from the second.
+fn imports() -> BTreeSet<(String, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let (mut modules, mut imports) = (BTreeSet::new(), BTreeSet::new());
+    each_file(&root, &mut |file, code| {
+        let module = file.strip_prefix(&root).unwrap().with_extension("");
+        let module = module.to_str().unwrap().replace('/', "::");
+        modules.insert(module.clone());
+        for path in paths(&module, code) {
+            let [from, to] = [&module, &path].map(|path| path.split("::").collect::<Vec<_>>());
+            if let Some(fork) = from.iter().zip(&to).position(|(from, to)| from != to) {
+                imports.insert((from[..=fork].join("::"), to[..=fork].join("::")));
             }
         }
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    imports.retain(|(_, to)| modules.contains(to));
+    assert!(imports.contains(&("cli".into(), "service".into())));
+    imports
+}
+
+#[test]
+fn modules_take_only_from_those_below_them() {
+    let layers = layers();
+    let layer = |of: &str| {
+        layers
+            .get(of)
+            .unwrap_or_else(|| panic!("`{of}` is in no layer of lib.rs"))
+    };
+    let mut wrong = imports();
+    wrong.retain(|(from, to)| !from.contains("::") && layer(from) <= layer(to));
+    assert!(
+        wrong.is_empty(),
+        "the first takes from the second: {wrong:?}"
+    );
+}
+
+#[test]
+fn no_modules_take_from_one_another_in_a_circle() {
+    let mut left = imports();
+    // An import is in no circle if none leads to it, or none leads on from it.
+    for _ in 0..left.len() {
+        let (takers, givers): (BTreeSet<_>, BTreeSet<_>) = left.iter().cloned().unzip();
+        left.retain(|(from, to)| givers.contains(from) && takers.contains(to));
+    }
+    assert!(left.is_empty(), "the first takes from the second: {left:?}");
 }

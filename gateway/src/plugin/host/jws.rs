@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
+use wasmtime::component::LinkerInstance;
+
 use super::bindings::hookgate::provider::verification as wit_jws;
 use super::verify::{Part, Public, Shared, covered, key_length, remember, signed_token, whole};
-use super::{Asked, Context, ITEM, SIGNATURE, charge, refused, wit};
+use super::{Asked, Call, Context, HostResult, ITEM, SIGNATURE, charge, refused, wit};
 use crate::crypto::certificate::{CertificateError, Pins};
 use crate::crypto::jws::{Jws, JwsAlgorithm};
 use crate::plugin::Setup;
@@ -13,14 +15,23 @@ use crate::plugin::Setup;
 /// The certificates that a header may have: more lead nowhere.
 const CERTIFICATES: usize = 8;
 
-pub(super) type Request = (
+type Request = (
     Vec<String>,
     wit_jws::JwsKey,
     Vec<u8>,
     Option<Vec<wit::Segment>>,
 );
 
-pub(super) fn verify(
+pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
+    to.func_wrap(
+        "verify-jws",
+        |mut cx: Context<'_>, request: Request| -> HostResult<_> {
+            Ok((verify(&mut cx, request)?,))
+        },
+    )
+}
+
+fn verify(
     context: &mut Context<'_>,
     (algorithms, key, token, detached): Request,
 ) -> wasmtime::Result<Option<Vec<u8>>> {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wasmtime::component::Linker;
+use wasmtime::component::LinkerInstance;
 
 use super::{
     Asked, Call, Context, HostResult, ITEM, SET_UP, SIGNATURE, Said, charge, external_url, refused,
@@ -20,7 +20,7 @@ use crate::keys::{KeyRef, NoKey, Remote};
 use crate::plugin::manifest::MAX_CHALLENGE;
 use crate::plugin::{Fault, Setup};
 
-pub(super) fn add_to(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
     type DigestRequest = (wit::DigestAlgorithm, Vec<wit::Segment>);
     type MacRequest = (wit::MacAlgorithm, String, Vec<wit::Segment>, wit::Signature);
     type TokenRequest = (String, Vec<u8>);
@@ -31,7 +31,6 @@ pub(super) fn add_to(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
         wit::Signature,
     );
     type JwtRequest = (Vec<wit::JwtAlgorithm>, wit::Key, Vec<u8>);
-    let mut to = linker.instance("hookgate:provider/verification@1.0.0")?;
     to.func_wrap(
         "digest",
         |mut cx: Context<'_>, (hash, message): DigestRequest| -> HostResult<_> {
@@ -71,12 +70,6 @@ pub(super) fn add_to(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
                 signed_token(&mut cx, &token, message);
             }
             Ok((claims,))
-        },
-    )?;
-    to.func_wrap(
-        "verify-jws",
-        |mut cx: Context<'_>, request: super::jws::Request| -> HostResult<_> {
-            Ok((super::jws::verify(&mut cx, request)?,))
         },
     )?;
     to.func_wrap(
