@@ -39,7 +39,7 @@ use crate::pressure::{self, Pressure};
 use crate::store::{
     Claim, Content, Grant, RECORD_VERSION, State, StoreError, Token, whole_seconds_up,
 };
-use crate::telemetry::SharedTelemetry;
+use crate::telemetry::{SharedTelemetry, target};
 use crate::tenants::{ClaimOutage, SameId, Source, Tenants};
 use apart::Apart;
 use detached::Detached;
@@ -293,7 +293,7 @@ impl<B: Backend> Gateway<B> {
         let (content, id) = (&work.fingerprint.0, work.key.claim_key());
         if is_new && self.recent.is_unstable(of, content, id, now) {
             self.telemetry.unstable_id(&work.source.metrics);
-            tracing::warn!("known body, other id");
+            tracing::warn!(target: target::PIPELINE, "known body, other id");
         }
     }
 
@@ -343,7 +343,7 @@ impl<B: Backend> Gateway<B> {
         match message.check(self.queue_limits.load().max_message) {
             Ok(()) => Ok(message),
             Err(error) => {
-                tracing::warn!(%error, "not sent");
+                tracing::warn!(target: target::PIPELINE, %error, "not sent");
                 Err(match error {
                     MessageError::TooLarge { .. } => Outcome::TooLarge,
                     MessageError::Invalid { .. } => Outcome::PluginFault,
@@ -450,7 +450,7 @@ impl Work {
 }
 
 fn store_failed(error: &StoreError) -> Outcome {
-    tracing::error!(%error, "not accepted");
+    tracing::error!(target: target::PIPELINE, %error, "not accepted");
     Outcome::Unavailable
 }
 

@@ -32,7 +32,7 @@ use crate::pipeline::Gateway;
 use crate::plugin::SandboxError;
 use crate::plugin::registry::Registry;
 use crate::readiness::Readiness;
-use crate::telemetry::{SharedTelemetry, Telemetry};
+use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use backends::{Backends, Look};
 use consumers::Consumers;
 use monitor::Monitor;
@@ -152,9 +152,9 @@ impl Policy for Serve {
 fn log(problems: &Problems) {
     for problem in problems.iter() {
         match problem.severity {
-            Severity::Error => tracing::error!("{problem}"),
-            Severity::Warning => tracing::warn!("{problem}"),
-            Severity::Note => tracing::info!("{problem}"),
+            Severity::Error => tracing::error!(target: target::SERVE, "{problem}"),
+            Severity::Warning => tracing::warn!(target: target::SERVE, "{problem}"),
+            Severity::Note => tracing::info!(target: target::SERVE, "{problem}"),
         }
     }
 }
@@ -320,6 +320,7 @@ impl Service {
             () = self.gateway.telemetry.sum_up() => {}
         }
         tracing::info!(
+            target: target::SERVE,
             delay = ?settings.drain_delay,
             hint = "a second signal (Ctrl-C, SIGTERM) ends the process at once",
             "draining"
@@ -341,7 +342,7 @@ impl Service {
         };
         drop(stop_admin);
         let _ = operators.await;
-        tracing::info!(settled = drained, "stopped");
+        tracing::info!(target: target::SERVE, settled = drained, "stopped");
         Ok(())
     }
 }

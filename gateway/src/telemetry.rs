@@ -5,6 +5,7 @@
 mod about;
 mod consumers;
 mod lines;
+pub(crate) mod target;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};

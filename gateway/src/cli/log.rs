@@ -1,5 +1,7 @@
 //! What is logged, and how the lines look. Only `main` starts the log.
 
+mod filter;
+
 use std::env::VarError;
 use std::ffi::OsStr;
 use std::fmt;
@@ -14,6 +16,8 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFi
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
 use crate::telemetry::About;
+
+pub use filter::Filter;
 
 /// What is logged where RUST_LOG says nothing.
 const DEFAULT: &str = "info";

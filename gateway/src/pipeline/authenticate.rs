@@ -13,7 +13,7 @@ use crate::delivery::{Delivery, Event, RejectKind, Response, Verdict, Verified};
 use crate::keys::{FetchError, Wanted};
 use crate::outcome::Outcome;
 use crate::plugin::{Fault, misconfigured};
-use crate::telemetry::Step;
+use crate::telemetry::{Step, target};
 use crate::tenants::{Ready, Source};
 
 /// How many keys by URL one delivery may have fetched.
@@ -89,6 +89,7 @@ impl<B: Backend> Gateway<B> {
         self.telemetry.rejected(&source.metrics, "handshake-rate");
         if let Some(line) = source.metrics.rejected_line() {
             tracing::info!(
+                target: target::PIPELINE,
                 left_out = line.left_out,
                 "too many handshakes: not answered now"
             );
@@ -112,11 +113,11 @@ impl<B: Backend> Gateway<B> {
         let confirmed = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
         match confirmed.map_err(late).and_then(|confirmed| confirmed) {
             Ok(()) => {
-                tracing::info!("handshake confirmed");
+                tracing::info!(target: target::PIPELINE, "handshake confirmed");
                 Outcome::Handshake(response)
             }
             Err(error) => {
-                tracing::warn!(%error, "handshake not confirmed");
+                tracing::warn!(target: target::PIPELINE, %error, "handshake not confirmed");
                 Outcome::Unavailable
             }
         }
@@ -133,7 +134,10 @@ impl<B: Backend> Gateway<B> {
     /// Refuses for its signed time; while this gateway's clock is known to be wrong, only for now.
     fn stale(&self, source: &Source, delivery: &Arc<Delivery>, signed_at: u64) -> Outcome {
         if self.clock_is_wrong.load(Ordering::Relaxed) {
-            tracing::warn!("stale by a clock that is wrong: not refused for good");
+            tracing::warn!(
+                target: target::PIPELINE,
+                "stale by a clock that is wrong: not refused for good"
+            );
             return Outcome::Unavailable;
         }
         let (age, policy) = (
@@ -177,6 +181,7 @@ impl<B: Backend> Gateway<B> {
                 _ => None,
             };
             tracing::info!(
+                target: target::PIPELINE,
                 kind = kind.as_str(),
                 reason,
                 url,
@@ -194,6 +199,7 @@ impl<B: Backend> Gateway<B> {
         self.telemetry.rejected(&source.metrics, "configuration");
         if let Some(line) = source.metrics.rejected_line() {
             tracing::error!(
+                target: target::PIPELINE,
                 reason,
                 left_out = line.left_out,
                 "the source cannot work: refused with 503"
@@ -215,13 +221,17 @@ impl<B: Backend> Gateway<B> {
         if let Some((outcome, hint)) = of_sender {
             self.telemetry.rejected(&source.metrics, fault.kind());
             if let Some(line) = source.metrics.rejected_line() {
-                tracing::warn!(%plugin, %fault, left_out = line.left_out, "{hint}");
+                tracing::warn!(
+                    target: target::PIPELINE,
+                    %plugin, %fault, left_out = line.left_out, "{hint}"
+                );
             }
             return outcome;
         }
         self.telemetry.plugin_fault(plugin, fault.kind());
         if let Some(line) = source.metrics.rejected_line() {
             tracing::warn!(
+                target: target::PIPELINE,
                 %plugin, %fault, left_out = line.left_out,
                 "plugin failed"
             );

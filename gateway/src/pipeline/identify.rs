@@ -22,6 +22,7 @@ use crate::delivery::{
 use crate::outcome::Outcome;
 use crate::plugin::json;
 use crate::store::{Claim, Content};
+use crate::telemetry::target;
 use crate::tenants::{IdentityRules, NoEventId, Ready, Repeat, SameId, Source};
 
 /// What a delivery is to an event that was accepted before.
@@ -124,11 +125,12 @@ impl<B: Backend> Gateway<B> {
     pub(super) fn rename(&self, work: &mut Work) -> Result<(), Outcome> {
         if let Identity::Distinct(..) = work.key.identity() {
             let key = work.key.claim_key();
-            tracing::error!(key, "the claim of this key is of another content");
+            tracing::error!(target: target::PIPELINE, key, "the claim of this key is of another content");
             return Err(Outcome::Unavailable);
         }
         let id = work.event.id.as_deref().unwrap_or("none");
         tracing::warn!(
+            target: target::PIPELINE,
             id,
             hint = "another event, sent and flagged; `same_id_other_body = \"duplicate\"` makes a copy of it",
             "known id, other body"
@@ -158,17 +160,21 @@ impl<B: Backend> Gateway<B> {
     pub(super) fn tell_redelivered(&self, work: &Work) {
         let id = work.event.id.as_deref().unwrap_or("none");
         self.telemetry.redelivered(&work.source.metrics);
-        tracing::info!(id, hint = "because of `redelivery`", "redelivered");
+        tracing::info!(target: target::PIPELINE, id, hint = "because of `redelivery`", "redelivered");
     }
 
     /// Returns the outcome of a copy. One of another content is counted and told: it is dropped because of its id.
     pub(super) fn duplicate(&self, work: &Work, claim: Claim) -> Outcome {
         let id = work.event.id.as_deref().unwrap_or("none");
         if work.content.is_of(&claim) {
-            tracing::debug!(id, event = work.key.public_id(), "a duplicate, not sent");
+            tracing::debug!(
+                target: target::PIPELINE,
+                id, event = work.key.public_id(), "a duplicate, not sent"
+            );
         } else {
             self.telemetry.same_id(&work.source.metrics);
             tracing::warn!(
+                target: target::PIPELINE,
                 id,
                 hint = "a duplicate, not sent, because of `same_id_other_body`",
                 "known id, other body"

@@ -17,7 +17,7 @@ use super::timing::Backoff;
 use super::{Flow, Gateway, Work, store_failed};
 use crate::backend::Backend;
 use crate::store::{Claim, ClaimStore, Kept, Settlement, StoreError};
-use crate::telemetry::Step;
+use crate::telemetry::{Step, target};
 use crate::tenants::{ClaimOutage, Source};
 
 /// The most settlements that wait. More are not kept: a record of some 500 bytes each.
@@ -102,7 +102,7 @@ impl<B: Backend> Gateway<B> {
 
     fn give_up(&self, key: &str) {
         self.telemetry.unsettled();
-        tracing::error!(key, "an accepted event could not be settled");
+        tracing::error!(target: target::PIPELINE, key, "an accepted event could not be settled");
     }
 
     /// Tries until nothing waits.

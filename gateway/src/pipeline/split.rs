@@ -23,7 +23,7 @@ use crate::store::{
     Claim, ClaimRequest, ClaimStore, Claimed, Grant, Lease, Release, Reopening, Settlement,
     StoreError, Token,
 };
-use crate::telemetry::Step;
+use crate::telemetry::{Step, target};
 use crate::tenants::{ClaimOutage, InFlightPolicy, SameId};
 
 /// A claim that the delivery did not get.
@@ -135,7 +135,7 @@ impl<B: Backend> Gateway<B> {
         known: Option<&Claim>,
     ) -> Lease {
         self.telemetry.unclaimed(&work.source.metrics);
-        tracing::warn!(%error, "sent without a claim");
+        tracing::warn!(target: target::PIPELINE, %error, "sent without a claim");
         let key = work.key.claim_key().to_owned();
         if work.source.policy.same_id != SameId::Alone && !work.by_content {
             work.make_distinct();
@@ -313,7 +313,7 @@ impl<B: Backend> Gateway<B> {
                     .step(&work.source.metrics, Step::Enqueue, started.elapsed());
                 return Ok(grant);
             };
-            tracing::warn!(%error, "enqueue failed");
+            tracing::warn!(target: target::PIPELINE, %error, "enqueue failed");
             definite &= error.is_definite();
             let ends = match error {
                 // The recorded queue is gone: what an earlier owner sent to it nobody can tell.

@@ -20,6 +20,7 @@ use crate::config::{Loaded, Problem, Problems, retention};
 use crate::inspect::{Finding, Gravity};
 use crate::pipeline::{Gateway, QueueLimits};
 use crate::readiness::{Readiness, Troubles};
+use crate::telemetry::target;
 
 /// How often the backends are looked at as a whole.
 const CHECK: Duration = Duration::from_secs(60);
@@ -112,7 +113,7 @@ impl Monitor {
             let (problems, lacks) = self.live.load().loaded.outlives(facts.retention);
             self.gateway.telemetry.claim_ttl_missing(lacks);
             for problem in problems.iter() {
-                tracing::error!("{problem}");
+                tracing::error!(target: target::MONITOR, "{problem}");
             }
         }
         let out_of_reach: Vec<_> = look
@@ -158,10 +159,13 @@ impl Monitor {
                 apart.as_secs_f64()
             );
             if apart >= self.gateway.timing.skew {
-                tracing::error!("{text}: deliveries are not wanted until they agree");
+                tracing::error!(
+                    target: target::MONITOR,
+                    "{text}: deliveries are not wanted until they agree"
+                );
                 troubles.push(text);
             } else if apart >= SKEW_WARNED {
-                tracing::warn!("{text}");
+                tracing::warn!(target: target::MONITOR, "{text}");
             }
         }
         troubles
@@ -210,10 +214,10 @@ impl Monitor {
             .map(|(section, found)| format!("{section}: {found}"))
             .collect();
         for text in now.difference(told) {
-            tracing::warn!("{text}");
+            tracing::warn!(target: target::MONITOR, "{text}");
         }
         if now.is_empty() && !told.is_empty() {
-            tracing::info!("the backends can be used again");
+            tracing::info!(target: target::MONITOR, "the backends can be used again");
         }
         *told = now;
     }

@@ -4,6 +4,8 @@
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::telemetry::target;
+
 /// Keeps secrets out of core dumps, and other processes of this user from reading this one's memory and environment.
 /// Where the system refuses that, the gateway serves all the same, and says so.
 pub(super) fn shield() {
@@ -12,11 +14,17 @@ pub(super) fn shield() {
         maximum: Some(0),
     };
     if let Err(error) = setrlimit(Resource::Core, none) {
-        tracing::warn!(%error, "core dumps cannot be switched off: one would hold secrets");
+        tracing::warn!(
+            target: target::SERVE,
+            %error, "core dumps cannot be switched off: one would hold secrets"
+        );
     }
     #[cfg(target_os = "linux")]
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
-        tracing::warn!(%error, "this process's memory cannot be kept from others of its user");
+        tracing::warn!(
+            target: target::SERVE,
+            %error, "this process's memory cannot be kept from others of its user"
+        );
     }
 }
 
@@ -39,6 +47,7 @@ pub(super) fn raise_file_limit(max_connections: usize) -> usize {
         return max_connections;
     };
     tracing::warn!(
+        target: target::SERVE,
         "this process may have {have} files, fewer than `server.max_connections` = {max_connections}; \
          raise the hard limit (ulimit -Hn)"
     );

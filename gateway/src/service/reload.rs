@@ -23,6 +23,7 @@ use crate::pipeline::Gateway;
 use crate::plugin::registry::{Refused, Registry};
 use crate::plugin::{Sandbox, SandboxError};
 use crate::readiness::Readiness;
+use crate::telemetry::target;
 use crate::tenants::{Source, Tenants};
 use files::Files;
 
@@ -92,7 +93,10 @@ impl Reload {
             };
             tokio::select! {
                 _ = hangup.recv() => {
-                    tracing::info!("SIGHUP: reading the configuration and the plugins");
+                    tracing::info!(
+                        target: target::RELOAD,
+                        "SIGHUP: reading the configuration and the plugins"
+                    );
                     changed = None;
                     self.attempt().await;
                 }
@@ -142,8 +146,12 @@ impl Reload {
         let outcome = outcome.unwrap_or_else(|error| Err(format!("trying them failed: {error}")));
         let is_taken = outcome.is_ok();
         match &outcome {
-            Ok(sources) => tracing::info!(sources, "the configuration and the plugins were taken"),
+            Ok(sources) => tracing::info!(
+                target: target::RELOAD,
+                sources, "the configuration and the plugins were taken"
+            ),
             Err(why) => tracing::error!(
+                target: target::RELOAD,
                 "the files as they are now are refused; what was before holds\n{why}"
             ),
         }
@@ -174,11 +182,11 @@ impl Reload {
             }
         }
         for problem in change.warnings.iter() {
-            tracing::warn!("{problem}");
+            tracing::warn!(target: target::RELOAD, "{problem}");
         }
         if !parts.fixed.is_empty() {
             let sections = parts.fixed.join(", ");
-            tracing::warn!("changes in {sections} take effect at the next start");
+            tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
         }
         let tenants = parts.tenants.unwrap_or_default();
         let count = tenants.sources().count();

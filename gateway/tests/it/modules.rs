@@ -99,3 +99,16 @@ fn no_modules_take_from_one_another_in_a_circle() {
     }
     assert!(left.is_empty(), "the first takes from the second: {left:?}");
 }
+
+#[test]
+fn each_log_line_of_the_service_and_the_pipeline_names_its_target() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    each_file(&root, &mut |file, code| {
+        let file = file.strip_prefix(&root).unwrap().to_str().unwrap();
+        if file.starts_with("service") || file.starts_with("pipeline") {
+            let [lines, named] =
+                ["tracing::", "target: target::"].map(|text| code.matches(text).count());
+            assert_eq!(lines, named, "{file}: name one of `telemetry::target`");
+        }
+    });
+}

@@ -210,3 +210,34 @@ async fn a_flood_of_strangers_does_not_fill_the_log_and_hides_nobody_else() {
     assert!((10..90).contains(&lines("kind=\"bad-signature\"")), "{log}");
     assert_eq!(lines("refused with 413"), 1, "{log}");
 }
+
+#[tokio::test]
+async fn lines_have_the_targets_of_the_first_release_and_are_filtered_by_those_or_their_modules() {
+    let lines = [
+        " hookgate::pipeline: rejected",
+        " hookgate::cli::serve: stopped",
+    ];
+    for (filter, logged) in [
+        ("info", [true, true]),
+        ("hookgate::pipeline=info", [true, false]),
+        ("hookgate::cli::serve=info", [false, true]),
+        ("info,hookgate::cli=off", [true, false]),
+        ("warn,hookgate::service=info", [false, true]),
+        (
+            "hookgate::service,hookgate::service::reload=off",
+            [false, true],
+        ),
+        ("info,hookgate::pipeline::authenticate=warn", [false, true]),
+        ("info,hookgate::pipeline::split=off", [true, true]),
+    ] {
+        let rig = rig(filter).await;
+        assert_eq!(rig.signed("{}", "[]", SECRET).await, 401);
+        let log = rig.log().await;
+        assert_eq!(
+            lines.map(|line| log.contains(line)),
+            logged,
+            "{filter}:\n{log}"
+        );
+        assert_eq!(log.contains(": rejected"), logged[0], "{filter}:\n{log}");
+    }
+}
