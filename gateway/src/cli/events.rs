@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
+use hookgate_message::attribute;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -348,14 +349,14 @@ fn tail(
 }
 
 fn row(event: &Value) -> [String; 7] {
-    let attribute = |name: &str| event["attributes"][name].as_str().unwrap_or("-").to_owned();
+    let value = |name: &str| event["attributes"][name].as_str().unwrap_or("-").to_owned();
     let sent = Duration::from_millis(event["sent_at"].as_u64().unwrap_or(0));
     [
         event["sequence"].to_string(),
         humantime::format_rfc3339_millis(UNIX_EPOCH + sent).to_string(),
-        attribute("ce-source"),
-        attribute("ce-type"),
-        attribute("ce-id"),
+        value(attribute::SOURCE),
+        value(attribute::TYPE),
+        value(attribute::ID),
         event["group_id"].as_str().unwrap_or("-").to_owned(),
         event["body"].as_str().map_or(0, str::len).to_string(),
     ]

@@ -2,6 +2,7 @@
 //!
 //! Knows nothing of HTTP but a query's text. What is read at once is bounded, however few events fit.
 
+use hookgate_message::attribute;
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
@@ -18,9 +19,9 @@ const READ_AT_ONCE: usize = 100;
 
 /// The attributes that a filter can name, by their names in a query.
 const FILTERS: [(&str, &str); 3] = [
-    ("source", "ce-source"),
-    ("type", "ce-type"),
-    ("id", "ce-id"),
+    ("source", attribute::SOURCE),
+    ("type", attribute::TYPE),
+    ("id", attribute::ID),
 ];
 
 /// What an operator wants to see of the queue.
