@@ -37,9 +37,13 @@ pub enum Accepted {
 }
 
 /// Claim and message in one durable transaction: an optional capability of a pair.
+///
+/// # Cancel safety
+///
+/// A call that is dropped was perhaps done, but never by halves: once handed over, its transaction goes on. The next
+/// acceptance of the event finds either claim and message, or neither.
 pub trait Accept: Send + Sync + 'static {
-    /// Accepts an event unless it is a duplicate. Durable once it returns [`Accepted::New`]; cancelling it
-    /// leaves the transaction to go on.
+    /// Accepts an event unless it is a duplicate. Durable once it returns [`Accepted::New`].
     fn accept(
         &self,
         acceptance: Acceptance,

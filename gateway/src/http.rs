@@ -141,6 +141,11 @@ fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Res
 }
 
 /// Answers requests of one listener.
+///
+/// # Cancel safety
+///
+/// The future of [`Handle::handle`] is dropped at any `await` if the client closes its connection or resets its stream.
+/// A handler gives work that must be finished to a task or thread that outlives the request.
 pub trait Handle: Send + Sync + 'static {
     /// The body of its answers.
     type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;

@@ -1,4 +1,4 @@
-//! What a look at a live store or queue finds, for the operator: the seam that `check` and a running gateway ask by.
+//! The seam by which `check` and a running gateway inspect a live store or queue, and its findings for the operator.
 //!
 //! Every backend answers it, also one that has nothing to tell: a new one cannot be forgotten. A finding says what was
 //! found and what to do about it; which findings refuse a start is decided elsewhere.
@@ -21,12 +21,12 @@ pub trait Inspect: Send + Sync {
     fn inspect(&self) -> impl Future<Output = Inspection> + Send;
 }
 
-/// What a look found.
+/// The result of inspecting one store or queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inspection {
-    /// What its operator should know.
+    /// The findings for the operator.
     pub findings: Vec<Finding>,
-    /// What a queue says of itself; `None` if it is no queue, does not tell, or could not be asked.
+    /// The queue's limits; `None` if the backend is no queue, does not tell, or could not be asked.
     pub queue: Option<QueueFacts>,
 }
 
@@ -39,16 +39,16 @@ impl From<Vec<Finding>> for Inspection {
     }
 }
 
-/// What a queue says of itself.
+/// The limits that a queue reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueFacts {
-    /// How long messages stay, its dead-letter queue's included.
+    /// The retention of the queue and of its dead-letter queue.
     pub retention: Retention,
     /// The most bytes of a message.
     pub max_message: usize,
 }
 
-/// How long a queue keeps a message.
+/// The time for which a queue keeps a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
     /// The queue itself.
@@ -64,7 +64,7 @@ impl Retention {
     }
 }
 
-/// How grave a finding is.
+/// The gravity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gravity {
     /// Good to know.
@@ -78,13 +78,13 @@ pub enum Gravity {
 /// Something about a live backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// How grave it is.
+    /// The finding's gravity.
     pub gravity: Gravity,
-    /// What was found.
+    /// The description for the operator.
     pub what: String,
-    /// What to do about it; empty where nothing need be.
+    /// The remedy; empty if the operator need do nothing.
     pub hint: String,
-    /// Whether it may pass by itself, as an outage does.
+    /// True if the trouble may pass by itself, as an outage does.
     pub passes: bool,
 }
 

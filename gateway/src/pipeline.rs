@@ -3,6 +3,8 @@
 //! From the claim on, a delivery's work owns its memory and its place in the drain count. A connection does it
 //! while it waits, and its end cancels nothing: the work goes on in a task of its own. Generic over the seams:
 //! nothing here knows a plugin's runtime, a backend or an HTTP server. The parts of the story are one file each.
+//!
+//! Log lines here name no tenant, source or delivery: [`About`](crate::telemetry::About) adds those to each.
 
 mod apart;
 mod authenticate;
@@ -50,7 +52,7 @@ use unstable::Recent;
 
 pub use timing::Timing;
 
-/// What a delivery holds until its task ends, such as its share of the memory budget.
+/// A resource that a delivery holds until its task ends, such as its share of the memory budget.
 pub type Hold = Box<dyn Send + Sync>;
 
 /// The gateway: everything that deliveries share.
@@ -65,20 +67,20 @@ pub struct Gateway<B> {
     pub telemetry: SharedTelemetry,
     /// Bounds.
     pub timing: Timing,
-    /// What the queue said of itself last.
+    /// The limits that the queue last reported.
     pub queue_limits: ArcSwap<QueueLimits>,
-    /// Whether the queue takes new events.
+    /// The gate that refuses new events while too many wait.
     pub pressure: Pressure,
-    /// Whether this machine's clock is known to be wrong: signed times prove nothing by it.
+    /// True while this machine's clock is known to be wrong: signed times prove nothing by it.
     pub clock_is_wrong: AtomicBool,
     recent: Recent,
-    /// How often a source's handshakes are answered: nobody has to be authentic for that.
+    /// The rate limit on each source's handshakes, which anybody can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
     /// Plugins that take long.
     apart: Apart,
     running: Running,
     unsettled: Unsettled,
-    /// Whether the queue answered the last message that it was sent.
+    /// True if the queue answered the last send.
     queue_answers: AtomicBool,
     /// The claim store, for sources that do without it where it is out of reach.
     store_rest: Rest,
@@ -86,14 +88,14 @@ pub struct Gateway<B> {
     tasks: TaskTracker,
 }
 
-/// What a queue allows, as it last said.
+/// The limits that a queue last reported.
 #[derive(Debug, Clone)]
 pub struct QueueLimits {
     /// The largest message that it takes, in bytes.
     pub max_message: usize,
-    /// How long it keeps messages; `None` while it has not said.
+    /// The queue's retention; `None` until the queue has reported it.
     pub retention: Option<Retention>,
-    /// How long claims live at least where that follows the queue.
+    /// The shortest lifetime of claims whose TTL follows the queue.
     pub claims_live: Duration,
 }
 
@@ -114,17 +116,17 @@ struct Work {
     event: Event,
     key: EventKey,
     group: String,
-    /// What makes the event.
+    /// The digest of the event's content.
     fingerprint: Fingerprint,
     /// The same, as records have it.
     content: Content,
-    /// Whether nothing but its content tells the event from others.
+    /// True if nothing but its content tells the event from others.
     by_content: bool,
-    /// Whether each delivery is an event of its own, whatever came before.
+    /// True if each delivery is an event of its own, whatever came before.
     is_single: bool,
-    /// What consumers are warned of, however it is sent.
+    /// The flags that every message of this delivery carries.
     flags: Flags,
-    /// Whether the signature covers all of the body.
+    /// True if the signature covers all of the body.
     is_body_signed: bool,
     tokens: Vec<Secret>,
     response: Response,
@@ -133,7 +135,7 @@ struct Work {
     _hold: Hold,
 }
 
-/// What a step of the work comes to.
+/// The result of one step of the work.
 enum Flow {
     /// It goes on.
     Goes,
@@ -180,7 +182,11 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Takes a delivery to its outcome. Cancel safe: once its event is claimed, the work goes on.
+    /// Takes a delivery to its outcome.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropped before the claim, it has written nothing. From the claim on, the work goes on in a task of its own.
     pub async fn deliver(
         self: &Arc<Self>,
         source: &Arc<Source>,

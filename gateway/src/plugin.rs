@@ -101,10 +101,14 @@ impl Handled {
 
 /// A provider's plugin, ready to be called from any thread, any number of times at once.
 ///
+/// # Cancel safety
+///
+/// A call is synchronous and cannot be cancelled: its fuel or the wall-clock backstop ends it.
+///
 /// # What this does not do
 ///
 /// It keeps nothing from one call to the next, and waits for nothing: a call that lacks a key or a certificate ends with
-/// what it wants, and is made anew once that is there. It is not cancelled; its fuel ends it.
+/// what it wants, and is made anew once that is there.
 pub trait Plugin: Send + Sync {
     /// Returns what the plugin says of itself.
     fn manifest(&self) -> &Manifest;

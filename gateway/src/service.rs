@@ -41,19 +41,19 @@ use start::{Given, Policy, Stage};
 
 pub use check::{Reach, check};
 
-/// How long running events may take once no more are accepted. An unsettled claim is safe.
+/// The time that running events have to finish once no more are accepted. An unsettled claim is safe.
 const DRAIN: Duration = Duration::from_secs(30);
 
-/// How long reading and compiling files may still take at the end. A disk that hangs keeps nobody.
+/// The time that reading and compiling files may still take at the end, so that a hung disk cannot keep the process.
 const ENDING: Duration = Duration::from_secs(5);
 
-/// What the gateway runs on, swapped whole.
+/// The configuration and plugins in force. A reload swaps them whole.
 struct Live {
-    /// What was configured.
+    /// The configuration.
     pub loaded: Loaded,
     /// The plugins.
     pub registry: Registry,
-    /// What fetches keys by URL.
+    /// The fetcher of keys by URL.
     pub keys: Option<Arc<Keys>>,
 }
 
@@ -84,7 +84,7 @@ pub struct Addresses {
     pub ingress: String,
     /// For operators.
     pub admin: String,
-    /// Whether providers speak TLS.
+    /// True if the listener for providers speaks TLS.
     pub is_tls: bool,
     /// The URL for consumers, where there is a listener for them.
     pub queue: Option<String>,
@@ -110,7 +110,7 @@ pub struct Service {
     tls: Option<TlsAcceptor>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
-    /// What the first look at the live backends found.
+    /// The findings of the first look at the live backends.
     look: Look,
     reload: Arc<Reload>,
     access: Access,
@@ -189,7 +189,7 @@ impl Service {
             let look = opened.look().await;
             Ok((opened, look))
         })?;
-        // What a retry cannot mend is a configuration that does not fit; anything else may pass.
+        // An error that no retry can mend refuses the start; any other may pass.
         let problems = monitor::problems(&parts.loaded, &look, |found| !found.passes);
         if problems.has_errors() {
             return Err(Refusal::Configuration(problems));

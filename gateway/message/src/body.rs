@@ -1,4 +1,4 @@
-//! How bytes travel in a queue that carries text, and never nothing.
+//! The encodings of a body for a queue that carries only text, and no empty message.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::is_queue_text;
 
-/// How a message's body holds the delivery's bytes.
+/// The encoding of the delivery's bytes in a message's body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {

@@ -25,7 +25,7 @@ pub const HEADERS_CUT: &str = "headers-cut";
 pub struct Context<'a> {
     /// The version of this JSON: [`CONTEXT_VERSION`].
     pub v: u32,
-    /// How the message's body holds the delivery's bytes.
+    /// The encoding of the message's body.
     pub encoding: Encoding,
     /// When the delivery's head arrived, in ms since 1970.
     pub received_at: u64,
@@ -46,13 +46,13 @@ pub struct Context<'a> {
     /// The provider's id, as it was sent.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub id: Option<Cow<'a, str>>,
-    /// What the signature does not cover: `id`, `type`, `ordering`, parts of the `body`.
+    /// The parts that the signature does not cover: `id`, `type`, `ordering`, parts of the `body`.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub unsigned: Vec<Cow<'a, str>>,
     /// The request's method, where it is not POST.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub method: Option<Cow<'a, str>>,
-    /// What followed the source's name in the path, with its `/`.
+    /// The rest of the path after the source's name, with its `/`.
     #[serde(borrow, skip_serializing_if = "str::is_empty", default)]
     pub path: Cow<'a, str>,
     /// The query, without its `?`, tokens masked.

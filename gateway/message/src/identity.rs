@@ -1,4 +1,4 @@
-//! What an event is known by, and its text as consumers see it (`ce-id`).
+//! An event's identity, and its text as consumers see it (`ce-id`).
 //!
 //! Digests are made elsewhere: here they are only carried.
 
@@ -75,7 +75,7 @@ impl EventId {
     }
 }
 
-/// What a delivery's authenticated content is known by: its digest, without what changes from attempt to attempt.
+/// The digest of a delivery's authenticated content, without the parts that change from attempt to attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint(pub [u8; 32]);
 
@@ -98,7 +98,7 @@ impl fmt::Debug for Fingerprint {
     }
 }
 
-/// What an event of a source is known by.
+/// The identity of an event within its source.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Identity {
     /// An id: the provider's, or one that its content makes.

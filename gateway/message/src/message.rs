@@ -33,7 +33,7 @@ pub mod attribute {
     pub const TYPE: &str = "ce-type";
     /// When it happened, or else arrived.
     pub const TIME: &str = "ce-time";
-    /// What events that must stay in order share.
+    /// The ordering key: events that share one stay in order.
     pub const SUBJECT: &str = "ce-subject";
     /// The delivery's own.
     pub const CONTENT_TYPE: &str = "content-type";
@@ -46,9 +46,9 @@ pub mod attribute {
 /// A message as the queue takes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// What the broker knows copies by.
+    /// The id by which the broker recognises copies.
     pub deduplication_id: String,
-    /// What the broker keeps in order.
+    /// The group within which the broker keeps the order.
     pub group_id: String,
     /// Name and value of each attribute, none empty.
     pub attributes: Vec<(Cow<'static, str>, String)>,

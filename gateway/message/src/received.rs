@@ -19,13 +19,13 @@ pub struct Received<'a> {
     pub kind: &'a str,
     /// When it happened, or else arrived (RFC 3339, UTC).
     pub time: &'a str,
-    /// What events that must stay in order share.
+    /// The ordering key: events that share one stay in order.
     pub subject: Option<&'a str>,
     /// The delivery's content type.
     pub content_type: Option<&'a str>,
     /// The delivery's `traceparent` (W3C Trace Context).
     pub traceparent: Option<&'a str>,
-    /// What else is told of its delivery.
+    /// The `hookgate` attribute: the other facts of the delivery.
     pub context: Context<'a>,
     /// The delivery's bytes, as they were received.
     pub body: Cow<'a, [u8]>,

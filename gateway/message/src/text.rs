@@ -1,6 +1,6 @@
 //! Which text a queue carries.
 
-/// What is valid UTF-8 but no queue text, and can stand in a header.
+/// The characters that can stand in a header and are valid UTF-8, but that a queue refuses.
 pub const NONCHARACTERS: [char; 2] = ['\u{fffe}', '\u{ffff}'];
 
 /// Returns whether SQS carries these bytes as text: UTF-8 of #x9, #xA, #xD, #x20-#xD7FF, #xE000-#xFFFD, #x10000-#x10FFFF

@@ -20,14 +20,14 @@ use crate::inspect::Retention;
 use crate::pipeline::Timing;
 use crate::queue::sqs::SqsSettings;
 
-/// How long SQS FIFO remembers a deduplication id (SQS developer guide, "Exactly-once processing").
+/// The deduplication window of SQS FIFO (SQS developer guide, "Exactly-once processing").
 const SQS_WINDOW: Duration = Duration::from_secs(300);
 
 /// In how many of its messages an SQS FIFO queue looks for groups that are free (SQS developer guide, "FIFO queue
 /// quotas").
 const SQS_LOOKS_AT: u64 = 120_000;
 
-/// What SQS can keep a message for at most, in a queue or a dead-letter queue (SQS quotas, message retention).
+/// The longest retention of an SQS queue or dead-letter queue (SQS quotas, message retention).
 const SQS_MOST: Duration = Duration::from_hours(14 * 24);
 
 /// The queue that accepted events go to.
@@ -39,7 +39,7 @@ pub(crate) struct Queue {
     pub kind: QueueKind,
     /// The directory of an embedded queue whose store is not embedded. Default `"data"`.
     pub path: Option<PathBuf>,
-    /// How long the queue remembers a deduplication id. Default `"300s"`, which is SQS FIFO's.
+    /// The time for which the queue remembers a deduplication id. Default `"300s"`, which is SQS FIFO's.
     pub window: Time,
     /// The largest message, body and attributes. Default `"1MiB"`. An event whose message would be larger is
     /// answered 413.
@@ -73,15 +73,15 @@ impl Default for Queue {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct EmbeddedQueue {
-    /// How long a message is kept that no consumer deletes. Default `"14days"`, which is the most. It is deleted then,
+    /// The lifetime of a message that no consumer deletes. Default `"14days"`, which is the most. It is deleted then,
     /// with an error in the log. Nothing is deleted before a consumer has come for the first time, and no message before it
     /// could be taken for all of that time since the gateway's start.
     pub retention: Time,
     /// The same for the dead-letter queue, counted from a message's arrival there. Default `"14days"`.
     pub dead_letter_retention: Time,
-    /// How often a message is received before it is moved to the dead-letter queue. Default 5.
+    /// The number of receives after which a message is moved to the dead-letter queue. Default 5.
     pub max_receives: u32,
-    /// How long a received message is hidden from others, where the consumer does not say. Default `"30s"`, at most 12
+    /// The time that a received message stays hidden, unless the consumer names one. Default `"30s"`, at most 12
     /// hours.
     pub visibility: Time,
 }
@@ -132,10 +132,10 @@ impl Default for Listen {
 pub(crate) struct Sqs {
     /// The queue's URL. Required. A FIFO queue, so it ends in `.fifo`.
     pub url: Option<String>,
-    /// How long a batch waits to be filled while others are on their way. Default `"2ms"`. Longer makes fewer
+    /// The time that a batch waits to be filled while others are on their way. Default `"2ms"`. Longer makes fewer
     /// requests, which are what SQS charges for.
     pub linger: Time,
-    /// How many batches may be on their way at once. Default 64.
+    /// The most batches on their way at once. Default 64.
     pub batches: usize,
 }
 
@@ -153,17 +153,17 @@ impl Default for Sqs {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Pressure {
-    /// How many messages the queue may hold, in flight and delayed ones included. Default 100000. From here on
+    /// The most messages in the queue, in flight and delayed ones included. Default 100000. From here on
     /// every new event is answered 429, until half of the way to `low_water` is worked off.
     pub high_water: u64,
     /// From how many messages on tenants above their fair share of the accepted events are answered 429.
     /// Default: four fifths of `high_water`.
     pub low_water: Option<u64>,
-    /// How often the queue's depth is read. Default `"5s"`. A reading six times as old counts no more.
+    /// The time between readings of the queue's depth. Default `"5s"`. A reading six times as old counts no more.
     pub poll: Time,
-    /// How many events may be at work in this process. Default 10000. More are answered 429.
+    /// The most events at work in this process. Default 10000. More are answered 429.
     pub max_running: usize,
-    /// How long sending may take, on average, before it counts as between the marks. Default `"1s"`.
+    /// The average time of a send above which the queue counts as between the marks. Default `"1s"`.
     pub slow_send: Time,
 }
 

@@ -1,4 +1,4 @@
-//! What the gateway is to do: plain values, made of what the operator wrote.
+//! The gateway's settings: plain values, made of the operator's configuration.
 //!
 //! Paths are absolute or start at the working directory, times are durations, and what must hold between them holds.
 
@@ -24,10 +24,10 @@ use crate::{http, plugin, pressure};
 pub use super::queue::QueueSettings;
 pub use super::store::{RedisServers, StoreSettings};
 
-/// How old, and how far ahead, a signature may be unless the source or its plugin says otherwise.
+/// The default for a signature's `max_age` and `max_future`.
 pub(super) const TOLERANCE: Duration = Duration::from_mins(5);
 
-/// What the gateway is to do.
+/// The settings of one gateway.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Where providers call.
@@ -40,17 +40,17 @@ pub struct Settings {
     pub admin_token: Option<SecretRef>,
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
-    /// What a connection may cost.
+    /// The limits of connections and requests.
     pub http: http::Limits,
-    /// How long to serve on after SIGTERM.
+    /// The time that the gateway serves on after SIGTERM.
     pub drain_delay: Duration,
     /// Where the plugins are.
     pub plugin_directory: PathBuf,
     /// The digests that plugins' files must have.
     pub pins: Pins,
-    /// How often files are looked at for changes; `None` where never.
+    /// The time between looks for changed files; `None` if the gateway never looks.
     pub watch: Option<Duration>,
-    /// What a plugin may cost, and where compiled ones are kept.
+    /// The limits of a plugin, and the directory of compiled ones.
     pub plugin: plugin::Limits,
     /// The claim store and the queue.
     pub backend: BackendSettings,
@@ -58,11 +58,11 @@ pub struct Settings {
     pub pressure: pressure::Limits,
     /// The listener for consumers of the embedded queue, if any.
     pub consumers: Option<ConsumerSettings>,
-    /// How keys are fetched.
+    /// The settings for keys by URL.
     pub fetch: FetchSettings,
     /// Where a stand-in for AWS is.
     pub aws_endpoint: Option<String>,
-    /// How long events are remembered, where that does not follow the queue.
+    /// The lifetime of claims; `None` follows the queue.
     pub claim_ttl: Option<Duration>,
     /// The bounds on time, the window among them.
     pub timing: Timing,
@@ -100,7 +100,7 @@ impl Settings {
     }
 }
 
-/// How keys and certificates are fetched from providers.
+/// The settings for fetching keys and certificates from providers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FetchSettings {
     /// The authorities that are trusted; none takes the system's.
@@ -116,7 +116,7 @@ pub struct BackendSettings {
     pub store: StoreSettings,
     /// The queue.
     pub queue: QueueSettings,
-    /// How long an embedded queue keeps and hides messages.
+    /// The retention and visibility of an embedded queue's messages.
     pub policy: Policy,
 }
 
@@ -151,7 +151,7 @@ pub struct SourceSettings {
     pub plugin: String,
     /// Where the active values of its secrets are.
     pub secrets: BTreeMap<String, Vec<SecretRef>>,
-    /// How they become keys, where not as the plugin says.
+    /// The forms of the secrets' keys, where they differ from the plugin's.
     pub key_forms: BTreeMap<String, KeyForm>,
     /// The URL that the provider is told to call.
     pub public_url: Option<String>,
@@ -159,35 +159,35 @@ pub struct SourceSettings {
     pub options: BTreeMap<String, String>,
     /// The hosts that keys may be fetched from.
     pub key_hosts: Vec<HostPattern>,
-    /// Whether the answer to a handshake may hold a MAC.
+    /// True if the answer to a handshake may hold a MAC.
     pub sign_challenges: bool,
-    /// What stays in order.
+    /// The scope within which events stay in order.
     pub ordering: Ordering,
-    /// What of a coded body is signed; `None` leaves it to the plugin.
+    /// The signed form of a coded body; `None` leaves it to the plugin.
     pub signed_body: Option<SignedBody>,
-    /// How old a signature may be; `None` leaves it to the plugin.
+    /// The greatest age of a signature; `None` leaves it to the plugin.
     pub max_age: Option<Duration>,
-    /// How far ahead a signature may be.
+    /// The most that a signature's time may be ahead.
     pub max_future: Duration,
-    /// What to do with an event without an id; none leaves it to the plugin.
+    /// The policy for an event without an id; `None` leaves it to the plugin.
     pub no_event_id: Option<NoEventId>,
-    /// What another content under a known id is; none leaves it to the plugin.
+    /// The policy for another content under a known id; `None` leaves it to the plugin.
     pub same_id_other_body: Option<SameId>,
-    /// What a delivery is that equals an earlier one; none leaves it to the plugin.
+    /// The policy for a delivery that equals an earlier one; `None` leaves it to the plugin.
     pub repeat: Option<Repeat>,
-    /// What to do about an owner at work; none leaves it to the plugin.
+    /// The policy for an event whose owner is at work; `None` leaves it to the plugin.
     pub in_flight: Option<InFlightPolicy>,
-    /// What to do while the claim store is out of reach.
+    /// The policy while the claim store is out of reach.
     pub claim_outage: ClaimOutage,
-    /// Whether a late delivery of an accepted event asks for one more message.
+    /// True if a late delivery of an accepted event asks for one more message.
     pub redelivery: bool,
-    /// How late; none leaves it to the default.
+    /// The time after which a delivery is late; `None` takes the default.
     pub redelivery_after: Option<Duration>,
-    /// How long an event is remembered; none follows the queue and the provider.
+    /// The lifetime of a claim; `None` follows the queue and the provider.
     pub claim_ttl: Option<Duration>,
-    /// How long an event known by its content is remembered; none follows the provider.
+    /// The lifetime of the claim of an event known by its content; `None` follows the provider.
     pub content_ttl: Option<Duration>,
-    /// Whether short keys are taken.
+    /// True if short keys are taken.
     pub allow_weak_key: bool,
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct Store {
     pub kind: StoreKind,
     /// The directory of the embedded database. Default `"data"`. For `kind = "embedded"` only.
     pub path: Option<PathBuf>,
-    /// How long an event is remembered, so that its deliveries are duplicates: a duration, or `"auto"`
+    /// The time for which an event is remembered, so that its deliveries are duplicates: a duration, or `"auto"`
     /// (default): a day longer than the queue and its dead-letter queue keep messages, 15 days for a queue in memory;
     /// and a day longer than the provider goes on retrying.
     pub claim_ttl: Ttl,
@@ -64,7 +64,7 @@ pub(crate) struct Redis {
     /// Where they are, as `"redis://HOST:PORT"`, or `"rediss://HOST:PORT"` for TLS: the server, or some of the
     /// cluster's, or the sentinels. Required.
     pub nodes: Vec<String>,
-    /// Whether they are a cluster. Default `false`.
+    /// `true` if the nodes are a cluster. Default `false`.
     pub cluster: bool,
     /// The name by which sentinels know the primary: the nodes are sentinels then.
     pub sentinel_master: Option<String>,
@@ -76,16 +76,16 @@ pub(crate) struct Redis {
     pub password: Option<SecretRef>,
     /// The certificate authorities that TLS trusts, as PEM. Default: the system's.
     pub certificate_authorities: Option<PathBuf>,
-    /// Whether a server is put up with that may evict claims when its memory is full. Default `false`: such a
+    /// `true` accepts a server that may evict claims when its memory is full. Default `false`: such a
     /// server is refused.
     pub allow_eviction: bool,
-    /// Whether a server is refused that does not log its writes (AOF). Default `false`: it is warned of.
+    /// `true` refuses a server that does not log its writes (AOF). Default `false`: it is warned of.
     pub require_persistence: bool,
-    /// How many replicas have to confirm that an event is settled. Where fewer do within half a second, it counts as
+    /// The number of replicas that have to confirm a settled event. Where fewer do within half a second, it counts as
     /// settled all the same, and `hookgate_unreplicated` counts it. Default 0: none, and a failover may forget the newest
     /// claims.
     pub wait_replicas: u32,
-    /// What every key begins with. Default `"hookgate:"`.
+    /// The beginning of every key. Default `"hookgate:"`.
     pub key_prefix: String,
 }
 

@@ -16,7 +16,7 @@ use crate::plugin::{Fault, misconfigured};
 use crate::telemetry::{Step, target};
 use crate::tenants::{Ready, Source};
 
-/// How many keys by URL one delivery may have fetched.
+/// The most keys by URL that are fetched for one delivery.
 const MAX_FETCHES: u32 = 3;
 
 impl<B: Backend> Gateway<B> {

@@ -25,7 +25,7 @@ use crate::store::{Claim, Content};
 use crate::telemetry::target;
 use crate::tenants::{IdentityRules, NoEventId, Ready, Repeat, SameId, Source};
 
-/// What a delivery is to an event that was accepted before.
+/// The relation of a delivery to an event that was accepted before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Known {
     /// A copy.

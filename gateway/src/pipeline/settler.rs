@@ -26,16 +26,16 @@ const MOST: usize = 16_384;
 /// Settlements tried at once, so that an outage's worth of them is through soon after it.
 const AT_ONCE: usize = 16;
 
-/// How long all settlements wait at most while the gateway drains.
+/// The longest that settlements wait while the gateway drains.
 pub(super) const DRAIN: Duration = Duration::from_secs(30);
 
 /// The settlements that wait, by claim key.
 #[derive(Default)]
 pub(super) struct Unsettled {
     table: DashMap<String, Waiting>,
-    /// Whether a task tries them.
+    /// True while a task retries the settlements.
     is_tried: AtomicBool,
-    /// Whether the gateway drains.
+    /// True once the gateway drains.
     pub(super) drains: AtomicBool,
 }
 

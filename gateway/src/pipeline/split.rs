@@ -36,9 +36,9 @@ enum Unclaimed {
 
 /// A message that the queue did not confirm.
 struct Unsent {
-    /// What the sender is told.
+    /// The outcome for the sender.
     outcome: Outcome,
-    /// Whether every attempt was certainly without effect.
+    /// True if every attempt was certainly without effect.
     definite: bool,
 }
 
@@ -70,7 +70,7 @@ impl<B: Backend> Gateway<B> {
                 failpoint::here(failpoint::BEFORE_SETTLE);
                 let claim = self.accepted_claim(&work, &grant, lease.token);
                 let source = Arc::clone(&work.source);
-                // What was sent without a claim is known by its id, and by the key that it was sent under.
+                // An event sent without a claim is known by its id, and by the key that it was sent under.
                 let distinct =
                     (work.key.claim_key() != lease.key).then(|| work.key.claim_key().to_owned());
                 // The body and its share of the budget: settling may take as long as an outage.
@@ -185,7 +185,7 @@ impl<B: Backend> Gateway<B> {
         let gives_up = work.waits_until(work.source.policy.claim_outage == ClaimOutage::Forward);
         let mut request = work.claim_request(queue);
         let mut pause = Backoff::new(self.timing.backoff);
-        // What was found to be accepted, and asked for once more.
+        // The accepted claim of an event that this delivery asked to send once more.
         let mut reopened: Option<Box<Claim>> = None;
         loop {
             // The lease counts from before its claim is sent; a call that is sent again starts it anew.
@@ -375,7 +375,7 @@ impl<B: Backend> Gateway<B> {
             Release::EndLease
         };
         let released = store.release(&lease.key, lease.token, how);
-        // What is not released lapses by itself.
+        // A claim that is not released lapses by itself.
         let _ = timeout(self.timing.claim_timeout, released).await;
     }
 }

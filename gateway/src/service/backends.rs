@@ -80,7 +80,7 @@ pub(crate) enum OpenError {
     NoQueue,
 }
 
-/// What a look at the live backends found, with the section of the configuration that each is about.
+/// The findings about the live backends, each with the section of the configuration that it is about.
 pub(crate) struct Look {
     pub(crate) findings: Vec<(&'static str, Finding)>,
     pub(crate) queue: Option<QueueFacts>,

@@ -20,7 +20,7 @@ use crate::http::sqs::{AccessKeys, Sqs};
 use crate::http::{self, Limits, ListenError};
 use crate::telemetry::SharedTelemetry;
 
-/// What is needed of consumers before anything listens.
+/// The address, access keys and certificate of the consumers' listener, before it is opened.
 #[derive(Default)]
 pub(super) struct Consumers {
     address: Option<SocketAddr>,

@@ -1,4 +1,4 @@
-//! What is looked at again and again while the gateway serves: the queue's depth and retention, whether the
+//! The watch over the backends while the gateway serves: the queue's depth and retention, whether the
 //! backends can be reached, and their clocks.
 //!
 //! A claim TTL found too short later, or a backend that fails, is told loudly, but the gateway stays ready: the
@@ -22,7 +22,7 @@ use crate::pipeline::{Gateway, QueueLimits};
 use crate::readiness::{Readiness, Troubles};
 use crate::telemetry::target;
 
-/// How often the backends are looked at as a whole.
+/// The time between full inspections of the backends.
 const CHECK: Duration = Duration::from_secs(60);
 
 /// The same while they cannot be reached.
@@ -70,9 +70,9 @@ pub(super) struct Monitor {
     live: Arc<ArcSwap<Live>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
-    /// Whether both backends could be used at some time.
+    /// True if both backends could be used at some time.
     was_usable: AtomicBool,
-    /// What could not be used at the last look.
+    /// The errors of the last inspection.
     out_of_reach: Mutex<Vec<String>>,
 }
 

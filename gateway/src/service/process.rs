@@ -1,4 +1,4 @@
-//! What this process asks of the system it runs on.
+//! The process's own limits: core dumps and open files.
 
 #[cfg(target_os = "linux")]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};

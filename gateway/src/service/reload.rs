@@ -30,10 +30,10 @@ use files::Files;
 /// For how long files must not have changed before they are taken: long for who is still writing them.
 const SETTLED: Duration = Duration::from_millis(500);
 
-/// How often a switched-off watch is looked after.
+/// The pause of a watch that is switched off.
 const NEVER: Duration = Duration::from_hours(24);
 
-/// What swaps it.
+/// The watcher that swaps a running gateway's configuration.
 pub(super) struct Reload {
     file: PathBuf,
     sandbox: Arc<Sandbox>,
@@ -43,12 +43,12 @@ pub(super) struct Reload {
     tried: Mutex<Tried>,
 }
 
-/// What was tried last, be it taken or refused.
+/// The last attempt, taken or refused.
 #[derive(Clone)]
 struct Tried {
-    /// What was in the files.
+    /// The files' contents at that attempt.
     files: Files,
-    /// What says which files those are.
+    /// The settings that name those files.
     settings: Arc<Settings>,
 }
 
@@ -206,7 +206,7 @@ impl Reload {
 struct Change<'a> {
     before: &'a Registry,
     sources_before: &'a Tenants,
-    /// What is told once the change is taken.
+    /// The warnings to log once the change is taken.
     warnings: Problems,
 }
 
@@ -224,7 +224,7 @@ impl Policy for Change<'_> {
             {
                 Err(found.to_string())
             }
-            // What the file's warnings are was told at the start, and `check` tells it.
+            // The start has logged the file's warnings, and `check` prints them.
             Stage::Configuration
             | Stage::Tls
             | Stage::AdminToken
@@ -237,7 +237,7 @@ impl Policy for Change<'_> {
                 self.warnings.extend(found);
                 Ok(())
             }
-            // Whether one is new, the sources themselves tell.
+            // `judge_sources` finds out which mistakes are new.
             Stage::Sources => {
                 self.warnings.extend(found);
                 Ok(())
@@ -286,7 +286,7 @@ fn compilers() -> Option<rayon::ThreadPool> {
     built.ok()
 }
 
-/// How much less of a core than others a compiling thread gets where it is contended: a tenth.
+/// The niceness of a compiling thread: it gets a tenth of a contended core.
 const GIVES_WAY: i32 = 10;
 
 fn of_cores(cores: usize) -> usize {
@@ -297,7 +297,7 @@ fn of_cores(cores: usize) -> usize {
 fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
     let was = |file: &&Refused| {
         let same = |old: &Refused| old.path == file.path && old.digest == file.digest;
-        // What is no file at all is warned of: it cannot be half of a change that is being made.
+        // An entry that is no file only gets a warning: it cannot be half of a change that is being made.
         !file.is_no_file() && !before.refused.iter().any(same)
     };
     now.refused

@@ -21,10 +21,10 @@ use crate::plugin::{Sandbox, SandboxError};
 use crate::telemetry::SharedTelemetry;
 use crate::tenants::Tenants;
 
-/// What a stage was about.
+/// A stage of the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// What the file says by itself.
+    /// The file by itself.
     Configuration,
     /// The certificate and its key.
     Tls,
@@ -34,15 +34,15 @@ pub(super) enum Stage {
     Consumers,
     /// The plugins' files.
     Plugins,
-    /// What keys by URL are fetched with.
+    /// The fetcher of keys by URL.
     Keys,
     /// Sources, their secrets and options, each tried out with its sample.
     Sources,
 }
 
-/// What becomes of the problems that the stages find.
+/// The judge of the problems that the stages find: one each for serve, check and reload.
 pub(super) trait Policy {
-    /// What ends the start.
+    /// The error that ends the start.
     type Refusal;
 
     /// Judges what a stage found. A refusal ends the start.
@@ -70,7 +70,7 @@ pub(super) trait Policy {
     }
 }
 
-/// What the stages are given.
+/// The inputs of the stages, beside the file.
 pub(super) struct Given<'a> {
     /// Time.
     pub clock: &'a SharedClock,
@@ -82,19 +82,19 @@ pub(super) struct Given<'a> {
 
 /// A gateway's parts, but for backends and listeners.
 pub(super) struct Parts {
-    /// What was configured.
+    /// The configuration.
     pub loaded: Loaded,
-    /// What terminates TLS.
+    /// The TLS acceptor of the listener for providers.
     pub tls: Option<TlsAcceptor>,
-    /// What the admin listener wants of who asks it.
+    /// The token that the admin listener demands.
     pub admin_token: Option<Key>,
-    /// What is needed to listen for consumers.
+    /// The consumers' listener, not opened yet.
     pub consumers: Consumers,
-    /// What compiles and runs plugins.
+    /// The sandbox that compiles and runs plugins.
     pub sandbox: Arc<Sandbox>,
     /// The plugins.
     pub registry: Registry,
-    /// What fetches keys by URL.
+    /// The fetcher of keys by URL.
     pub keys: Option<Arc<Keys>>,
     /// The sources; `None` if it is not known which plugins there are.
     pub tenants: Option<Tenants>,
