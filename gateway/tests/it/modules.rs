@@ -41,7 +41,14 @@ fn each_file(at: &Path, call: &mut impl FnMut(&Path, &str)) {
 /// Returns the paths that a module's code begins with `crate::` or `super::`, from the crate's root.
 fn paths(module: &str, code: &str) -> Vec<String> {
     let parent = module.trim_end_matches(|c| c != ':');
-    let code = code.replace("super::", &format!("crate::{parent}"));
+    // Within an inline module, `super` is the file's own module.
+    let is_inline = |line: &str| line.contains("mod ") && line.ends_with(" {");
+    let inline = code
+        .lines()
+        .find(|line| is_inline(line))
+        .and_then(|line| code.find(line));
+    let (outer, inner) = code.split_at(inline.unwrap_or(code.len()));
+    let code = outer.replace("super::", &format!("crate::{parent}")) + inner;
     let ends = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
     let mut paths = Vec::new();
     for text in code.split("crate::").skip(1) {
@@ -68,7 +75,8 @@ fn imports() -> BTreeSet<(String, String)> {
             }
         }
     });
-    imports.retain(|(_, to)| modules.contains(to));
+    // A part may take its parent's items; the crate's root has none to give.
+    imports.retain(|(_, to)| modules.contains(to) || !(to.is_empty() || to.contains("::")));
     assert!(imports.contains(&("cli".into(), "service".into())));
     imports
 }
@@ -81,6 +89,12 @@ fn modules_take_only_from_those_below_them() {
             .get(of)
             .unwrap_or_else(|| panic!("`{of}` is in no layer of lib.rs"))
     };
+    let declared = include_str!("../../src/lib.rs").lines();
+    for (_, module) in declared.filter_map(|line| line.strip_suffix(';')?.split_once("mod ")) {
+        if module != "testing" {
+            layer(module);
+        }
+    }
     let mut wrong = imports();
     wrong.retain(|(from, to)| !from.contains("::") && layer(from) <= layer(to));
     assert!(
