@@ -5,7 +5,7 @@
 //! this file checks one field against another; that is `validate`'s, and what needs plugins or secrets is
 //! [`sources`]'. Adapters never see these types, only the plain settings that come of them.
 //!
-//! `[store]`, `[queue]` and `[aws]` have a file each, with their settings: a new kind of backend is added in one place.
+//! `[store]`, `[queue]` and `[aws]` have a file each, with their settings: a kind of backend is configured in one place.
 
 pub mod admin;
 mod aws;
