@@ -157,11 +157,20 @@ impl Loaded {
                     let what = format!("{place} is odd: {oddity}");
                     problems.add(Problem::warning(path.clone(), what));
                 }
-                let secret = AccessSecret::new(value.expose());
+                let secret = str::from_utf8(value.expose())
+                    .ok()
+                    .map(AccessSecret::new)
+                    .transpose();
                 secret.map_err(|error| format!("{place}: {error}"))
             });
             match secret {
-                Ok(secret) => drop(keys.insert(id.clone(), secret)),
+                Ok(Some(secret)) => drop(keys.insert(id.clone(), secret)),
+                Ok(None) => {
+                    let what = format!(
+                        "{place} is not text, so no SDK signs with it: this key is left out"
+                    );
+                    problems.add(Problem::warning(path, what).hint("save it as UTF-8"));
+                }
                 Err(what) => problems.add(Problem::error(path, what)),
             }
         }

@@ -1,19 +1,17 @@
-//! AWS Signature Version 4: whether a signature fits a secret, a day, a region and a service.
-//!
-//! What is signed is made elsewhere; here are only keys. The signing key is derived anew for each request, four HMACs,
-//! so that none is kept beside its secret.
+//! AWS Signature Version 4: a request is signed again by the signer of AWS's own SDK, and the signatures are compared.
 
 use std::fmt;
+use std::time::SystemTime;
 
-use data_encoding::HEXLOWER;
-use zeroize::Zeroizing;
+use aws_sdk_sqs::config::Credentials;
+use aws_sigv4::http_request::{SignableRequest, SigningSettings, sign};
+use aws_sigv4::sign::v4::SigningParams;
+use aws_smithy_runtime_api::client::identity::Identity;
 
-use super::{Hash, Key, KeyError, KeyForm, MIN_KEY, Mac, Piece, sign, verify_mac};
-
-const HMAC: Mac = Mac::Hmac(Hash::Sha256);
+use super::{KeyError, MIN_KEY, equal};
 
 /// The secret of an access key.
-pub struct AccessSecret(Key);
+pub struct AccessSecret(Identity);
 
 impl fmt::Debug for AccessSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -21,11 +19,11 @@ impl fmt::Debug for AccessSecret {
     }
 }
 
-/// What a signing key is derived for.
+/// The time and place that a request was signed for.
 #[derive(Debug, Clone, Copy)]
 pub struct Scope<'a> {
-    /// The day, as `20231114`.
-    pub day: &'a str,
+    /// The moment.
+    pub time: SystemTime,
     /// The region.
     pub region: &'a str,
     /// The service.
@@ -34,86 +32,91 @@ pub struct Scope<'a> {
 
 impl AccessSecret {
     /// Takes a secret of at least [`MIN_KEY`] bytes.
-    pub fn new(secret: &[u8]) -> Result<Self, KeyError> {
-        if secret.is_empty() {
-            return Err(KeyError::Empty);
+    pub fn new(secret: &str) -> Result<Self, KeyError> {
+        match secret.len() {
+            0 => Err(KeyError::Empty),
+            length @ 1..MIN_KEY => Err(KeyError::TooShort { length }),
+            // A key's id is not part of what is signed.
+            _ => Ok(Self(
+                Credentials::new("", secret, None, None, "hookgate").into(),
+            )),
         }
-        if secret.len() < MIN_KEY {
-            let length = secret.len();
-            return Err(KeyError::TooShort { length });
-        }
-        let mut prefixed = Zeroizing::new(Vec::with_capacity(4 + secret.len()));
-        prefixed.extend_from_slice(b"AWS4");
-        prefixed.extend_from_slice(secret);
-        Key::decode(KeyForm::Raw, &prefixed, false).map(Self)
     }
 
-    fn signing_key(&self, scope: Scope<'_>) -> Option<Key> {
-        let [day, region, service] = [scope.day, scope.region, scope.service].map(derive_with);
-        let first = day(&self.0)?;
-        let second = region(&first)?;
-        let third = service(&second)?;
-        derive_with("aws4_request")(&third)
-    }
-
-    /// Returns whether the signature, in hexadecimal, is this secret's of this text. Takes a time that tells nothing.
-    pub fn verifies(&self, scope: Scope<'_>, to_sign: &[u8], signature: &str) -> bool {
-        let signature = HEXLOWER.decode(signature.as_bytes());
-        let (Ok(signature), Some(key)) = (signature, self.signing_key(scope)) else {
-            return false;
-        };
-        let message = [Piece::Bytes(to_sign)];
-        verify_mac(HMAC, std::slice::from_ref(&key), &message, &signature).is_some()
-    }
-
-    /// Signs a text, as a consumer does. Verification never takes this way.
-    pub fn sign(&self, scope: Scope<'_>, to_sign: &[u8]) -> String {
-        let key = self.signing_key(scope);
-        let signed = key.map(|key| sign(HMAC, &key, &[Piece::Bytes(to_sign)]));
-        HEXLOWER.encode(&signed.unwrap_or_default())
-    }
-}
-
-/// Returns the next key of the chain.
-fn derive_with(part: &str) -> impl Fn(&Key) -> Option<Key> + '_ {
-    move |key| {
-        let next = Zeroizing::new(sign(HMAC, key, &[Piece::Bytes(part.as_bytes())]));
-        Key::decode(KeyForm::Raw, &next, true).ok()
+    /// Returns whether this secret made the signature, in constant time. The request has its signed headers alone.
+    pub fn verifies(
+        &self,
+        scope: Scope<'_>,
+        request: SignableRequest<'_>,
+        signature: &str,
+    ) -> bool {
+        let mut settings = SigningSettings::default();
+        // Other SDKs sign headers that this one leaves out.
+        settings.excluded_headers = None;
+        let parameters = SigningParams::builder()
+            .identity(&self.0)
+            .time(scope.time)
+            .region(scope.region)
+            .name(scope.service)
+            .settings(settings)
+            .build();
+        let signed = parameters
+            .ok()
+            .and_then(|parameters| sign(request, &parameters.into()).ok());
+        signed.is_some_and(|signed| equal(signed.signature().as_bytes(), signature.as_bytes()))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use aws_sigv4::http_request::SignableBody;
+
     use super::*;
 
-    /// The example of "Authenticating Requests (AWS Signature Version 4)": the service's own documentation.
+    /// The example of "Signature Version 4 signing process" in the AWS General Reference.
     #[test]
-    fn the_documented_example_is_signed_as_documented() {
-        let secret = AccessSecret::new(b"wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY").unwrap();
-        let scope = Scope {
-            day: "20150830",
-            region: "us-east-1",
-            service: "iam",
+    fn the_documented_example_is_verified() {
+        let secret = AccessSecret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY").unwrap();
+        let verifies = |region, body, signature| {
+            let time = humantime::parse_rfc3339("2015-08-30T12:36:00Z").unwrap();
+            let headers = [
+                (
+                    "content-type",
+                    "application/x-www-form-urlencoded; charset=utf-8",
+                ),
+                ("host", "iam.amazonaws.com"),
+            ];
+            let target = "/?Action=ListUsers&Version=2010-05-08";
+            let request = SignableRequest::new(
+                "GET",
+                target,
+                headers.into_iter(),
+                SignableBody::Bytes(body),
+            );
+            secret.verifies(
+                Scope {
+                    time,
+                    region,
+                    service: "iam",
+                },
+                request.unwrap(),
+                signature,
+            )
         };
-        let to_sign = b"AWS4-HMAC-SHA256\n20150830T123600Z\n20150830/us-east-1/iam/aws4_request\n\
-            f536975d06c0309214f805bb90ccff089219ecd68b2577efef23edd43b7e1a59";
         let signature = "5d672d79c15b13162d9279b0855cfba6789a8edb4c82c400e06b5924a6f2b5d7";
-        assert_eq!(secret.sign(scope, to_sign), signature);
-        assert!(secret.verifies(scope, to_sign, signature));
-        assert!(!secret.verifies(scope, &to_sign[1..], signature));
-        assert!(!secret.verifies(scope, to_sign, &signature[2..]));
-        let other = Scope {
-            day: "20150831",
-            ..scope
-        };
-        assert!(!secret.verifies(other, to_sign, signature));
+        assert!(verifies("us-east-1", b"", signature));
+        assert!(!verifies("us-east-2", b"", signature));
+        assert!(!verifies("us-east-1", b"{}", signature));
+        assert!(!verifies("us-east-1", b"", &signature[2..]));
     }
 
     #[test]
     fn a_short_secret_is_refused_and_none_is_shown() {
-        assert!(AccessSecret::new(b"").is_err());
-        assert!(AccessSecret::new(b"0123456789abcde").is_err());
-        let secret = AccessSecret::new(b"0123456789abcdef").unwrap();
+        assert!(AccessSecret::new("").is_err());
+        assert!(AccessSecret::new("0123456789abcde").is_err());
+        let secret = AccessSecret::new("0123456789abcdef").unwrap();
         assert_eq!(format!("{secret:?}"), "AccessSecret(withheld)");
+        // The signer's trace lines show this.
+        assert!(!format!("{:?}", secret.0).contains("0123456789"));
     }
 }

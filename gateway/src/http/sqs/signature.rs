@@ -1,25 +1,27 @@
 //! Who asks: AWS Signature Version 4 of a request, verified against the access keys.
 //!
-//! What is signed is made here as the signer made it (AWS General Reference, "Create a signed AWS API request"); the
-//! key is `crypto`'s. The body always counts with its own digest, and the operation's header has to be signed.
+//! This file reads the `Authorization` header and picks what it says was signed; `crypto` signs that again. The body always
+//! counts with its own digest, and the operation's header has to be signed.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::time::{Duration, UNIX_EPOCH};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use data_encoding::HEXLOWER;
+use aws_sigv4::http_request::{SignableBody, SignableRequest};
+use http::header;
 use http::request::Parts;
-use http::{HeaderMap, header};
+use http::uri::{Authority, PathAndQuery};
 
 use super::refusal::Refusal;
-use crate::crypto::sha256;
 use crate::crypto::sigv4::{AccessSecret, Scope};
 
 /// The access keys by their ids.
 pub type AccessKeys = BTreeMap<String, AccessSecret>;
 
 /// How far a signature's time may be from this clock (AWS General Reference: within 5 minutes).
-const SKEW_MS: u64 = 5 * 60 * 1000;
+const SKEW: Duration = Duration::from_mins(5);
+
+/// The longest path and query. SDKs send `/`; the signer panics on a query that is too long once it is encoded.
+const MAX_TARGET: usize = 2048;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
@@ -93,7 +95,13 @@ pub(super) fn verify(
     now: u64,
 ) -> Result<Signer, Refusal> {
     let authorization = Authorization::of(head)?;
-    let signed: Vec<&str> = authorization.signed.split(';').collect();
+    if !head.headers.contains_key("x-amz-target") {
+        return Err(Refusal::incomplete_signature(
+            "The request has no 'x-amz-target'. These queues speak AWS JSON 1.0, not the older query protocol: upgrade the SDK \
+             or the AWS CLI.",
+        ));
+    }
+    let signed: BTreeSet<&str> = authorization.signed.split(';').collect();
     for name in ALWAYS_SIGNED {
         if !signed.contains(&name) {
             let message = format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");
@@ -104,13 +112,13 @@ pub(super) fn verify(
         let message = "Credential should be scoped to correct service: 'sqs'.";
         return Err(Refusal::incomplete_signature(message));
     }
-    let date = value(&head.headers, "x-amz-date");
-    let signed_at = milliseconds(&date).ok_or_else(|| {
+    let date = text(head, "x-amz-date").unwrap_or_default();
+    let time = moment(date).ok_or_else(|| {
         Refusal::incomplete_signature(
             "Date must be in ISO-8601 'basic format', as 20231114T221320Z.",
         )
     })?;
-    if !date.starts_with(authorization.day) {
+    if date[..8] != *authorization.day {
         let message =
             "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date.";
         return Err(Refusal::incomplete_signature(message));
@@ -122,25 +130,23 @@ pub(super) fn verify(
     if head.headers.contains_key("x-amz-security-token") {
         return Err(Refusal::unknown_key());
     }
-    if signed_at.abs_diff(now) > SKEW_MS {
-        return Err(Refusal::skewed(&date, signed_at < now));
+    let now = UNIX_EPOCH + Duration::from_millis(now);
+    if time + SKEW < now || now + SKEW < time {
+        return Err(Refusal::skewed(date, time < now));
     }
-    let (day, region, service) = (
-        authorization.day,
-        authorization.region,
-        authorization.service,
-    );
-    let request = sha256(canonical(head, &signed, body).as_bytes());
-    let to_sign = format!(
-        "{ALGORITHM}\n{date}\n{day}/{region}/{service}/aws4_request\n{}",
-        HEXLOWER.encode(&request)
-    );
+    let Authorization {
+        region,
+        service,
+        signature,
+        ..
+    } = authorization;
     let scope = Scope {
-        day,
+        time,
         region,
         service,
     };
-    if !secret.verifies(scope, to_sign.as_bytes(), authorization.signature) {
+    let request = signable(head, &signed, body);
+    if !request.is_some_and(|request| secret.verifies(scope, request, signature)) {
         return Err(Refusal::wrong_signature());
     }
     Ok(Signer {
@@ -149,77 +155,38 @@ pub(super) fn verify(
     })
 }
 
-/// Returns the request in the form that is signed.
-fn canonical(head: &Parts, signed: &[&str], body: &[u8]) -> String {
-    let mut text = format!("{}\n{}\n", head.method, path(head.uri.path()));
-    let mut query: Vec<(&str, &str)> = head
-        .uri
-        .query()
-        .into_iter()
-        .flat_map(|query| query.split('&'))
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .collect();
-    query.sort_unstable();
-    let pairs: Vec<String> = query
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    text += &pairs.join("&");
-    text.push('\n');
-    for name in signed {
-        let value = match *name {
-            "host" => host(head),
-            name => value(&head.headers, name),
-        };
-        // Writing into memory does not fail.
-        let _ = writeln!(text, "{name}:{value}");
+/// Returns the request with its signed headers alone, or `None` if the signer cannot take it.
+fn signable<'a>(
+    head: &'a Parts,
+    signed: &BTreeSet<&str>,
+    body: &'a [u8],
+) -> Option<SignableRequest<'a>> {
+    let mut headers = vec![("host", host(head))];
+    for (name, value) in &head.headers {
+        if name != header::HOST && signed.contains(name.as_str()) {
+            headers.push((name.as_str(), str::from_utf8(value.as_bytes()).ok()?));
+        }
     }
-    text.push('\n');
-    text += &signed.join(";");
-    text.push('\n');
-    text += &HEXLOWER.encode(&sha256(body));
-    text
+    let target = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
+    if !target.starts_with('/') || target.len() > MAX_TARGET {
+        return None;
+    }
+    let body = SignableBody::Bytes(body);
+    SignableRequest::new(head.method.as_str(), target, headers.into_iter(), body).ok()
 }
 
 /// Returns the name that the request was sent to. HTTP/2 has it in the place of a header.
-pub(super) fn host(head: &Parts) -> String {
-    let given = value(&head.headers, "host");
-    match head.uri.authority() {
-        Some(authority) if given.is_empty() => authority.as_str().to_owned(),
-        _ => given,
-    }
+pub(super) fn host(head: &Parts) -> &str {
+    let authority = head.uri.authority().map(Authority::as_str);
+    text(head, "host").or(authority).unwrap_or_default()
 }
 
-/// Returns all values of a header, as they are signed: trimmed, runs of spaces as one, with commas between them.
-fn value(headers: &HeaderMap, name: &str) -> String {
-    let values = headers.get_all(name).iter();
-    let values = values.map(|value| {
-        let text = String::from_utf8_lossy(value.as_bytes());
-        text.split(' ')
-            .filter(|word| !word.is_empty())
-            .collect::<Vec<_>>()
-            .join(" ")
-    });
-    values.collect::<Vec<_>>().join(",")
+fn text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
+    head.headers.get(name)?.to_str().ok()
 }
 
-/// Returns the path encoded once more, as every service but S3 has it signed.
-fn path(path: &str) -> String {
-    let mut text = String::with_capacity(path.len());
-    for byte in path.bytes() {
-        match byte {
-            b'/' | b'-' | b'.' | b'_' | b'~' => text.push(byte.into()),
-            _ if byte.is_ascii_alphanumeric() => text.push(byte.into()),
-            _ => {
-                let _ = write!(text, "%{byte:02X}");
-            }
-        }
-    }
-    text
-}
-
-/// Reads `20231114T221320Z`, as ms since 1970.
-fn milliseconds(date: &str) -> Option<u64> {
+/// Reads `20231114T221320Z`.
+fn moment(date: &str) -> Option<SystemTime> {
     let is_basic = date.len() == 16
         && date.bytes().enumerate().all(|(n, b)| match n {
             8 => b == b'T',
@@ -239,18 +206,19 @@ fn milliseconds(date: &str) -> Option<u64> {
         &time[2..4],
         &time[4..]
     );
-    let at = humantime::parse_rfc3339(&text).ok()?;
-    let since = at.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    u64::try_from(since.as_millis()).ok()
+    humantime::parse_rfc3339(&text).ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use aws_sigv4::sign::v4::{calculate_signature, generate_signing_key};
+    use data_encoding::HEXLOWER;
     use http::Request;
 
     use super::*;
+    use crate::crypto::sha256;
 
-    const SECRET: &[u8] = b"a-secret-of-some-length";
+    const SECRET: &str = "a-secret-of-some-length";
     /// 2023-11-14T22:13:20Z.
     const NOON: u64 = 1_700_000_000_000;
     const BODY: &[u8] = b"{}";
@@ -259,27 +227,27 @@ mod tests {
         [("worker".to_owned(), AccessSecret::new(SECRET).unwrap())].into()
     }
 
-    /// Returns a request that is signed as a consumer signs it.
-    fn signed(date: &str, secret: &[u8], id: &str) -> Parts {
-        let names = ["host", "x-amz-date", "x-amz-target"];
+    /// Returns a request that is signed as a consumer signs it, `user-agent` included.
+    fn signed(date: &str, secret: &str, id: &str) -> Parts {
+        let names = "host;user-agent;x-amz-date;x-amz-target";
         let request = Request::post("/")
             .header("host", "127.0.0.1:9324")
+            .header("user-agent", "sdk")
+            .header("via", "a proxy")
             .header("x-amz-date", date)
             .header("x-amz-target", "AmazonSQS.ListQueues");
         let mut head = request.body(()).unwrap().into_parts().0;
-        let request = HEXLOWER.encode(&sha256(canonical(&head, &names, BODY).as_bytes()));
-        let scope = Scope {
-            day: &date[..8],
-            region: "eu-west-1",
-            service: "sqs",
-        };
-        let of = format!("{}/eu-west-1/sqs/aws4_request", scope.day);
+        let request = format!(
+            "POST\n/\n\nhost:127.0.0.1:9324\nuser-agent:sdk\nx-amz-date:{date}\nx-amz-target:AmazonSQS.ListQueues\n\n{names}\n{}",
+            HEXLOWER.encode(&sha256(BODY))
+        );
+        let request = HEXLOWER.encode(&sha256(request.as_bytes()));
+        let of = format!("{}/eu-west-1/sqs/aws4_request", &date[..8]);
         let to_sign = format!("{ALGORITHM}\n{date}\n{of}\n{request}");
-        let signature = AccessSecret::new(secret).unwrap();
-        let signature = signature.sign(scope, to_sign.as_bytes());
+        let key = generate_signing_key(secret, moment(date).unwrap(), "eu-west-1", "sqs");
+        let signature = calculate_signature(key, to_sign.as_bytes());
         let authorization = format!(
-            "{ALGORITHM} Credential={id}/{of}, SignedHeaders={}, Signature={signature}",
-            names.join(";")
+            "{ALGORITHM} Credential={id}/{of}, SignedHeaders={names}, Signature={signature}"
         );
         let authorization = authorization.parse().unwrap();
         head.headers.insert("authorization", authorization);
@@ -298,7 +266,7 @@ mod tests {
         let good = signed("20231114T221320Z", SECRET, "worker");
         assert_eq!(code(&good, BODY), Ok("eu-west-1".into()));
         assert_eq!(code(&good, b"{ }"), Err("SignatureDoesNotMatch"));
-        let other = signed("20231114T221320Z", b"another-secret-of-length", "worker");
+        let other = signed("20231114T221320Z", "another-secret-of-length", "worker");
         assert_eq!(code(&other, BODY), Err("SignatureDoesNotMatch"));
         let unknown = signed("20231114T221320Z", SECRET, "nobody");
         assert_eq!(code(&unknown, BODY), Err("InvalidClientTokenId"));
@@ -312,6 +280,25 @@ mod tests {
         let target = "AmazonSQS.PurgeQueue".parse().unwrap();
         other.headers.insert("x-amz-target", target);
         assert_eq!(code(&other, BODY), Err("SignatureDoesNotMatch"));
+    }
+
+    #[test]
+    fn odd_targets_and_a_missing_host_are_refused_without_a_panic() {
+        let long = format!("/?{}", "!".repeat(60_000));
+        for target in [
+            "*",
+            "example.com:80",
+            "/../%zz?=&%ff&&a",
+            "//",
+            "http://a?b",
+            "/{\"é}?é=|^`[]",
+            &long,
+        ] {
+            let mut head = signed("20231114T221320Z", SECRET, "worker");
+            head.uri = target.parse().unwrap();
+            head.headers.remove("host");
+            assert_eq!(code(&head, BODY), Err("SignatureDoesNotMatch"));
+        }
     }
 
     #[test]
