@@ -68,7 +68,6 @@ pub struct Embedded {
     processing: Arc<Processing>,
     queues: Arc<Queues>,
     moves: Arc<Moves>,
-    policy: Policy,
     clock: SharedClock,
     writer: mpsc::Sender<Request>,
     thread: Option<JoinHandle<()>>,
@@ -131,7 +130,7 @@ impl Embedded {
         policy: Policy,
     ) -> Result<Self, OpenError> {
         let opened = opener()?;
-        let queues = Arc::new(Queues::new(policy.clone()));
+        let queues = Arc::new(Queues::new(policy));
         let loaded = queues.load(&opened.database, clock.wall_ms());
         loaded.map_err(|error| OpenError::Unreadable(error.to_string()))?;
         let database: Shared = Arc::new(ArcSwapOption::from_pointee(opened.database));
@@ -154,7 +153,6 @@ impl Embedded {
             processing,
             queues,
             moves: Arc::default(),
-            policy,
             clock,
             writer,
             thread: Some(thread.start(requests)),
@@ -230,14 +228,15 @@ impl Accept for Embedded {
 impl Inspect for Embedded {
     /// Tells its limits: what could be wrong with its file, opening it has told. It takes messages of any size.
     async fn inspect(&self) -> Inspection {
+        let policy = &self.queues.policy;
         let retention = Retention {
-            queue: self.policy.retention,
-            dead_letters: Some(self.policy.dead_retention),
+            queue: policy.retention,
+            dead_letters: Some(policy.dead_retention),
         };
         Inspection {
             findings: Vec::new(),
             // Where nobody consumes, no message is ever deleted, and no claim can outlive them all.
-            queue: self.policy.is_consumed.then_some(QueueFacts {
+            queue: policy.is_consumed.then_some(QueueFacts {
                 retention,
                 max_message: usize::MAX,
             }),

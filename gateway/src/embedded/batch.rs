@@ -191,7 +191,7 @@ impl Batch<'_, '_> {
         for queue in QueueId::ALL {
             any_left |= self.expire(queue, SWEEP)? == SWEEP;
         }
-        Ok(any_left)
+        Ok(self.sweep_receipts()? || any_left)
     }
 }
 

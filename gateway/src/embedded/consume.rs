@@ -4,6 +4,7 @@
 //! A receive is as durable as a deletion: until when a message is hidden, and by which handle, outlives this process,
 //! so that a restart gives no second consumer what one is at work on.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -54,13 +55,15 @@ pub(super) struct Queues {
     index: Mutex<Index>,
     /// Told after each commit.
     pub(super) changed: Notify,
+    pub(super) policy: Policy,
 }
 
 impl Queues {
     pub(super) fn new(policy: Policy) -> Self {
         Self {
-            index: Mutex::new(Index::new(policy)),
+            index: Mutex::new(Index::new(policy.clone(), 0)),
             changed: Notify::new(),
+            policy,
         }
     }
 
@@ -68,33 +71,36 @@ impl Queues {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads what there is anew.
+    /// Reads what there is anew. That takes seconds for a deep queue, so the lock is taken only at the end.
     pub(super) fn load(&self, database: &Database, now: u64) -> Result<(), RecordError> {
-        let mut index = self.index();
-        index.clear(now);
+        let mut index = Index::new(self.policy.clone(), now);
         let transaction = database.begin_read()?;
         index.consumed_from = record::consumed_from(&transaction)?;
         let received = transaction.open_table(record::RECEIVED)?;
+        let rows = received
+            .iter()?
+            .map(|row| row.map(|(key, row)| (key.value(), row.value())));
+        let mut rows: BTreeMap<_, _> = rows.collect::<Result<_, _>>()?;
         for queue in QueueId::ALL {
-            let messages = transaction.open_table(match queue {
-                QueueId::Events => record::MESSAGES,
-                QueueId::Dead => record::DEAD,
-            })?;
+            let messages = transaction.open_table(record::queue(queue))?;
             for entry in messages.iter()? {
                 let (sequence, record) = entry?;
                 let (sequence, head) = (sequence.value(), record::read_head(record.value())?);
-                let row = received.get(sequence)?.map(|row| row.value());
                 let mut entry = Entry {
                     group: head.message.group_id.into(),
                     since: head.sent_at,
                     ..Entry::default()
                 };
-                if let Some(row) = row {
+                if let Some(row) = rows.remove(&sequence) {
                     entry.take(row);
                 }
                 index.add(queue, sequence, entry, now);
             }
         }
+        for (sequence, (.., hidden_until)) in rows {
+            index.keep_receipt(sequence, hidden_until, now);
+        }
+        std::mem::swap(&mut *self.index(), &mut index);
         Ok(())
     }
 }
@@ -135,7 +141,7 @@ impl Batch<'_, '_> {
                     self.tables.set_consumed_from(self.next)?;
                     self.index.consumed_from = Some(self.next);
                 }
-                while self.expire(*queue, AT_ONCE)? == AT_ONCE {}
+                self.expire(*queue, AT_ONCE)?;
                 let attempt = attempt.as_deref();
                 let Picked { given, dead } =
                     self.index.pick(*queue, *max, *hide_ms, attempt, self.now);
@@ -162,9 +168,9 @@ impl Batch<'_, '_> {
                 each.collect::<Result<_, _>>().map(Told::Each)
             }
             Asked::Purge(queue, before) => {
-                let purged = self.index.purge(*queue, *before, AT_ONCE);
+                let purged = self.index.purge(*queue, *before, AT_ONCE, self.now);
                 for sequence in &purged {
-                    self.remove(*queue, *sequence)?;
+                    self.tables.queue(*queue).remove(sequence)?;
                 }
                 Ok(Told::Removed(purged.len()))
             }
@@ -193,9 +199,18 @@ impl Batch<'_, '_> {
         }
         Ok(match self.index.delete(handle, self.now) {
             Err(error) => Err(error),
-            Ok(false) => Ok(()),
+            // Without its receipt the message was another consumer's, or is a dead letter that may come back.
+            Ok(false) => match self
+                .tables
+                .received
+                .get(handle.sequence)?
+                .map(|row| row.value())
+            {
+                Some((.., nonce, until)) if nonce == handle.nonce && until > self.now => Ok(()),
+                _ => Err(HandleError::Expired),
+            },
             Ok(true) => {
-                self.remove(handle.queue, handle.sequence)?;
+                self.tables.queue(handle.queue).remove(handle.sequence)?;
                 Ok(())
             }
         })
@@ -219,45 +234,44 @@ impl Batch<'_, '_> {
     }
 
     fn remove(&mut self, queue: QueueId, sequence: u64) -> Result<(), RecordError> {
-        match queue {
-            QueueId::Events => drop(self.tables.messages.remove(sequence)?),
-            QueueId::Dead => drop(self.tables.dead.remove(sequence)?),
-        }
+        self.tables.queue(queue).remove(sequence)?;
         self.tables.received.remove(sequence)?;
         Ok(())
     }
 
     /// Moves a message to the end of the other queue. Moved back, it counts as never received.
     fn move_to(&mut self, to: QueueId, from: u64, mut entry: Entry) -> Result<(), RecordError> {
-        let record = match to {
-            QueueId::Dead => self.tables.messages.get(from)?,
-            QueueId::Events => self.tables.dead.get(from)?,
+        let source = match to {
+            QueueId::Dead => QueueId::Events,
+            QueueId::Events => {
+                (entry.receives, entry.first_received) = (0, 0);
+                QueueId::Dead
+            }
         };
+        let record = self.tables.queue(source).get(from)?;
         let held = record.map(|record| record::decode_message(record.value()));
         let Some(held) = held.transpose()? else {
             return Ok(());
         };
-        self.remove(
-            match to {
-                QueueId::Dead => QueueId::Events,
-                QueueId::Events => QueueId::Dead,
-            },
-            from,
-        )?;
+        self.remove(source, from)?;
         let record = Encoded::of(&held.message)?.record(self.next, held.sent_at);
-        match to {
-            QueueId::Events => {
-                entry.receives = 0;
-                entry.first_received = 0;
-                self.tables.messages.insert(self.next, record.as_slice())?;
-            }
-            QueueId::Dead => drop(self.tables.dead.insert(self.next, record.as_slice())?),
-        }
+        self.tables.queue(to).insert(self.next, record.as_slice())?;
         (entry.since, entry.hidden_until) = (self.now, 0);
         self.tables.received.insert(self.next, entry.row())?;
         self.index.add(to, self.next, entry, self.now);
         self.next += 1;
         Ok(())
+    }
+
+    /// Removes some receipts whose time is over. Returns whether more may be left.
+    pub(super) fn sweep_receipts(&mut self) -> Result<bool, RecordError> {
+        for _ in 0..AT_ONCE {
+            let Some(sequence) = self.index.forget_receipt(self.now) else {
+                return Ok(false);
+            };
+            self.tables.received.remove(sequence)?;
+        }
+        Ok(true)
     }
 
     /// Removes at most `limit` messages that were kept for long enough: how many.
@@ -293,10 +307,7 @@ impl Embedded {
         let database = self.database().await.map_err(refused)?;
         let read = || -> Result<Vec<Taken>, RecordError> {
             let transaction = database.begin_read()?;
-            let messages = transaction.open_table(match queue {
-                QueueId::Events => record::MESSAGES,
-                QueueId::Dead => record::DEAD,
-            })?;
+            let messages = transaction.open_table(record::queue(queue))?;
             let mut taken = Vec::with_capacity(given.len());
             for (sequence, entry) in given {
                 let Some(record) = messages.get(sequence)? else {
@@ -327,7 +338,7 @@ impl Embedded {
     /// nobody consumes, when their number says nothing of how fast they go.
     pub async fn pressing(&self) -> Option<Result<Depth, QueueError>> {
         let from = self.queues.index().consumed_from;
-        let from = from.filter(|_| self.policy.is_consumed)?;
+        let from = from.filter(|_| self.queues.policy.is_consumed)?;
         let state = self.swept_state(QueueId::Events).await;
         Some(state.map(|state| {
             let older = self.queues.index().older(QueueId::Events, from);
@@ -378,10 +389,10 @@ impl Consume for Embedded {
             let now = self.clock.wall_ms();
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
-                let (is_ready, next) = index.is_ready(queue, now);
+                let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
                 (is_ready, index.consumed_from.is_none(), next)
             };
-            if is_ready || is_first || asked.attempt.is_some() {
+            if is_ready || is_first {
                 let told = self.consume(Asked::Receive {
                     queue,
                     max: asked.max,
@@ -441,7 +452,7 @@ impl Consume for Embedded {
     }
 
     fn policy(&self) -> &Policy {
-        &self.policy
+        &self.queues.policy
     }
 
     fn start_move(&self, per_second: Option<u32>) -> Option<String> {

@@ -3,65 +3,28 @@
 //!
 //! Only the writer's thread changes it, inside the transaction that makes the same change durable. After a commit that
 //! failed it says too much, until the database is opened anew: nothing of such a batch was told to anybody.
-//! A group with a message in flight gives out nothing.
+//! A group with a message in flight gives out nothing after it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+mod line;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::clock::millis;
 use crate::queue::Depth;
-use crate::queue::consume::{
-    ATTEMPT_KEPT, Handle, HandleError, MOST_HIDDEN, Policy, QueueId, State,
-};
+use crate::queue::consume::{Handle, HandleError, MOST_HIDDEN, Policy, QueueId, State};
+pub(super) use line::Entry;
+use line::Line;
 
-/// What is known of a message beside its record.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) group: Arc<str>,
-    /// When it came into this queue, in ms since 1970.
-    pub(super) since: u64,
-    pub(super) receives: u32,
-    /// When it was received first and last, in ms since 1970.
-    pub(super) first_received: u64,
-    pub(super) received: u64,
-    /// Of the last receive; hidden where that has not ended.
-    pub(super) nonce: u64,
-    pub(super) hidden_until: u64,
-    pub(super) is_hidden: bool,
-}
-
-#[derive(Debug, Default)]
-struct Group {
-    waiting: BTreeSet<u64>,
-    in_flight: usize,
-    /// The sequence by which it stands among the ready ones.
-    ready_at: Option<u64>,
-}
-
-/// What a receive's attempt was given.
-struct Attempt {
-    given: Vec<(u64, u64)>,
-    at: u64,
-}
-
-/// One queue.
-#[derive(Default)]
-struct Line {
-    entries: BTreeMap<u64, Entry>,
-    groups: HashMap<Arc<str>, Group>,
-    /// Groups that have something to give out and nothing in flight, by their first sequence.
-    ready: BTreeSet<(u64, Arc<str>)>,
-    /// The ends of visibility.
-    deadlines: BTreeSet<(u64, u64)>,
-    attempts: HashMap<String, Attempt>,
-    purged_at: Option<u64>,
-}
+/// The longest time for which a delete can be repeated: far longer than an SDK retries.
+const RECEIPT_KEPT: Duration = Duration::from_mins(5);
 
 /// Both queues.
 pub(super) struct Index {
     lines: [Line; 2],
     policy: Policy,
+    /// The receipts of deleted messages, by when they are forgotten. Until then their deletes can be repeated.
+    receipts: BTreeSet<(u64, u64)>,
     /// Since when consumers could take what is here, in ms since 1970: no message's time is over before it has been here
     /// for all of it while they could.
     opened: u64,
@@ -77,96 +40,13 @@ pub(super) struct Picked {
     pub(super) dead: Vec<(u64, Entry)>,
 }
 
-impl Line {
-    fn regroup(&mut self, name: &Arc<str>, change: impl FnOnce(&mut Group)) {
-        let group = self.groups.entry(Arc::clone(name)).or_default();
-        if let Some(at) = group.ready_at.take() {
-            self.ready.remove(&(at, Arc::clone(name)));
-        }
-        change(group);
-        match group.waiting.first() {
-            None if group.in_flight == 0 => drop(self.groups.remove(name)),
-            Some(first) if group.in_flight == 0 => {
-                group.ready_at = Some(*first);
-                self.ready.insert((*first, Arc::clone(name)));
-            }
-            _ => {}
-        }
-    }
-
-    fn add(&mut self, sequence: u64, mut entry: Entry, now: u64) {
-        entry.is_hidden = entry.hidden_until > now;
-        let hidden = entry.is_hidden;
-        if hidden {
-            self.deadlines.insert((entry.hidden_until, sequence));
-        }
-        self.regroup(&Arc::clone(&entry.group), |group| match hidden {
-            true => group.in_flight += 1,
-            false => drop(group.waiting.insert(sequence)),
-        });
-        self.entries.insert(sequence, entry);
-    }
-
-    fn remove(&mut self, sequence: u64) -> Option<Entry> {
-        let entry = self.entries.remove(&sequence)?;
-        self.deadlines.remove(&(entry.hidden_until, sequence));
-        self.regroup(&entry.group, |group| match entry.is_hidden {
-            true => group.in_flight -= 1,
-            false => drop(group.waiting.remove(&sequence)),
-        });
-        Some(entry)
-    }
-
-    /// Gives back what was hidden for long enough.
-    fn wake(&mut self, now: u64) {
-        while let Some((until, sequence)) = self.deadlines.first().copied()
-            && until <= now
-        {
-            self.deadlines.pop_first();
-            if let Some(mut entry) = self.remove(sequence) {
-                entry.hidden_until = 0;
-                self.add(sequence, entry, now);
-            }
-        }
-        let kept = millis(ATTEMPT_KEPT);
-        self.attempts
-            .retain(|_, attempt| now < attempt.at.saturating_add(kept));
-    }
-
-    fn hide(&mut self, sequence: u64, now: u64, change: impl FnOnce(&mut Entry)) -> Option<Entry> {
-        let mut entry = self.remove(sequence)?;
-        change(&mut entry);
-        self.add(sequence, entry, now);
-        self.entries.get(&sequence).cloned()
-    }
-
-    /// Returns what the handle names, if it still holds.
-    fn held(&self, handle: Handle) -> Result<Option<&Entry>, HandleError> {
-        match self.entries.get(&handle.sequence) {
-            None => Ok(None),
-            Some(entry) if entry.is_hidden && entry.nonce == handle.nonce => Ok(Some(entry)),
-            Some(_) => Err(HandleError::Expired),
-        }
-    }
-
-    /// Returns what an attempt was given before, where nothing of it has changed since.
-    fn again(&self, attempt: &str) -> Option<Vec<u64>> {
-        let given = &self.attempts.get(attempt)?.given;
-        let holds = |(sequence, nonce): &(u64, u64)| {
-            let entry = self.entries.get(sequence);
-            entry.is_some_and(|entry| entry.is_hidden && entry.nonce == *nonce)
-        };
-        let whole = !given.is_empty() && given.iter().all(holds);
-        whole.then(|| given.iter().map(|(sequence, _)| *sequence).collect())
-    }
-}
-
 impl Index {
-    pub(super) fn new(policy: Policy) -> Self {
+    pub(super) fn new(policy: Policy, now: u64) -> Self {
         Self {
             lines: Default::default(),
             policy,
-            opened: 0,
+            receipts: BTreeSet::new(),
+            opened: now,
             consumed_from: None,
         }
     }
@@ -175,10 +55,16 @@ impl Index {
         &mut self.lines[queue as usize]
     }
 
-    /// Forgets everything, for the database to be read anew.
-    pub(super) fn clear(&mut self, now: u64) {
-        self.lines = Default::default();
-        self.opened = now;
+    /// Keeps the receipt of a message that was deleted in flight.
+    pub(super) fn keep_receipt(&mut self, sequence: u64, hidden_until: u64, now: u64) {
+        let until = hidden_until.min(now + millis(RECEIPT_KEPT));
+        self.receipts.insert((until, sequence));
+    }
+
+    /// Forgets a receipt whose time is over, and returns its sequence.
+    pub(super) fn forget_receipt(&mut self, now: u64) -> Option<u64> {
+        self.receipts.first().filter(|(until, _)| *until <= now)?;
+        self.receipts.pop_first().map(|(_, sequence)| sequence)
     }
 
     /// Returns whether a message's time in a queue is over; never where nobody could have taken it.
@@ -195,11 +81,17 @@ impl Index {
 
     /// Returns whether a receive would find something, what is kept for too long aside; and when that changes by itself, if
     /// it does, in ms since 1970.
-    pub(super) fn is_ready(&mut self, queue: QueueId, now: u64) -> (bool, Option<u64>) {
+    pub(super) fn is_ready(
+        &mut self,
+        queue: QueueId,
+        attempt: Option<&str>,
+        now: u64,
+    ) -> (bool, Option<u64>) {
         let line = self.line(queue);
         line.wake(now);
         let next = line.deadlines.first().map(|(until, _)| *until);
-        (!line.ready.is_empty(), next)
+        let is_repeated = attempt.is_some_and(|attempt| line.again(attempt, now).is_some());
+        (is_repeated || line.next_group().is_some(), next)
     }
 
     /// Picks messages in order, as many of one group as there are before the next group, and hides them.
@@ -217,8 +109,9 @@ impl Index {
         };
         let line = self.line(queue);
         line.wake(now);
-        let until = now.saturating_add(hide_ms);
-        if let Some(again) = attempt.and_then(|attempt| line.again(attempt)) {
+        // Hidden at least for a moment, or it would not be in flight at all.
+        let until = now.saturating_add(hide_ms.max(1));
+        if let Some(again) = attempt.and_then(|attempt| line.again(attempt, now)) {
             let given = again.into_iter().filter_map(|sequence| {
                 let entry = line.hide(sequence, now, |entry| entry.hidden_until = until)?;
                 Some((sequence, entry))
@@ -230,13 +123,12 @@ impl Index {
             };
         }
         let mut picked = Picked::default();
-        while picked.given.len() < max
-            && let Some((_, name)) = line.ready.first().cloned()
+        while let room @ 1.. = max - picked.given.len()
+            && let Some(free) = line
+                .next_group()
+                .map(|free| free.take(room).collect::<Vec<_>>())
         {
-            while picked.given.len() < max
-                && let Some(group) = line.groups.get(&name)
-                && let Some(sequence) = group.waiting.first().copied()
-            {
+            for sequence in free {
                 let receives = line
                     .entries
                     .get(&sequence)
@@ -251,8 +143,7 @@ impl Index {
                     entry.receives += 1;
                     entry.received = now;
                     entry.nonce = fastrand::u64(..);
-                    // Hidden at least for a moment, or it would not be in flight at all.
-                    entry.hidden_until = until.max(now + 1);
+                    entry.hidden_until = until;
                     if entry.first_received == 0 {
                         entry.first_received = now;
                     }
@@ -261,23 +152,21 @@ impl Index {
             }
         }
         if let Some(attempt) = attempt {
-            let given = picked.given.iter();
-            let given = given.map(|(sequence, entry)| (*sequence, entry.nonce));
-            let given = Attempt {
-                given: given.collect(),
-                at: now,
-            };
-            line.attempts.insert(attempt.to_owned(), given);
+            line.remember(attempt, &picked.given, now);
         }
         picked
     }
 
-    /// Removes a message that is in flight by this handle. `false` where it is gone already.
+    /// Removes a message that is in flight by this handle, and keeps its receipt. `false` where the queue no longer has it.
     pub(super) fn delete(&mut self, handle: Handle, now: u64) -> Result<bool, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
-        let is_there = line.held(handle)?.is_some();
-        Ok(is_there && line.remove(handle.sequence).is_some())
+        line.held(handle)?;
+        let Some(entry) = line.remove(handle.sequence) else {
+            return Ok(false);
+        };
+        self.keep_receipt(handle.sequence, entry.hidden_until, now);
+        Ok(true)
     }
 
     /// Hides a message that is in flight by this handle for so long from now on.
@@ -321,13 +210,25 @@ impl Index {
         })
     }
 
-    /// Removes at most `limit` messages before this sequence, in flight or not.
-    pub(super) fn purge(&mut self, queue: QueueId, before: u64, limit: usize) -> Vec<u64> {
+    /// Removes at most `limit` messages before this sequence, in flight or not, and keeps their receipts.
+    pub(super) fn purge(
+        &mut self,
+        queue: QueueId,
+        before: u64,
+        limit: usize,
+        now: u64,
+    ) -> Vec<u64> {
         let line = self.line(queue);
         let found = line.entries.range(..before).take(limit);
         let found: Vec<u64> = found.map(|(sequence, _)| *sequence).collect();
         for sequence in &found {
-            line.remove(*sequence);
+            if let Some(entry) = self
+                .line(queue)
+                .remove(*sequence)
+                .filter(|entry| entry.received > 0)
+            {
+                self.keep_receipt(*sequence, entry.hidden_until, now);
+            }
         }
         found
     }

@@ -56,14 +56,16 @@ impl Moves {
         Some(handle)
     }
 
-    /// Counts what was moved; whether the move goes on.
-    fn moved(&self, handle: &str, moved: u64) -> bool {
-        let mut all = self.all();
-        let task = all.iter_mut().find(|task| task.handle == handle);
-        task.is_some_and(|task| {
+    fn is_running(&self, handle: &str) -> bool {
+        self.all()
+            .iter()
+            .any(|task| task.handle == handle && task.state == Moving::Running)
+    }
+
+    fn count(&self, handle: &str, moved: u64) {
+        if let Some(task) = self.all().iter_mut().find(|task| task.handle == handle) {
             task.moved += moved;
-            task.state == Moving::Running
-        })
+        }
     }
 
     fn end(&self, handle: &str, state: Moving) {
@@ -120,6 +122,9 @@ impl MoveOn {
         let mut due = 0;
         loop {
             steps.tick().await;
+            if !self.moves.is_running(&self.handle) {
+                return;
+            }
             due += self.per_second;
             let limit = due / STEPS_PER_SECOND;
             due %= STEPS_PER_SECOND;
@@ -129,9 +134,7 @@ impl MoveOn {
             let Some(moved) = self.step(before, limit as usize).await else {
                 return self.moves.end(&self.handle, Moving::Failed);
             };
-            if !self.moves.moved(&self.handle, moved as u64) {
-                return;
-            }
+            self.moves.count(&self.handle, moved as u64);
             if moved < limit as usize {
                 return self.moves.end(&self.handle, Moving::Completed);
             }

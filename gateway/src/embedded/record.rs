@@ -13,6 +13,7 @@ use redb::{
 
 use crate::delivery::Message;
 use crate::queue::Held;
+use crate::queue::consume::QueueId;
 use crate::store::Claim;
 
 /// Claim records as JSON, by claim key.
@@ -22,7 +23,7 @@ const EXPIRY: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("expi
 /// Messages by sequence: the length of the JSON head in 4 bytes, the head, the body.
 pub(super) const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
 /// Messages of the dead-letter queue, in the same form.
-pub(super) const DEAD: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
+const DEAD: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
 /// What became of a message of either queue, by its sequence: see [`Received`].
 pub(super) const RECEIVED: TableDefinition<'_, u64, Received> = TableDefinition::new("received");
 /// When deduplication ids that no claim remembers were sent (ms since 1970).
@@ -63,7 +64,8 @@ from_redb!(
 );
 
 /// When a message came into its queue (0: as its record says), how often it was received, when first and last, the
-/// number of that receive, and until when it is hidden (ms since 1970). Absent for one that was never received.
+/// number of that receive, and until when it is hidden (ms since 1970). Absent for one that was never received. The
+/// row of a deleted message stays for a while, as the receipt by which a repeated delete is known.
 pub(super) type Received = (u64, u32, u64, u64, u64, u64);
 
 /// An entry of an order: where it stands, and what it names.
@@ -74,7 +76,7 @@ pub(super) struct Tables<'a> {
     pub(super) claims: Table<'a, &'static str, &'static [u8]>,
     pub(super) expiry: Table<'a, (u64, u64), &'static str>,
     pub(super) messages: Table<'a, u64, &'static [u8]>,
-    pub(super) dead: Table<'a, u64, &'static [u8]>,
+    dead: Table<'a, u64, &'static [u8]>,
     pub(super) received: Table<'a, u64, Received>,
     pub(super) sent: Table<'a, &'static str, u64>,
     pub(super) sent_order: Table<'a, (u64, u64), &'static str>,
@@ -94,6 +96,14 @@ impl<'a> Tables<'a> {
             sent_order: transaction.open_table(SENT_ORDER)?,
             numbers: transaction.open_table(NUMBERS)?,
         })
+    }
+
+    /// Returns the table of a queue's messages.
+    pub(super) fn queue(&mut self, queue: QueueId) -> &mut Table<'a, u64, &'static [u8]> {
+        match queue {
+            QueueId::Events => &mut self.messages,
+            QueueId::Dead => &mut self.dead,
+        }
     }
 
     pub(super) fn claim(&self, key: &str) -> Result<Option<Claim>, RecordError> {
@@ -132,6 +142,14 @@ impl<'a> Tables<'a> {
     pub(super) fn set_next_sequence(&mut self, next: u64) -> Result<(), RecordError> {
         self.numbers.insert(NEXT_SEQUENCE, next)?;
         Ok(())
+    }
+}
+
+/// Names the table of a queue's messages.
+pub(super) fn queue(queue: QueueId) -> TableDefinition<'static, u64, &'static [u8]> {
+    match queue {
+        QueueId::Events => MESSAGES,
+        QueueId::Dead => DEAD,
     }
 }
 

@@ -125,7 +125,7 @@ async fn read(body: Incoming) -> Result<Bytes, Refusal> {
     let read = timeout(BODY, Limited::new(body, MAX_BODY).collect()).await;
     match read {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Refusal::too_large()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Refusal::too_large(MAX_BODY)),
         Ok(Err(_)) | Err(_) => Err(Refusal::malformed("The request's body did not arrive.")),
     }
 }

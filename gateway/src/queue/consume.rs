@@ -2,7 +2,7 @@
 //!
 //! A queue that lives in this process is consumed through this seam; a queue of AWS is consumed at AWS. A message that
 //! was received is hidden until its visibility ends, its receipt handle ends with it, and its group gives out nothing
-//! meanwhile. Nothing here knows HTTP, JSON or a database.
+//! after it meanwhile. Nothing here knows HTTP, JSON or a database.
 
 use std::future::Future;
 use std::time::Duration;
@@ -228,7 +228,7 @@ pub trait Consume: Send + Sync + 'static {
         asked: &Receive,
     ) -> impl Future<Output = Result<Vec<Taken>, QueueError>> + Send;
 
-    /// Deletes messages, durably. One that is gone already counts as deleted.
+    /// Deletes messages, durably. A delete can be repeated with the same handle.
     fn delete(
         &self,
         queue: QueueId,

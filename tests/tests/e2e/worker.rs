@@ -13,6 +13,7 @@ use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+use crate::consume::client::Consumer;
 use crate::consume::{ACCESS_SECRET, Consumed};
 use crate::remote::site::stand_in;
 use crate::world::{self, until};
@@ -325,7 +326,7 @@ async fn what_failed_is_kept_in_a_table_as_well_wherever_the_worker_is_killed() 
 async fn a_dead_letter_is_brought_home_and_retried() {
     let site = Site::new("\n[queue.embedded]\nmax_receives = 1\n").await;
     assert_eq!(site.consumed.deliver("ann0", "ann").await, 202);
-    let (client, url) = site.consumed.consumer().await;
+    let Consumer { sqs: client, url } = site.consumed.consumer();
     let taken = client
         .receive_message()
         .queue_url(&url)

@@ -247,3 +247,44 @@ async fn a_purge_takes_all_that_was_there() {
     let embedded = open(directory.path(), &clock);
     assert_eq!(embedded.state(QueueId::Events), State::default());
 }
+
+#[tokio::test]
+async fn a_cancelled_move_moves_nothing_more() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let embedded = open(directory.path(), &clock);
+    send(&embedded, "a1", "a").await;
+    while !receive(&embedded, QueueId::Events).await.is_empty() {
+        clock.advance(Duration::from_secs(30));
+    }
+    let task = embedded.start_move(None).unwrap();
+    assert_eq!(embedded.cancel_move(&task), Some(0));
+    let asked = asking(Duration::from_millis(300));
+    assert_eq!(embedded.receive(QueueId::Events, &asked).await.unwrap(), []);
+    assert_eq!(embedded.moves()[0].state, Moving::Cancelled);
+}
+
+#[tokio::test]
+async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    let mut embedded = open(directory.path(), &clock);
+    for round in ["restarted", "running"] {
+        for key in ["deleted", "purged"] {
+            send(&embedded, &format!("{round}-{key}"), "a").await;
+        }
+        let taken = receive(&embedded, QueueId::Events).await;
+        assert_eq!(delete(&embedded, &taken[0]).await, Ok(()));
+        assert!(embedded.purge(QueueId::Events).await.unwrap());
+        if round == "restarted" {
+            drop(embedded);
+            embedded = open(directory.path(), &clock);
+        }
+        for expected in [Ok(()), Err(HandleError::Expired)] {
+            assert_eq!(delete(&embedded, &taken[0]).await, expected, "{round}");
+            assert_eq!(delete(&embedded, &taken[1]).await, expected, "{round}");
+            clock.advance(Duration::from_secs(30));
+        }
+        let read = embedded.database().await.unwrap().begin_read().unwrap();
+        let rows = read.open_table(record::RECEIVED).unwrap();
+        assert!(rows.first().unwrap().is_none(), "{round}");
+    }
+}

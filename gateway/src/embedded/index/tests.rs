@@ -3,10 +3,13 @@ use super::*;
 use crate::testing::NOON;
 
 fn index() -> Index {
-    Index::new(Policy {
-        max_receives: 2,
-        ..Policy::default()
-    })
+    Index::new(
+        Policy {
+            max_receives: 2,
+            ..Policy::default()
+        },
+        NOON,
+    )
 }
 
 /// Messages 1, 2, … of these groups, in order.
@@ -57,8 +60,8 @@ fn a_group_with_a_message_in_flight_gives_out_nothing_and_the_others_do() {
 fn what_comes_back_comes_in_its_order() {
     let mut index = filled(&["a", "a", "a"]);
     let taken = pick(&mut index, 2, NOON);
-    assert!(index.hide(taken[0].1, 0, NOON).is_ok());
-    assert!(pick(&mut index, 10, NOON).is_empty(), "2 is in flight");
+    assert!(index.hide(taken[1].1, 0, NOON).is_ok());
+    assert!(pick(&mut index, 10, NOON).is_empty(), "1 is in flight");
     assert_eq!(sequences(&pick(&mut index, 10, NOON + 1_000)), [1, 2, 3]);
 }
 
@@ -147,6 +150,6 @@ fn a_queue_is_purged_once_a_minute() {
     assert!(index.may_purge(QueueId::Events, NOON));
     assert!(!index.may_purge(QueueId::Events, NOON + 59_999));
     assert!(index.may_purge(QueueId::Events, NOON + 60_000));
-    assert_eq!(index.purge(QueueId::Events, 2, 10), [1]);
+    assert_eq!(index.purge(QueueId::Events, 2, 10, NOON), [1]);
     assert_eq!(index.state(QueueId::Events, NOON).depth.total(), 1);
 }

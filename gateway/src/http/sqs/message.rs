@@ -78,6 +78,8 @@ fn system_attributes(taken: &Taken, asked: &[String], arn: &str) -> Map<String, 
         "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),
         "ApproximateReceiveCount" => Some(held.receives.to_string()),
         "DeadLetterQueueSourceArn" if taken.handle.queue == QueueId::Dead => Some(arn.to_owned()),
+        // SQS developer guide, "Using dead-letter queues": the original message's id takes its place.
+        "MessageDeduplicationId" if taken.handle.queue == QueueId::Dead => Some(message_id(taken)),
         "MessageDeduplicationId" => Some(message.deduplication_id.clone()),
         "MessageGroupId" => Some(message.group_id.clone()),
         "SentTimestamp" => Some(taken.since.to_string()),

@@ -167,6 +167,18 @@ fn visibility(value: Option<i64>) -> Result<Option<Duration>, Refusal> {
     Ok(seconds.map(Duration::from_secs))
 }
 
+/// Bounds the id of a receive's attempt (SQS API reference, ReceiveMessage: 128 characters). An empty one is none.
+fn attempt(id: Option<String>) -> Result<Option<String>, Refusal> {
+    match id {
+        Some(id) if id.len() > 128 => Err(Refusal::value(
+            format_args!("of {} bytes", id.len()),
+            "ReceiveRequestAttemptId",
+            "It can be at most 128 characters long.",
+        )),
+        id => Ok(id.filter(|id| !id.is_empty())),
+    }
+}
+
 impl<C: Consume> Call<'_, C> {
     /// Does what is asked.
     pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, Refusal> {
@@ -213,7 +225,7 @@ impl<C: Consume> Call<'_, C> {
             max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
             visibility: hidden.unwrap_or(self.queues.policy().visibility),
             wait: Duration::from_secs(wait.unwrap_or(0)),
-            attempt: input.receive_request_attempt_id,
+            attempt: attempt(input.receive_request_attempt_id)?,
             stop: self.stop.clone(),
         };
         let waiting = self.telemetry.consumer_waits();

@@ -93,13 +93,13 @@ impl Refusal {
         Self::new("SerializationException", "MalformedInput", message)
     }
 
-    pub(super) fn too_large() -> Self {
+    pub(super) fn too_large(limit: usize) -> Self {
         Self {
             status: StatusCode::PAYLOAD_TOO_LARGE,
             ..Self::new(
                 "BatchRequestTooLong",
                 "AWS.SimpleQueueService.BatchRequestTooLong",
-                "The request is larger than any that these queues take.",
+                format!("A request can be at most {} KiB long.", limit >> 10),
             )
         }
     }

@@ -1,0 +1,159 @@
+//! The AWS SDK for Rust on one queue, without retries, so that a test sees every answer.
+
+use std::net::SocketAddr;
+
+use aws_sdk_sqs::config::retry::RetryConfig;
+use aws_sdk_sqs::config::{BehaviorVersion, Credentials, Region};
+use aws_sdk_sqs::error::ProvideErrorMetadata;
+use aws_sdk_sqs::operation::receive_message::builders::ReceiveMessageFluentBuilder;
+use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, Message, MessageSystemAttributeName};
+use aws_sdk_sqs::{Client, Config, Error};
+
+/// A consumer of one queue.
+#[derive(Clone)]
+pub struct Consumer {
+    pub sqs: Client,
+    pub url: String,
+}
+
+impl Consumer {
+    /// Makes a consumer of `events.fifo`.
+    pub fn new(at: SocketAddr, id: &str, secret: &str) -> Self {
+        let config = Config::builder()
+            .behavior_version(BehaviorVersion::latest())
+            .region(Region::new("eu-central-1"))
+            .endpoint_url(format!("http://{at}"))
+            .credentials_provider(Credentials::new(id, secret, None, None, "test"))
+            .retry_config(RetryConfig::disabled())
+            .http_client(aws_smithy_http_client::Builder::new().build_http());
+        Self {
+            sqs: Client::from_conf(config.build()),
+            url: format!("http://{at}/000000000000/events.fifo"),
+        }
+    }
+
+    /// Returns a consumer of the dead-letter queue.
+    pub fn dead(&self) -> Self {
+        Self {
+            sqs: self.sqs.clone(),
+            url: self.url.replace("events.fifo", "events-dead.fifo"),
+        }
+    }
+
+    /// Prepares a receive with all attributes, whose messages stay hidden for longer than a test runs.
+    pub fn receiving(&self, max: i32) -> ReceiveMessageFluentBuilder {
+        let receive = self.sqs.receive_message().queue_url(&self.url);
+        receive
+            .max_number_of_messages(max)
+            .visibility_timeout(600)
+            .message_attribute_names("All")
+            .message_system_attribute_names(MessageSystemAttributeName::All)
+    }
+
+    /// Receives what is there now.
+    pub async fn receive(&self, max: i32) -> Vec<Message> {
+        messages(self.receiving(max)).await
+    }
+
+    /// Receives by a long poll.
+    pub async fn wait(&self) -> Vec<Message> {
+        messages(self.receiving(10).wait_time_seconds(20)).await
+    }
+
+    pub async fn delete(&self, message: &Message) -> Result<(), Error> {
+        let delete = self.sqs.delete_message().queue_url(&self.url);
+        delete.receipt_handle(receipt(message)).send().await?;
+        Ok(())
+    }
+
+    /// Deletes in one batch, whose entries are numbered from 0. Returns the entries that failed, as `ID CODE`.
+    pub async fn delete_all(&self, messages: &[Message]) -> Result<Vec<String>, Error> {
+        let entries = messages.iter().enumerate();
+        let entries = entries.map(|(n, message)| entry(&n.to_string(), receipt(message)));
+        let batch = self.sqs.delete_message_batch().queue_url(&self.url);
+        let done = batch.set_entries(Some(entries.collect())).send().await?;
+        assert_eq!(done.successful.len() + done.failed.len(), messages.len());
+        let failed = done.failed.iter();
+        Ok(failed.map(|of| format!("{} {}", of.id, of.code)).collect())
+    }
+
+    pub async fn hide(&self, message: &Message, seconds: i32) -> Result<(), Error> {
+        let change = self.sqs.change_message_visibility().queue_url(&self.url);
+        let change = change.receipt_handle(receipt(message));
+        change.visibility_timeout(seconds).send().await?;
+        Ok(())
+    }
+
+    /// Receives and deletes until nothing is visible. Returns the ids in their order.
+    pub async fn drain(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        loop {
+            let taken = self.receive(10).await;
+            if taken.is_empty() {
+                return all;
+            }
+            let failed = self.delete_all(&taken).await.expect("an answer");
+            assert!(failed.is_empty(), "{failed:?}");
+            all.extend(ids(&taken).into_iter().map(str::to_owned));
+        }
+    }
+
+    pub async fn attribute(&self, name: &str) -> String {
+        let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
+        let told = asked.attribute_names(name.into()).send().await;
+        let mut attributes = told.expect("an answer").attributes.unwrap_or_default();
+        attributes.remove(&name.into()).expect(name)
+    }
+
+    /// Counts the visible messages and those in flight.
+    pub async fn depth(&self) -> (usize, usize) {
+        let visible = self.attribute("ApproximateNumberOfMessages").await;
+        let in_flight = self
+            .attribute("ApproximateNumberOfMessagesNotVisible")
+            .await;
+        let number = |text: String| text.parse().expect("a number");
+        (number(visible), number(in_flight))
+    }
+}
+
+pub async fn messages(receive: ReceiveMessageFluentBuilder) -> Vec<Message> {
+    let received = receive.send().await.expect("an answer");
+    received.messages.unwrap_or_default()
+}
+
+pub fn entry(id: &str, receipt: &str) -> DeleteMessageBatchRequestEntry {
+    let entry = DeleteMessageBatchRequestEntry::builder().id(id);
+    entry.receipt_handle(receipt).build().expect("an entry")
+}
+
+pub fn receipt(message: &Message) -> &str {
+    message.receipt_handle().expect("a receipt handle")
+}
+
+/// Returns a message with a receipt handle that no queue gave out.
+pub fn made_up() -> Message {
+    Message::builder().receipt_handle("AQEB").build()
+}
+
+/// Returns a system attribute.
+pub fn system<'a>(message: &'a Message, name: &str) -> &'a str {
+    let attributes = message.attributes().expect("attributes");
+    attributes.get(&name.into()).expect(name)
+}
+
+/// Returns the ids of the messages' events.
+pub fn ids(messages: &[Message]) -> Vec<&str> {
+    let all = messages
+        .iter()
+        .map(|message| message.message_attributes().expect("attributes"));
+    all.map(|of| of["ce-id"].string_value().expect("text"))
+        .collect()
+}
+
+/// Returns the code of a refusal, or `ok`.
+pub fn code<T>(answer: Result<T, impl ProvideErrorMetadata>) -> String {
+    match answer {
+        Ok(_) => "ok".into(),
+        Err(error) => error.code().expect("a code").into(),
+    }
+}

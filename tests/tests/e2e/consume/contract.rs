@@ -1,0 +1,416 @@
+//! The contract of a FIFO queue with its consumers, as AWS documents it. Each case runs against the embedded queue and
+//! against the stand-in for AWS.
+//!
+//! A case that the stand-in gets wrong says how. That is printed, and the case must fail there, so the list stays true.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use aws_sdk_sqs::Error;
+use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry, Message};
+use tokio::task::JoinSet;
+
+use super::Consumed;
+use super::client::{Consumer, code, entry, ids, made_up, messages, receipt, system};
+use crate::world::{DEADLINE, until};
+
+macro_rules! contract {
+    ($($case:ident $(but $wrong:literal)?,)*) => {$(
+        mod $case {
+            use super::{Consumed, judge};
+
+            #[tokio::test]
+            async fn embedded() {
+                let gateway = Consumed::start("[queue.embedded]\nmax_receives = 3\n").await;
+                super::$case(&gateway, &gateway.consumer()).await;
+            }
+
+            #[tokio::test]
+            async fn stand_in() {
+                let gateway = Consumed::at_stand_in().await;
+                let case = async move { super::$case(&gateway, &gateway.consumer()).await };
+                let holds = tokio::spawn(case).await.is_ok();
+                judge(holds, &[$($wrong)?]);
+            }
+        }
+    )*};
+}
+
+contract! {
+    a_batch_holds_a_group_in_order,
+    a_group_waits_for_its_message_in_flight_and_others_go_on,
+    eight_consumers_get_each_message_once_and_in_order,
+    a_message_comes_again_when_its_visibility_ends,
+    an_extended_visibility_outlasts_the_first,
+    a_message_given_back_does_not_wait_for_later_ones but "keeps a group locked while a later message is in flight",
+    an_expired_receipt_is_refused but "deletes by an expired receipt handle",
+    a_superseded_receipt_is_refused,
+    a_delete_may_be_repeated but "refuses a second delete",
+    a_long_poll_waits_its_time,
+    a_long_poll_ends_with_a_new_message_or_a_freed_group,
+    a_repeated_attempt_gets_the_same_receipts but "has no ReceiveRequestAttemptId",
+    entries_of_a_batch_fail_one_by_one,
+    a_malformed_batch_is_refused_whole,
+    numbers_out_of_range_are_refused but "takes a wait of 21 seconds",
+    unknown_queues_and_receipts_have_typed_errors,
+    a_message_received_too_often_is_dead_and_its_group_goes_on,
+    a_dead_letter_names_its_source_and_first_id but "does not rewrite a dead letter's attributes",
+    a_move_task_brings_dead_letters_back_in_order but "has no StartMessageMoveTask",
+    a_queue_is_purged_once_a_minute but "has no PurgeQueueInProgress",
+}
+
+fn judge(holds: bool, wrong: &[&str]) {
+    assert_eq!(
+        holds,
+        wrong.is_empty(),
+        "the stand-in is listed as wrong in: {wrong:?}"
+    );
+    for how in wrong {
+        // Not by `eprintln!`, which shows only where a test fails.
+        let _ = writeln!(std::io::stderr(), "unlike AWS, the stand-in {how}");
+    }
+}
+
+async fn a_batch_holds_a_group_in_order(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2", "a3"]).await;
+    let taken = queue.receive(10).await;
+    assert_eq!(ids(&taken), ["a1", "a2", "a3"]);
+    assert_eq!(
+        taken[0].body(),
+        Some(r#"{"id":"a1","customer":"a","note":"note"}"#)
+    );
+    assert_eq!(system(&taken[0], "MessageGroupId"), "acme.orders.a");
+    assert_eq!(
+        system(&taken[0], "MessageDeduplicationId"),
+        "acme.orders.a1"
+    );
+    assert_eq!(system(&taken[0], "ApproximateReceiveCount"), "1");
+    assert!(taken.is_sorted_by(|a, b| system(a, "SequenceNumber") < system(b, "SequenceNumber")));
+    assert_eq!(queue.depth().await, (0, 3));
+    assert!(
+        queue
+            .delete_all(&taken)
+            .await
+            .expect("an answer")
+            .is_empty()
+    );
+    assert_eq!(queue.depth().await, (0, 0));
+}
+
+async fn a_group_waits_for_its_message_in_flight_and_others_go_on(
+    gateway: &Consumed,
+    queue: &Consumer,
+) {
+    gateway.accept(&["a1"]).await;
+    let first = queue.receive(1).await;
+    gateway.accept(&["a2", "b1"]).await;
+    assert_eq!(queue.drain().await, ["b1"]);
+    assert_eq!(code(queue.delete(&first[0]).await), "ok");
+    assert_eq!(queue.drain().await, ["a2"]);
+}
+
+async fn eight_consumers_get_each_message_once_and_in_order(gateway: &Consumed, queue: &Consumer) {
+    let sent: Vec<_> = (0..12)
+        .flat_map(|n| ('a'..='e').map(move |group| format!("{group}{n}")))
+        .collect();
+    for id in &sent {
+        gateway.accept(&[id]).await;
+    }
+    let (done, all) = (Arc::new(Mutex::new(Vec::new())), sent.len());
+    let mut consumers = JoinSet::new();
+    for max in 1..=8 {
+        let (queue, done) = (queue.clone(), Arc::clone(&done));
+        consumers.spawn(async move {
+            while done.lock().expect("no panic").len() < all {
+                for one in queue.receive(max).await.chunks(1) {
+                    done.lock().expect("no panic").push(ids(one)[0].to_owned());
+                    assert_eq!(code(queue.delete(&one[0]).await), "ok");
+                }
+            }
+        });
+    }
+    tokio::time::timeout(DEADLINE, consumers.join_all())
+        .await
+        .expect("all are consumed");
+    let by_group = |ids: &[String]| {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for id in ids {
+            groups.entry(id.as_bytes()[0]).or_default().push(id.clone());
+        }
+        groups
+    };
+    assert_eq!(by_group(&done.lock().expect("no panic")), by_group(&sent));
+}
+
+async fn a_message_comes_again_when_its_visibility_ends(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2"]).await;
+    let began = Instant::now();
+    let first = messages(queue.receiving(1).visibility_timeout(1)).await;
+    let again = queue.wait().await;
+    assert!((990..15_000).contains(&began.elapsed().as_millis()));
+    assert_eq!(ids(&again), ["a1", "a2"]);
+    assert_eq!(system(&again[0], "ApproximateReceiveCount"), "2");
+    assert_eq!(again[0].message_id, first[0].message_id);
+    assert_ne!(again[0].receipt_handle, first[0].receipt_handle);
+}
+
+async fn an_extended_visibility_outlasts_the_first(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let taken = messages(queue.receiving(1).visibility_timeout(3)).await;
+    assert_eq!(code(queue.hide(&taken[0], 600).await), "ok");
+    assert_eq!(messages(queue.receiving(1).wait_time_seconds(4)).await, []);
+    assert_eq!(code(queue.delete(&taken[0]).await), "ok");
+}
+
+async fn a_message_given_back_does_not_wait_for_later_ones(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2", "a3"]).await;
+    let taken = queue.receive(2).await;
+    assert_eq!(code(queue.hide(&taken[0], 0).await), "ok");
+    assert_eq!(queue.drain().await, ["a1"], "a3 waits for a2");
+}
+
+async fn an_expired_receipt_is_refused(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let taken = messages(queue.receiving(1).visibility_timeout(1)).await;
+    until("it is visible", || async { queue.depth().await == (1, 0) }).await;
+    let refused = queue.delete(&taken[0]).await;
+    assert!(
+        format!("{refused:?}").contains("The receipt handle has expired."),
+        "{refused:?}"
+    );
+    assert_eq!(code(refused), "InvalidParameterValue");
+    assert_eq!(
+        code(queue.hide(&taken[0], 60).await),
+        "InvalidParameterValue"
+    );
+    assert_eq!(queue.drain().await, ["a1"]);
+}
+
+async fn a_superseded_receipt_is_refused(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let first = queue.receive(1).await;
+    assert_eq!(code(queue.hide(&first[0], 0).await), "ok");
+    let second = queue.receive(1).await;
+    assert_ne!(code(queue.delete(&first[0]).await), "ok");
+    assert_eq!(queue.depth().await, (0, 1));
+    assert_eq!(code(queue.delete(&second[0]).await), "ok");
+    assert_ne!(
+        code(queue.delete(&first[0]).await),
+        "ok",
+        "another consumer deleted it"
+    );
+}
+
+async fn a_delete_may_be_repeated(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let taken = queue.receive(1).await;
+    for _ in 0..2 {
+        assert_eq!(code(queue.delete(&taken[0]).await), "ok");
+    }
+    assert_eq!(
+        code(queue.hide(&taken[0], 0).await),
+        "InvalidParameterValue"
+    );
+}
+
+async fn a_long_poll_waits_its_time(_: &Consumed, queue: &Consumer) {
+    let began = Instant::now();
+    assert_eq!(messages(queue.receiving(1).wait_time_seconds(1)).await, []);
+    assert!((990..15_000).contains(&began.elapsed().as_millis()));
+}
+
+async fn a_long_poll_ends_with_a_new_message_or_a_freed_group(
+    gateway: &Consumed,
+    queue: &Consumer,
+) {
+    let began = Instant::now();
+    let soon = || tokio::time::sleep(Duration::from_millis(200));
+    let (first, ()) = tokio::join!(queue.wait(), async {
+        soon().await;
+        gateway.accept(&["a1"]).await;
+    });
+    gateway.accept(&["a2"]).await;
+    let (second, ()) = tokio::join!(queue.wait(), async {
+        soon().await;
+        assert_eq!(code(queue.delete(&first[0]).await), "ok");
+    });
+    assert_eq!([ids(&first), ids(&second)], [["a1"], ["a2"]]);
+    assert!(began.elapsed() < Duration::from_secs(15));
+}
+
+async fn a_repeated_attempt_gets_the_same_receipts(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let attempt = || messages(queue.receiving(1).receive_request_attempt_id("first"));
+    let first = attempt().await;
+    assert_eq!(ids(&first), ["a1"]);
+    assert_eq!(attempt().await, first);
+}
+
+async fn entries_of_a_batch_fail_one_by_one(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2", "a3"]).await;
+    let taken = queue.receive(3).await;
+    let batch = [taken[0].clone(), made_up(), taken[1].clone()];
+    let failed = queue.delete_all(&batch).await.expect("an answer");
+    assert_eq!(failed, ["1 ReceiptHandleIsInvalid"]);
+
+    let mut back = queue
+        .sqs
+        .change_message_visibility_batch()
+        .queue_url(&queue.url);
+    for (id, message) in [("bad", &made_up()), ("good", &taken[2])] {
+        let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(id);
+        let entry = entry.receipt_handle(receipt(message)).visibility_timeout(0);
+        back = back.entries(entry.build().expect("an entry"));
+    }
+    let done = back.send().await.expect("an answer");
+    assert_eq!(
+        (done.failed[0].id(), done.failed[0].sender_fault),
+        ("bad", true)
+    );
+    assert_eq!(done.successful[0].id, "good");
+    assert_eq!(queue.drain().await, ["a3"]);
+}
+
+async fn a_malformed_batch_is_refused_whole(_: &Consumed, queue: &Consumer) {
+    let refusal = |ids: &'static str| async move {
+        let entries = ids.split_whitespace().map(|id| entry(id, "AQEB")).collect();
+        let batch = queue.sqs.delete_message_batch().queue_url(&queue.url);
+        let answer = batch.set_entries(Some(entries)).send().await;
+        answer.expect_err("a refusal").into_service_error()
+    };
+    assert!(refusal("").await.is_empty_batch_request());
+    assert!(
+        refusal("a b c d e f g h i j k")
+            .await
+            .is_too_many_entries_in_batch_request()
+    );
+    assert!(refusal("a a").await.is_batch_entry_ids_not_distinct());
+    assert!(refusal("a.b").await.is_invalid_batch_entry_id());
+}
+
+async fn numbers_out_of_range_are_refused(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    for receive in [
+        queue.receiving(1).wait_time_seconds(21),
+        queue.receiving(0),
+        queue.receiving(11),
+        queue.receiving(1).visibility_timeout(43_201),
+        queue
+            .receiving(1)
+            .receive_request_attempt_id("a".repeat(129)),
+    ] {
+        assert_eq!(code(receive.send().await), "InvalidParameterValue");
+    }
+    assert_eq!(queue.depth().await, (1, 0));
+}
+
+async fn unknown_queues_and_receipts_have_typed_errors(_: &Consumed, queue: &Consumer) {
+    let other = queue
+        .receiving(1)
+        .queue_url(queue.url.replace("events", "others"));
+    let refused = other.send().await.map_err(Error::from);
+    assert!(
+        matches!(refused, Err(Error::QueueDoesNotExist(_))),
+        "{refused:?}"
+    );
+    let refused = queue.delete(&made_up()).await;
+    assert!(
+        matches!(refused, Err(Error::ReceiptHandleIsInvalid(_))),
+        "{refused:?}"
+    );
+}
+
+/// Receives the next message three times and gives it back each time. Returns the last receive.
+async fn fail_thrice(queue: &Consumer) -> Message {
+    let mut last = made_up();
+    for _ in 0..3 {
+        last = messages(queue.receiving(1).wait_time_seconds(20))
+            .await
+            .remove(0);
+        assert_eq!(code(queue.hide(&last, 0).await), "ok");
+    }
+    last
+}
+
+async fn a_message_received_too_often_is_dead_and_its_group_goes_on(
+    gateway: &Consumed,
+    queue: &Consumer,
+) {
+    gateway.accept(&["a1", "a2"]).await;
+    let last = fail_thrice(queue).await;
+    assert_eq!(ids(&queue.wait().await), ["a2"]);
+    assert_ne!(
+        code(queue.delete(&last).await),
+        "ok",
+        "a redrive can bring it back"
+    );
+    let dead = &queue.dead().wait().await[0];
+    assert_eq!(
+        (&dead.message_id, &dead.body),
+        (&last.message_id, &last.body)
+    );
+    assert_eq!(dead.message_attributes, last.message_attributes);
+    assert_eq!(system(dead, "MessageGroupId"), "acme.orders.a");
+}
+
+async fn a_dead_letter_names_its_source_and_first_id(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1"]).await;
+    let last = fail_thrice(queue).await;
+    assert_eq!(queue.receive(1).await, []);
+    let dead = &queue.dead().wait().await[0];
+    assert_eq!(
+        system(dead, "DeadLetterQueueSourceArn"),
+        queue.attribute("QueueArn").await
+    );
+    assert_eq!(
+        Some(system(dead, "MessageDeduplicationId")),
+        last.message_id()
+    );
+}
+
+async fn a_move_task_brings_dead_letters_back_in_order(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2"]).await;
+    fail_thrice(queue).await;
+    fail_thrice(queue).await;
+    assert_eq!(queue.receive(1).await, []);
+    let arn = &queue.dead().attribute("QueueArn").await;
+    assert_eq!(
+        code(
+            queue
+                .sqs
+                .start_message_move_task()
+                .source_arn(arn)
+                .send()
+                .await
+        ),
+        "ok"
+    );
+    until("the task is completed", || async {
+        let tasks = queue
+            .sqs
+            .list_message_move_tasks()
+            .source_arn(arn)
+            .send()
+            .await;
+        let task = tasks.expect("an answer").results()[0].clone();
+        (task.status(), task.approximate_number_of_messages_moved) == (Some("COMPLETED"), 2)
+    })
+    .await;
+    assert_eq!(queue.drain().await, ["a1", "a2"]);
+    assert_eq!(queue.dead().depth().await, (0, 0));
+}
+
+async fn a_queue_is_purged_once_a_minute(gateway: &Consumed, queue: &Consumer) {
+    gateway.accept(&["a1", "a2"]).await;
+    queue.receive(1).await;
+    let purge = || queue.sqs.purge_queue().queue_url(&queue.url).send();
+    assert_eq!(code(purge().await), "ok");
+    assert_eq!(queue.depth().await, (0, 0));
+    let refused = purge().await.map_err(Error::from);
+    assert!(
+        matches!(refused, Err(Error::PurgeQueueInProgress(_))),
+        "{refused:?}"
+    );
+}

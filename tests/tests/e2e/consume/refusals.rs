@@ -1,0 +1,112 @@
+//! Requests that the listener refuses, in the codes of AWS. The stand-in checks none of these.
+
+use aws_sdk_sqs::error::ProvideErrorMetadata as _;
+use hookgate_tests::provider::{Connection, Signed};
+
+use super::client::{Consumer, code};
+use super::{ACCESS_SECRET, Consumed};
+
+#[tokio::test]
+async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
+    let gateway = Consumed::start("").await;
+    gateway.accept(&["a1"]).await;
+    for (id, secret, expected) in [
+        ("nobody", ACCESS_SECRET, "InvalidClientTokenId"),
+        (
+            "worker",
+            "another-secret-of-the-tests",
+            "SignatureDoesNotMatch",
+        ),
+    ] {
+        let stranger = Consumer::new(gateway.queue(), id, secret);
+        assert_eq!(code(stranger.receiving(1).send().await), expected);
+    }
+    let unsigned = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
+    let answer = Connection::to(gateway.queue())
+        .deliver(&unsigned)
+        .await
+        .expect("an answer");
+    assert_eq!(answer.status, 403);
+    assert!(String::from_utf8_lossy(&answer.body).contains("#MissingAuthenticationToken"));
+    assert_eq!(gateway.consumer().depth().await, (1, 0));
+}
+
+#[tokio::test]
+async fn a_signed_request_that_is_no_operation_here_is_refused() {
+    let gateway = Consumed::start("").await;
+    let large = format!("{{{}}}", " ".repeat(256 << 10));
+    for (operation, body, expected, says) in [
+        ("Frobnicate", "{}", "InvalidAction", "is not valid"),
+        (
+            "SendMessage",
+            "{}",
+            "AccessDenied",
+            "only the gateway sends",
+        ),
+        (
+            "ReceiveMessage",
+            "<xml/>",
+            "MalformedInput",
+            "line 1 column 1",
+        ),
+        (
+            "ReceiveMessage",
+            r#"{"QueueUrl":7}"#,
+            "MalformedInput",
+            "expected a string",
+        ),
+        ("ReceiveMessage", "{}", "MissingParameter", "QueueUrl"),
+        (
+            "DeleteMessageBatch",
+            &large,
+            "AWS.SimpleQueueService.BatchRequestTooLong",
+            "256 KiB",
+        ),
+        (
+            "",
+            "Action=ListQueues",
+            "IncompleteSignature",
+            "upgrade the SDK",
+        ),
+    ] {
+        let (call, body) = (
+            gateway.consumer().sqs.list_queues().customize(),
+            body.to_owned(),
+        );
+        let call = call.mutate_request(move |request| {
+            let headers = request.headers_mut();
+            match operation {
+                "" => headers.remove("x-amz-target"),
+                name => headers.insert("x-amz-target", format!("AmazonSQS.{name}")),
+            };
+            headers.insert("content-length", body.len().to_string());
+            *request.body_mut() = body.as_str().into();
+        });
+        let refused = call.send().await.expect_err("a refusal");
+        assert_eq!(refused.code(), Some(expected), "{operation}");
+        assert!(
+            refused.message().expect("a message").contains(says),
+            "{refused:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_receipt_of_another_queue_or_gateway_is_refused() {
+    let (one, other) = tokio::join!(Consumed::start(""), Consumed::start(""));
+    other.accept(&["a1"]).await;
+    let foreign = &other.consumer().receive(1).await[0];
+    assert_eq!(
+        code(other.consumer().dead().delete(foreign).await),
+        "ReceiptHandleIsInvalid"
+    );
+    let queue = one.consumer();
+    assert_eq!(code(queue.delete(foreign).await), "ReceiptHandleIsInvalid");
+
+    // From here on it names a sequence that this queue has given out too.
+    one.accept(&["a1"]).await;
+    let own = &queue.receive(1).await[0];
+    assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
+    assert_eq!(code(queue.delete(own).await), "ok");
+    assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
+}

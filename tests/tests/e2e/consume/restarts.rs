@@ -1,0 +1,214 @@
+//! The gateway killed at each fail point of a receive, a delete and a redrive: nothing acknowledged comes back, and
+//! nothing else is missing.
+
+use std::os::unix::process::ExitStatusExt as _;
+use std::time::{Duration, Instant};
+
+use aws_sdk_sqs::types::Message;
+use hookgate::failpoint::{AFTER_COMMIT, BEFORE_COMMIT, INSIDE_COMMIT};
+
+use super::Consumed;
+use super::client::{code, ids, messages, system};
+use crate::world::{DEADLINE, until};
+
+/// The fail points of the one transaction that each operation is, and whether it is durable there.
+const POINTS: [(&str, bool); 3] = [
+    (BEFORE_COMMIT, false),
+    (INSIDE_COMMIT, false),
+    (AFTER_COMMIT, true),
+];
+
+/// Returns a gateway whose `a0` is deleted and whose `a1` and `a2` are in flight, with their receipts. `a3` waits.
+async fn at_work(max_receives: u32) -> (Consumed, Vec<Message>) {
+    let gateway = Consumed::start(&format!(
+        "[queue.embedded]\nmax_receives = {max_receives}\n"
+    ))
+    .await;
+    gateway.accept(&["a0", "a1", "a2", "a3"]).await;
+    let mut taken = gateway.consumer().receive(3).await;
+    assert_eq!(
+        code(gateway.consumer().delete(&taken.remove(0)).await),
+        "ok"
+    );
+    (gateway, taken)
+}
+
+/// Returns the same with `a1` and `a2` given back.
+async fn given_back(max_receives: u32) -> Consumed {
+    let (gateway, taken) = at_work(max_receives).await;
+    for message in &taken {
+        assert_eq!(code(gateway.consumer().hide(message, 0).await), "ok");
+    }
+    gateway
+}
+
+impl Consumed {
+    /// Starts the gateway anew, to be killed at a fail point after it has passed that so many times.
+    async fn doomed(self, point: &str, passes: u32) -> Self {
+        let points = format!("{point}={passes}*off->return");
+        self.restart_with(&[("FAILPOINTS", &points)]).await
+    }
+
+    /// Waits for the kill, and starts the gateway again.
+    async fn revived(mut self) -> Self {
+        let ended = tokio::time::timeout(DEADLINE, self.gateway.ended()).await;
+        assert_eq!(ended.expect("a kill").expect("a status").signal(), Some(9));
+        self.restart().await
+    }
+}
+
+#[tokio::test]
+async fn a_killed_receive_loses_nothing() {
+    for (point, is_done) in POINTS {
+        let gateway = given_back(5).await.doomed(point, 0).await;
+        let receive = gateway.consumer().receiving(2).visibility_timeout(1);
+        assert!(receive.send().await.is_err(), "{point}");
+        let gateway = gateway.revived().await;
+        let taken = gateway.consumer().wait().await;
+        assert_eq!(ids(&taken), ["a1", "a2", "a3"], "{point}");
+        let receives = system(&taken[0], "ApproximateReceiveCount");
+        assert_eq!(receives, if is_done { "3" } else { "2" }, "{point}");
+    }
+}
+
+#[tokio::test]
+async fn a_killed_delete_is_whole_or_undone_and_can_be_repeated() {
+    for (point, is_done) in POINTS {
+        let (gateway, taken) = at_work(5).await;
+        let gateway = gateway.doomed(point, 0).await;
+        assert!(
+            gateway.consumer().delete_all(&taken).await.is_err(),
+            "{point}"
+        );
+        let gateway = gateway.revived().await;
+        let queue = gateway.consumer();
+        assert_eq!(
+            queue.depth().await,
+            (1, if is_done { 0 } else { 2 }),
+            "{point}"
+        );
+        assert!(
+            queue
+                .delete_all(&taken)
+                .await
+                .expect("an answer")
+                .is_empty(),
+            "{point}"
+        );
+        let gateway = gateway.restart().await;
+        assert_eq!(gateway.consumer().drain().await, ["a3"], "{point}");
+    }
+}
+
+#[tokio::test]
+async fn a_killed_change_of_visibility_loses_nothing() {
+    for (point, is_done) in POINTS {
+        let (gateway, taken) = at_work(5).await;
+        let gateway = gateway.doomed(point, 0).await;
+        assert!(
+            gateway.consumer().hide(&taken[1], 0).await.is_err(),
+            "{point}"
+        );
+        let gateway = gateway.revived().await;
+        let queue = gateway.consumer();
+        assert_eq!(
+            queue.depth().await,
+            if is_done { (2, 1) } else { (1, 2) },
+            "{point}"
+        );
+        assert_eq!(
+            queue.receive(10).await,
+            [],
+            "{point}: a1 is still in flight"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_killed_move_to_the_dead_letters_leaves_each_message_in_one_queue() {
+    for (point, is_done) in POINTS {
+        let gateway = given_back(1).await.doomed(point, 0).await;
+        assert!(
+            gateway.consumer().receiving(1).send().await.is_err(),
+            "{point}"
+        );
+        let gateway = gateway.revived().await;
+        let queue = gateway.consumer();
+        let depths = [queue.depth().await, queue.dead().depth().await];
+        assert_eq!(
+            depths,
+            if is_done {
+                [(0, 1), (2, 0)]
+            } else {
+                [(3, 0), (0, 0)]
+            },
+            "{point}"
+        );
+        queue.receive(1).await;
+        assert_eq!(queue.dead().drain().await, ["a1", "a2"], "{point}");
+    }
+}
+
+#[tokio::test]
+async fn a_move_task_killed_half_way_is_finished_by_the_next() {
+    for (point, is_done) in POINTS {
+        let gateway = given_back(1).await;
+        assert_eq!(gateway.consumer().drain().await, ["a3"]);
+        let arn = gateway.consumer().dead().attribute("QueueArn").await;
+        let start = |gateway: &Consumed| {
+            let task = gateway
+                .consumer()
+                .sqs
+                .start_message_move_task()
+                .source_arn(&arn);
+            // One message a transaction.
+            task.max_number_of_messages_per_second(10).send()
+        };
+        let gateway = gateway.doomed(point, 1).await;
+        // The kill may come before the answer.
+        let _ = start(&gateway).await;
+        let gateway = gateway.revived().await;
+        let queue = gateway.consumer();
+        assert_eq!(
+            queue.dead().depth().await,
+            (usize::from(!is_done), 0),
+            "{point}"
+        );
+        assert_eq!(code(start(&gateway).await), "ok");
+        until("all are moved", async || {
+            queue.dead().depth().await == (0, 0)
+        })
+        .await;
+        assert_eq!(queue.drain().await, ["a1", "a2"], "{point}");
+    }
+}
+
+#[tokio::test]
+async fn a_long_poll_on_an_empty_queue_commits_nothing() {
+    let gateway = Consumed::start("").await;
+    gateway.consumer().receive(1).await;
+    let gateway = gateway.doomed(BEFORE_COMMIT, 0).await;
+    let poll = gateway.consumer().receiving(1).wait_time_seconds(1);
+    assert_eq!(messages(poll.receive_request_attempt_id("first")).await, []);
+}
+
+#[tokio::test]
+async fn a_long_poll_does_not_hold_up_a_drain() {
+    let consumed = Consumed::start("").await;
+    let queue = consumed.consumer();
+    let waiting = tokio::spawn(async move { queue.wait().await });
+    until("the receive waits", async || {
+        consumed
+            .gateway
+            .metric("hookgate_consumers_waiting")
+            .await
+            .ok()
+            == Some(1)
+    })
+    .await;
+    let began = Instant::now();
+    let status = consumed.gateway.terminate().await.expect("it ends");
+    assert!(status.success(), "{status}");
+    assert!(began.elapsed() < Duration::from_secs(15));
+    assert_eq!(waiting.await.expect("an answer"), []);
+}
