@@ -13,6 +13,7 @@
 //! in the last commit before a kill; that one is found by the sequence noted beside it.
 
 mod batch;
+mod browse;
 mod consume;
 mod file;
 mod index;
@@ -27,16 +28,16 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use redb::{Database, ReadableDatabase, ReadableTableMetadata};
+use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::{Accept, Acceptance, Accepted};
 use crate::clock::millis;
 use crate::clock::{SharedClock, Span};
 use crate::delivery::Message;
-use crate::inspect::{Inspect, Inspection, QueueFacts, Retention};
+use crate::inspect::{Inspect, Inspection, QueueFacts};
 use crate::queue::consume::Policy;
-use crate::queue::{Browse, EventQueue, Held, QueueError, Sent};
+use crate::queue::{EventQueue, QueueError, Sent};
 use crate::store::{
     Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
     Token,
@@ -48,7 +49,7 @@ use processing::Processing;
 use record::{Encoded, RecordError, encode_claim};
 use writer::Writer;
 
-pub use file::{OpenError, try_directory};
+pub use file::{OpenError, last_sequence, try_directory};
 
 /// Requests that may wait for the writer; more wait in their own tasks.
 const WAITING: usize = 1024;
@@ -228,15 +229,10 @@ impl Accept for Embedded {
 impl Inspect for Embedded {
     /// Tells its limits: what could be wrong with its file, opening it has told. It takes messages of any size.
     async fn inspect(&self) -> Inspection {
-        let policy = &self.queues.policy;
-        let retention = Retention {
-            queue: policy.retention,
-            dead_letters: Some(policy.dead_retention),
-        };
         Inspection {
             findings: Vec::new(),
-            // Where nobody consumes, no message is ever deleted, and no claim can outlive them all.
-            queue: policy.is_consumed.then_some(QueueFacts {
+            // Without limits no message is ever deleted, and no claim can outlive them all.
+            queue: self.queues.policy.limited().map(|retention| QueueFacts {
                 retention,
                 max_message: usize::MAX,
             }),
@@ -296,32 +292,6 @@ impl EventQueue for Embedded {
 
     fn name(&self) -> &str {
         QUEUE_NAME
-    }
-}
-
-impl Browse for Embedded {
-    fn list(&self, after: u64, limit: usize) -> Result<Vec<Held>, QueueError> {
-        let closed = || QueueError::Refused("the database is closed after an error".into());
-        let database = self.database.load_full().ok_or_else(closed)?;
-        let read = || -> Result<Vec<Held>, RecordError> {
-            let transaction = database.begin_read()?;
-            let messages = transaction.open_table(record::MESSAGES)?;
-            let behind = messages.range(after.saturating_add(1)..)?.take(limit);
-            behind
-                .map(|entry| record::decode_message(entry?.1.value()))
-                .collect()
-        };
-        read().map_err(|error| QueueError::Refused(error.to_string()))
-    }
-
-    fn count(&self) -> Result<u64, QueueError> {
-        let closed = || QueueError::Refused("the database is closed after an error".into());
-        let database = self.database.load_full().ok_or_else(closed)?;
-        let read = || -> Result<u64, RecordError> {
-            let transaction = database.begin_read()?;
-            Ok(transaction.open_table(record::MESSAGES)?.len()?)
-        };
-        read().map_err(|error| QueueError::Refused(error.to_string()))
     }
 }
 

@@ -260,7 +260,7 @@ impl Pressure {
 
     fn observe(&self, depth: Depth) {
         let (low, high) = (self.limits.low_water, self.limits.high_water);
-        let total = depth.total();
+        let total = depth.total().saturating_sub(depth.exempt);
         let was_full = self.by_depth.load(Ordering::Relaxed) == Level::Full as u8;
         // Halfway down, or a depth at the mark would open and close the gate with every reading.
         let closes_at = if was_full {

@@ -102,6 +102,8 @@ pub struct Depth {
     pub in_flight: u64,
     /// Not to be received yet.
     pub delayed: u64,
+    /// Those of them that do not count against the water marks, since they were there before the marks held.
+    pub exempt: u64,
 }
 
 impl Depth {
@@ -128,6 +130,33 @@ pub struct Held {
     pub message: Message,
 }
 
+/// The state of a queue in this process, as the admin listener tells it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// Messages that wait.
+    pub visible: u64,
+    /// Messages that were received and not deleted yet.
+    pub in_flight: u64,
+    /// The age of the oldest of both.
+    pub oldest_seconds: u64,
+    /// Messages in the dead-letter queue.
+    pub dead_letters: u64,
+    /// The standing of retention and water marks.
+    pub limits: Limits,
+}
+
+/// The standing of retention and water marks in a queue of this process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Limits {
+    /// They never begin: nobody can consume.
+    Off,
+    /// They begin with the first receive.
+    Pending,
+    /// They hold.
+    On,
+}
+
 /// A queue that can be looked into without receiving from it.
 ///
 /// # What this does not do
@@ -139,4 +168,9 @@ pub trait Browse: Send + Sync {
 
     /// Counts the messages that stand in it.
     fn count(&self) -> Result<u64, QueueError>;
+
+    /// Sums it up, or returns `None` if no consumer could ever take from such a queue.
+    fn summary(&self) -> Option<Summary> {
+        None
+    }
 }

@@ -18,6 +18,7 @@ use crate::config::admin::token;
 use crate::config::secret::{Process, SecretRef};
 use crate::crypto::Key;
 use crate::http::client::{self, ClientError};
+use crate::queue::{Limits, Summary};
 
 /// Events that are asked for at once: as many as the admin listener tells.
 const PAGE: usize = 500;
@@ -42,7 +43,7 @@ pub enum EventsCommand {
         /// Which of them
         #[command(flatten)]
         filter: Filter,
-        /// Print one JSON object: `events`, each whole, `total`, `more` and `next`
+        /// Print one JSON object: `events`, each whole, `total`, `more`, `next` and `queue`
         #[arg(long)]
         json: bool,
     },
@@ -243,6 +244,7 @@ struct Page {
     /// How many events stand in the whole queue.
     #[serde(default)]
     total: u64,
+    queue: Option<Summary>,
 }
 
 async fn page(
@@ -295,10 +297,15 @@ fn list(
     let found = events(&from, after, limit, filter);
     let (events, told) = runtime()?.block_on(found)?;
     let Page {
-        next, more, total, ..
+        next,
+        more,
+        total,
+        queue,
+        ..
     } = told;
     if json {
-        let whole = json!({ "events": events, "next": next, "more": more, "total": total });
+        let whole =
+            json!({ "events": events, "next": next, "more": more, "total": total, "queue": queue });
         writeln!(out, "{whole}")?;
         return Ok(());
     }
@@ -317,7 +324,29 @@ fn list(
         let _ = write!(line, "; more stand after them: `--after {next}`");
     }
     writeln!(out, "{line}")?;
+    // Where nobody can consume, the lines above say it all.
+    if let Some(queue) = queue.filter(|queue| queue.limits != Limits::Off) {
+        writeln!(out, "{}", summary(&queue))?;
+    }
     Ok(())
+}
+
+fn summary(queue: &Summary) -> String {
+    let Summary {
+        visible,
+        in_flight,
+        dead_letters,
+        ..
+    } = queue;
+    let mut line = format!("{visible} waiting, {in_flight} in flight, {dead_letters} dead");
+    if visible + in_flight > 0 {
+        let age = humantime::format_duration(Duration::from_secs(queue.oldest_seconds));
+        let _ = write!(line, "; the oldest came {age} ago");
+    }
+    if queue.limits == Limits::Pending {
+        line.push_str("; no consumer has come yet");
+    }
+    line
 }
 
 /// Ends only with an error, such as a reader of its output that is gone.

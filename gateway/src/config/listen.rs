@@ -10,14 +10,14 @@ use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::queue::Listen;
+use super::queue::{Listen, SQS_MOST};
 use super::secret::{SecretRef, Surroundings};
 use super::units::shown;
 use super::{Config, Loaded};
 use crate::crypto::sigv4::AccessSecret;
 use crate::http::sqs::AccessKeys;
 use crate::http::tls::{self, TlsFiles};
-use crate::queue::consume::{MOST_HIDDEN, Policy};
+use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, Policy};
 
 /// Where consumers call, and who they are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,9 +29,6 @@ pub struct ConsumerSettings {
     /// Where the secrets of the access keys are, by their ids.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
-
-/// The longest that SQS keeps a message (SQS quotas, message retention): consumers count with no more.
-const MOST_KEPT: Duration = Duration::from_hours(14 * 24);
 
 fn at(key: &str) -> KeyPath {
     KeyPath::new(&["queue", "listen", key])
@@ -116,7 +113,7 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> Policy {
         ("retention", embedded.retention.0),
         ("dead_letter_retention", embedded.dead_letter_retention.0),
     ] {
-        if !(least..=MOST_KEPT).contains(&kept) {
+        if !(least..=SQS_MOST).contains(&kept) {
             let what = format!("{} is not within 1 minute and 14 days", shown(kept));
             problems.add_new(Problem::error(at(key), what));
         }
@@ -136,6 +133,11 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> Policy {
         max_receives: embedded.max_receives,
         visibility,
         is_consumed: config.queue.listen.is_some(),
+        // An embedded store beside another queue may still hold messages of earlier days.
+        limits_from: match config.queue.kind.is_embedded() {
+            true => embedded.limits_from,
+            false => LimitsFrom::FirstConsumer,
+        },
     }
 }
 

@@ -18,6 +18,7 @@ use super::{Config, data_directory};
 use crate::delivery::MAX_MESSAGE;
 use crate::inspect::Retention;
 use crate::pipeline::Timing;
+use crate::queue::consume::{LimitsFrom, Policy};
 use crate::queue::sqs::SqsSettings;
 
 /// The deduplication window of SQS FIFO (SQS developer guide, "Exactly-once processing").
@@ -28,7 +29,7 @@ const SQS_WINDOW: Duration = Duration::from_secs(300);
 const SQS_LOOKS_AT: u64 = 120_000;
 
 /// The longest retention of an SQS queue or dead-letter queue (SQS quotas, message retention).
-const SQS_MOST: Duration = Duration::from_hours(14 * 24);
+pub(super) const SQS_MOST: Duration = Duration::from_hours(14 * 24);
 
 /// The queue that accepted events go to.
 #[derive(Debug, Deserialize)]
@@ -74,8 +75,7 @@ impl Default for Queue {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct EmbeddedQueue {
     /// The lifetime of a message that no consumer deletes. Default `"14days"`, which is the most. It is deleted then,
-    /// with an error in the log. Nothing is deleted before a consumer has come for the first time, and no message before it
-    /// could be taken for all of that time since the gateway's start.
+    /// with an error in the log. The time counts from `limits_from` and from the gateway's last start at the earliest.
     pub retention: Time,
     /// The same for the dead-letter queue, counted from a message's arrival there. Default `"14days"`.
     pub dead_letter_retention: Time,
@@ -84,16 +84,20 @@ pub(crate) struct EmbeddedQueue {
     /// The time that a received message stays hidden, unless the consumer names one. Default `"30s"`, at most 12
     /// hours.
     pub visibility: Time,
+    /// The moment from which retention and the water marks of `[queue.pressure]` hold: `"first-consumer"` (default), the
+    /// first receive ever, or `"start"`. Messages that are there by then never count against the water marks.
+    pub limits_from: LimitsFrom,
 }
 
 impl Default for EmbeddedQueue {
     fn default() -> Self {
-        let policy = crate::queue::consume::Policy::default();
+        let policy = Policy::default();
         Self {
             retention: Time(policy.retention),
             dead_letter_retention: Time(policy.dead_retention),
             max_receives: policy.max_receives,
             visibility: Time(policy.visibility),
+            limits_from: policy.limits_from,
         }
     }
 }

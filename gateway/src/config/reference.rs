@@ -93,7 +93,8 @@ fn kind(of: &str) -> &'static str {
         "Time" => "duration",
         "Ttl" => "duration or `\"auto\"`",
         "String" | "StoreKind" | "QueueKind" | "Ordering" | "NoEventId" | "SameId" | "Repeat"
-        | "InFlightPolicy" | "ClaimOutage" | "Redelivery" | "SecretRef" | "SignedBody" => "text",
+        | "InFlightPolicy" | "ClaimOutage" | "Redelivery" | "SecretRef" | "SignedBody"
+        | "LimitsFrom" => "text",
         "usize" | "u64" | "u32" => "number",
         "bool" => "`true` or `false`",
         "PathBuf" => "path",

@@ -10,7 +10,9 @@ use super::policy::AUTO_TTL;
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::QueueSettings;
 use super::units::shown;
+use crate::embedded;
 use crate::inspect::Retention;
+use crate::queue::consume::LimitsFrom;
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -25,6 +27,44 @@ pub fn follows_unknown(queue: &QueueSettings) -> Duration {
 }
 
 impl Loaded {
+    /// Tells what becomes of the messages in an embedded queue, and finds the TTLs that do not outlive them.
+    pub fn embedded_limits(&self) -> Problems {
+        let mut problems = self.problems.none();
+        let backend = &self.settings.backend;
+        let Some(directory) = backend.queue_directory() else {
+            return problems;
+        };
+        let (policy, at) = (&backend.policy, KeyPath::new(&["queue"]));
+        let so_far = embedded::last_sequence(directory)
+            .map(|last| format!(" ({} holds up to {last})", directory.display()))
+            .unwrap_or_default();
+        let Some(retention) = policy.limited() else {
+            let what = format!(
+                "without `[queue.listen]` nobody can consume: all messages are kept{so_far}, and no depth brings a 429"
+            );
+            if !so_far.is_empty() {
+                problems.add(Problem::note(at, what));
+            }
+            return self.located(problems);
+        };
+        let from = match policy.limits_from {
+            LimitsFrom::FirstConsumer => "the first consumer",
+            LimitsFrom::Start => "the start",
+        };
+        let (kept, most) = (shown(retention.queue), self.settings.pressure.high_water);
+        let what = format!(
+            "from {from} on, messages are deleted after {kept}, and new events get 429 while {most} wait; earlier \
+             messages{so_far} are kept for {kept} from then, and bring no 429"
+        );
+        problems.add(match policy.is_consumed {
+            true => Problem::note(at, what),
+            false => Problem::warning(at, what)
+                .hint("nobody can consume them: add `[queue.listen]`, or leave `queue.embedded.limits_from` out"),
+        });
+        problems.extend(self.outlives(retention).0);
+        self.located(problems)
+    }
+
     /// Returns the fixed TTLs that do not outlive what the queue keeps, and the most that any of them lacks.
     pub fn outlives(&self, retention: Retention) -> (Problems, Duration) {
         let needs = retention.total() + DAY;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::listen::ConsumerSettings;
@@ -121,6 +121,15 @@ pub struct BackendSettings {
 }
 
 impl BackendSettings {
+    /// Returns the directory of the embedded queue, or `None` if the queue is another.
+    pub fn queue_directory(&self) -> Option<&Path> {
+        let of_store = self
+            .store
+            .directory()
+            .filter(|_| self.queue == QueueSettings::Store);
+        of_store.or(self.queue.directory())
+    }
+
     /// Returns whether any of it is elsewhere.
     pub fn is_remote(&self) -> bool {
         self.store.is_remote() || self.queue.is_remote()

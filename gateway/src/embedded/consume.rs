@@ -14,12 +14,12 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batch::Batch;
 use super::index::{Entry, Index, Picked};
-use super::record::{self, Encoded, RecordError};
+use super::record::{self, Encoded, RecordError, Tables};
 use super::{Ask, Done, Embedded, ended};
 use crate::clock::millis;
 use crate::queue::consume::{Consume, Handle, HandleError, MoveTask, Policy, QueueId, Receive};
-use crate::queue::consume::{State, Taken};
-use crate::queue::{Depth, Held, QueueError};
+use crate::queue::consume::{LimitsFrom, State, Taken};
+use crate::queue::{Depth, Held, Limits, QueueError};
 use crate::store::StoreError;
 
 /// Messages that one transaction deletes or moves on behalf of one request.
@@ -61,7 +61,7 @@ pub(super) struct Queues {
 impl Queues {
     pub(super) fn new(policy: Policy) -> Self {
         Self {
-            index: Mutex::new(Index::new(policy.clone(), 0)),
+            index: Mutex::new(Index::new(policy.clone())),
             changed: Notify::new(),
             policy,
         }
@@ -73,9 +73,17 @@ impl Queues {
 
     /// Reads what there is anew. That takes seconds for a deep queue, so the lock is taken only at the end.
     pub(super) fn load(&self, database: &Database, now: u64) -> Result<(), RecordError> {
-        let mut index = Index::new(self.policy.clone(), now);
+        let mut index = Index::new(self.policy.clone());
         let transaction = database.begin_read()?;
-        index.consumed_from = record::consumed_from(&transaction)?;
+        if let Some(from) = record::limited_from(&transaction)? {
+            index.begin_limits(from, now);
+        } else if self.policy.limits_from == LimitsFrom::Start {
+            let from = record::next_sequence(database)?;
+            let noting = database.begin_write()?;
+            Tables::open(&noting)?.set_limited_from(from)?;
+            noting.commit()?;
+            index.begin_limits(from, now);
+        }
         let received = transaction.open_table(record::RECEIVED)?;
         let rows = received
             .iter()?
@@ -137,9 +145,9 @@ impl Batch<'_, '_> {
                 hide_ms,
                 attempt,
             } => {
-                if self.index.consumed_from.is_none() {
-                    self.tables.set_consumed_from(self.next)?;
-                    self.index.consumed_from = Some(self.next);
+                if self.index.limits() == Limits::Pending {
+                    self.tables.set_limited_from(self.next)?;
+                    self.index.begin_limits(self.next, self.now);
                 }
                 self.expire(*queue, AT_ONCE)?;
                 let attempt = attempt.as_deref();
@@ -334,25 +342,19 @@ impl Embedded {
         read().map_err(|error| QueueError::Refused(error.to_string()))
     }
 
-    /// Returns how many messages wait that count as pressure: those that came since there is a consumer. `None` while
-    /// nobody consumes, when their number says nothing of how fast they go.
+    /// Returns the depth to compare with the water marks, or `None` while they do not hold.
     pub async fn pressing(&self) -> Option<Result<Depth, QueueError>> {
-        let from = self.queues.index().consumed_from;
-        let from = from.filter(|_| self.queues.policy.is_consumed)?;
+        if self.queues.index().limits() != Limits::On {
+            return None;
+        }
         let state = self.swept_state(QueueId::Events).await;
-        Some(state.map(|state| {
-            let older = self.queues.index().older(QueueId::Events, from);
-            Depth {
-                visible: state.depth.visible.saturating_sub(older),
-                ..state.depth
-            }
-        }))
+        Some(state.map(|state| state.depth))
     }
 
     /// Returns how many messages there are, after those are gone that were kept for long enough.
     pub async fn swept_state(&self, queue: QueueId) -> Result<State, QueueError> {
         if self.queues.index().has_expired(self.clock.wall_ms()) {
-            self.consume(Asked::Expire).await?;
+            while let Told::Removed(AT_ONCE..) = self.consume(Asked::Expire).await? {}
         }
         Ok(self.state(queue))
     }
@@ -390,7 +392,7 @@ impl Consume for Embedded {
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
                 let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
-                (is_ready, index.consumed_from.is_none(), next)
+                (is_ready, index.limits() == Limits::Pending, next)
             };
             if is_ready || is_first {
                 let told = self.consume(Asked::Receive {

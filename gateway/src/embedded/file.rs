@@ -196,6 +196,12 @@ pub fn try_directory(directory: &Path) -> Result<(), OpenError> {
     }
 }
 
+/// Returns the sequence of the last message, or `None` if there has been none. Does not open the database.
+pub fn last_sequence(directory: &Path) -> Option<u64> {
+    let next = fs::read(directory.join(MARK)).ok()?;
+    u64::from_be_bytes(*next.first_chunk()?).checked_sub(1)
+}
+
 /// The next sequence, noted in a file of its own after each commit. It is not synced: it may be behind the
 /// database, after a power cut, but never ahead of it. Where it is ahead, acknowledged commits are gone: the
 /// database takes a damaged last commit for one that was never finished.

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::clock::millis;
-use crate::queue::Depth;
 use crate::queue::consume::{Handle, HandleError, MOST_HIDDEN, Policy, QueueId, State};
+use crate::queue::{Depth, Limits};
 pub(super) use line::Entry;
 use line::Line;
 
@@ -25,11 +25,9 @@ pub(super) struct Index {
     policy: Policy,
     /// The receipts of deleted messages, by when they are forgotten. Until then their deletes can be repeated.
     receipts: BTreeSet<(u64, u64)>,
-    /// Since when consumers could take what is here, in ms since 1970: no message's time is over before it has been here
-    /// for all of it while they could.
-    opened: u64,
-    /// The first message that came once there was a consumer; `None` while there has never been one.
-    pub(super) consumed_from: Option<u64>,
+    /// The moment from which retention counts at the earliest, in ms since 1970: when the limits began, or the database was
+    /// opened after that. `None` before they begin.
+    limited_since: Option<u64>,
 }
 
 /// What a receive takes, by sequence.
@@ -41,13 +39,12 @@ pub(super) struct Picked {
 }
 
 impl Index {
-    pub(super) fn new(policy: Policy, now: u64) -> Self {
+    pub(super) fn new(policy: Policy) -> Self {
         Self {
             lines: Default::default(),
             policy,
             receipts: BTreeSet::new(),
-            opened: now,
-            consumed_from: None,
+            limited_since: None,
         }
     }
 
@@ -67,11 +64,27 @@ impl Index {
         self.receipts.pop_first().map(|(_, sequence)| sequence)
     }
 
-    /// Returns whether a message's time in a queue is over; never where nobody could have taken it.
+    /// Lets retention count from now, and the water marks from this sequence.
+    pub(super) fn begin_limits(&mut self, from: u64, now: u64) {
+        self.limited_since = Some(now);
+        let line = self.line(QueueId::Events);
+        line.counts_from = from;
+        line.exempt = line.entries.range(..from).count() as u64;
+    }
+
+    pub(super) fn limits(&self) -> Limits {
+        match (self.policy.limited(), self.limited_since) {
+            (None, _) => Limits::Off,
+            (Some(_), None) => Limits::Pending,
+            (Some(_), Some(_)) => Limits::On,
+        }
+    }
+
+    /// Returns whether a message's time in a queue is over.
     fn is_over(&self, queue: QueueId, entry: &Entry, now: u64) -> bool {
-        let since = entry.since.max(self.opened);
-        let is_consumed = self.policy.is_consumed && self.consumed_from.is_some();
-        is_consumed && since.saturating_add(millis(self.policy.kept(queue))) <= now
+        let since = self.limited_since.filter(|_| self.limits() == Limits::On);
+        let kept = millis(self.policy.kept(queue));
+        since.is_some_and(|since| since.max(entry.since).saturating_add(kept) <= now)
     }
 
     /// Takes a message in.
@@ -128,17 +141,14 @@ impl Index {
                 .next_group()
                 .map(|free| free.take(room).collect::<Vec<_>>())
         {
+            let is_dead = |sequence: &&u64| line.entries[*sequence].receives >= max_receives;
+            if let Some(&sequence) = free.iter().find(is_dead) {
+                picked
+                    .dead
+                    .extend(line.remove(sequence).map(|entry| (sequence, entry)));
+                continue;
+            }
             for sequence in free {
-                let receives = line
-                    .entries
-                    .get(&sequence)
-                    .map_or(0, |entry| entry.receives);
-                if receives >= max_receives {
-                    picked
-                        .dead
-                        .extend(line.remove(sequence).map(|entry| (sequence, entry)));
-                    continue;
-                }
                 let given = line.hide(sequence, now, |entry| {
                     entry.receives += 1;
                     entry.received = now;
@@ -265,11 +275,6 @@ impl Index {
         left.collect()
     }
 
-    /// Counts the messages before this sequence.
-    pub(super) fn older(&self, queue: QueueId, from: u64) -> u64 {
-        self.lines[queue as usize].entries.range(..from).count() as u64
-    }
-
     /// Returns the last sequence of a queue.
     pub(super) fn last(&self, queue: QueueId) -> Option<u64> {
         let last = self.lines[queue as usize].entries.last_key_value();
@@ -287,6 +292,7 @@ impl Index {
                 visible: line.entries.len() as u64 - in_flight,
                 in_flight,
                 delayed: 0,
+                exempt: line.exempt,
             },
             oldest: Duration::from_millis(oldest),
         }

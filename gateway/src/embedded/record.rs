@@ -34,7 +34,7 @@ const SENT_ORDER: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("
 const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
 
 const NEXT_SEQUENCE: &str = "next-sequence";
-const CONSUMED_FROM: &str = "consumed-from";
+const LIMITED_FROM: &str = "consumed-from";
 
 /// What is wrong with a record, or with the database under it.
 #[derive(Debug, thiserror::Error)]
@@ -133,9 +133,9 @@ impl<'a> Tables<'a> {
         due.collect()
     }
 
-    /// Notes the first message that counts as one that a consumer could have taken as it came.
-    pub(super) fn set_consumed_from(&mut self, from: u64) -> Result<(), RecordError> {
-        self.numbers.insert(CONSUMED_FROM, from)?;
+    /// Notes the first message that counts against the water marks.
+    pub(super) fn set_limited_from(&mut self, from: u64) -> Result<(), RecordError> {
+        self.numbers.insert(LIMITED_FROM, from)?;
         Ok(())
     }
 
@@ -153,10 +153,10 @@ pub(super) fn queue(queue: QueueId) -> TableDefinition<'static, u64, &'static [u
     }
 }
 
-/// Returns the sequence of the first message that came once there was a consumer; `None` while there has never been one.
-pub(super) fn consumed_from(transaction: &ReadTransaction) -> Result<Option<u64>, RecordError> {
+/// Returns the sequence of the first message that counts against the water marks; `None` before the limits begin.
+pub(super) fn limited_from(transaction: &ReadTransaction) -> Result<Option<u64>, RecordError> {
     let numbers = transaction.open_table(NUMBERS)?;
-    Ok(numbers.get(CONSUMED_FROM)?.map(|from| from.value()))
+    Ok(numbers.get(LIMITED_FROM)?.map(|from| from.value()))
 }
 
 /// Returns the sequence of the next message.

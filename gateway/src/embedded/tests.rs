@@ -9,6 +9,7 @@ use redb::backends::InMemoryBackend;
 use super::*;
 use crate::clock::ManualClock;
 use crate::delivery::{Message, Response};
+use crate::queue::Browse as _;
 use crate::store::{Content, RECORD_VERSION, State, Token, whole_seconds_up};
 
 use crate::testing::NOON;

@@ -23,6 +23,7 @@ use super::{Handle, Part, closing};
 use crate::backend::Backend;
 use crate::crypto::{self, Key};
 use crate::pipeline::Gateway;
+use crate::queue::Browse;
 use crate::readiness::Readiness;
 use crate::store::claims;
 use events::Asked;
@@ -154,6 +155,7 @@ impl<B: Backend> Admin<B> {
                 "ready": ready,
                 "troubles": self.readiness.troubles().all,
                 "pressure": self.gateway.pressure.level().name(),
+                "queue": self.gateway.backend.browse().and_then(Browse::summary),
                 "unavailable_sources": unavailable,
                 "forgeable_sources": forgeable,
                 "refused_change": self.readiness.refused().as_deref(),

@@ -60,6 +60,7 @@ fn messages_in_flight_and_delayed_count_too() {
         visible: 30,
         in_flight: 40,
         delayed: 30,
+        exempt: 0,
     })));
     assert_eq!(rig.pressure.level(), Level::Full);
     assert!(!rig.takes("acme"));

@@ -8,9 +8,11 @@ use std::future::Future;
 use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
+use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
 use super::{Depth, Held, QueueError};
+use crate::inspect::Retention;
 
 /// The longest that a message may stay hidden, counted from its receive
 /// (SQS API reference, ChangeMessageVisibility: 12 hours).
@@ -61,8 +63,20 @@ pub struct Policy {
     pub max_receives: u32,
     /// How long a received message is hidden where the consumer does not say.
     pub visibility: Duration,
-    /// Whether anybody can consume. Where nobody can, no message is deleted for its age.
+    /// Whether anybody can consume.
     pub is_consumed: bool,
+    /// The moment from which retention and water marks hold.
+    pub limits_from: LimitsFrom,
+}
+
+/// The moment from which retention and water marks hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LimitsFrom {
+    /// The first receive that the queue ever answers.
+    FirstConsumer,
+    /// The gateway's start.
+    Start,
 }
 
 impl Default for Policy {
@@ -73,11 +87,20 @@ impl Default for Policy {
             max_receives: 5,
             visibility: Duration::from_secs(30),
             is_consumed: true,
+            limits_from: LimitsFrom::FirstConsumer,
         }
     }
 }
 
 impl Policy {
+    /// Returns the retention of both queues, or `None` if it never begins.
+    pub fn limited(&self) -> Option<Retention> {
+        (self.is_consumed || self.limits_from == LimitsFrom::Start).then_some(Retention {
+            queue: self.retention,
+            dead_letters: Some(self.dead_retention),
+        })
+    }
+
     /// Returns how long this queue keeps a message.
     pub fn kept(&self, queue: QueueId) -> Duration {
         match queue {

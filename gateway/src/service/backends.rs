@@ -221,6 +221,7 @@ impl Backends {
     pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
         if let Some(embedded) = self.consumed() {
             let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
+            telemetry.queue_depth(events.depth);
             let total = Some(dead.depth.total());
             telemetry.queue_state(QueueId::Events.name(), events.oldest, None);
             telemetry.queue_state(QueueId::Dead.name(), dead.oldest, total);

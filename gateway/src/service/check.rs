@@ -86,6 +86,9 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
     if let Some(tenants) = &parts.tenants {
         problems.extend(loaded.located(rules(loaded, tenants)));
     }
+    if !problems.has_errors_in(&["store", "queue"]) {
+        problems.extend(loaded.embedded_limits());
+    }
     if reach == Reach::Live {
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);

@@ -78,7 +78,7 @@ impl Telemetry {
         Waiting(&self.consumers.waiting)
     }
 
-    /// Returns what an embedded queue looks like.
+    /// Records what an embedded queue looks like.
     pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
         let of = QueueLabels { queue };

@@ -29,6 +29,10 @@ fn used() -> Telemetry {
     telemetry.unstable_id(&source);
     telemetry.queue_depth(Depth::default());
     telemetry.clock_skew("sqs", 0.5);
+    telemetry.queue_state("events.fifo", Duration::ZERO, None);
+    telemetry.consumer_request("ReceiveMessage", "ok");
+    telemetry.key_fetched("ok");
+    telemetry.reloaded(true);
     telemetry
 }
 

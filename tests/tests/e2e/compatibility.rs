@@ -13,10 +13,10 @@ use tempfile::TempDir;
 
 use crate::world;
 
-const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
+pub const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
 
 /// Copies a directory with all that is in it.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
     for entry in std::fs::read_dir(from).expect("what the release left") {
         let entry = entry.expect("an entry");

@@ -3,6 +3,7 @@
 pub mod client;
 mod contract;
 mod documented;
+mod limits;
 mod python;
 mod refusals;
 mod restarts;
@@ -126,6 +127,18 @@ impl Consumed {
         for id in ids {
             assert_eq!(self.deliver(id, &id[..1]).await, 202, "{id}");
         }
+    }
+
+    /// Returns what `/readyz` says.
+    async fn readyz(&self) -> serde_json::Value {
+        let answer = hookgate::http::client::get(self.gateway.admin, "/readyz").await;
+        serde_json::from_slice(&answer.expect("an answer").1).expect("JSON")
+    }
+
+    /// Waits until a metric has this value.
+    async fn shows(&self, metric: &str, value: i64) {
+        let holds = async || self.gateway.metric(metric).await.ok() == Some(value);
+        world::until(&format!("{metric} {value}"), holds).await;
     }
 
     /// Returns a consumer that is known.

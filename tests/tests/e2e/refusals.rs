@@ -118,7 +118,10 @@ async fn told_of_one_source(directory: &TempDir) -> String {
     let (status, ready) = client::get(gateway.admin, "/readyz")
         .await
         .expect("an answer");
-    let ready = filtered(&String::from_utf8_lossy(&ready), directory);
+    let mut ready: serde_json::Value = serde_json::from_slice(&ready).expect("JSON");
+    // It holds the age of a message.
+    ready.as_object_mut().expect("an object").remove("queue");
+    let ready = filtered(&ready.to_string(), directory);
     let _ = writeln!(text, "/readyz {status} {ready}");
     text + &stopped(gateway, directory).await
 }

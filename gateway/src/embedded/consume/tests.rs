@@ -198,9 +198,8 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     clock.advance(2 * kept);
     let state = embedded.swept_state(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1, "nobody has come yet");
-    drop(embedded);
 
-    let embedded = open(directory.path(), &clock);
+    // The first consumer comes to a gateway that has run for longer than the retention.
     let asked = Receive {
         visibility: Duration::ZERO,
         ..asking(Duration::ZERO)
@@ -215,7 +214,7 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     );
     send(&embedded, "new", "b").await;
     let pressing = embedded.pressing().await.unwrap().unwrap();
-    assert_eq!(pressing.total(), 1, "what came since there is a consumer");
+    assert_eq!((pressing.total(), pressing.exempt), (2, 1));
     clock.advance(kept / 2);
     let state = embedded.swept_state(QueueId::Events).await.unwrap();
     assert_eq!(
@@ -226,6 +225,31 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     clock.advance(kept / 2);
     let state = embedded.swept_state(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 0);
+}
+
+#[tokio::test]
+async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+    send(&open(directory.path(), &clock), "old", "a").await;
+    let policy = Policy {
+        is_consumed: false,
+        limits_from: LimitsFrom::Start,
+        ..Policy::default()
+    };
+    let limited = || {
+        let clock = Arc::<ManualClock>::clone(&clock);
+        Embedded::open_with(directory.path(), clock, Duration::ZERO, policy.clone()).unwrap()
+    };
+    clock.advance(2 * policy.retention);
+    send(&limited(), "new", "a").await;
+    let embedded = limited();
+    let depth = embedded.pressing().await.unwrap().unwrap();
+    assert_eq!((depth.total(), depth.exempt), (2, 1));
+    clock.advance(policy.retention);
+    assert_eq!(
+        embedded.pressing().await.unwrap().unwrap(),
+        Depth::default()
+    );
 }
 
 #[tokio::test]

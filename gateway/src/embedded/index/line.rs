@@ -73,6 +73,9 @@ pub(super) struct Line {
     pub(super) deadlines: BTreeSet<(u64, u64)>,
     attempts: BTreeMap<String, Attempt>,
     pub(super) purged_at: Option<u64>,
+    /// The first sequence that counts against the water marks, and the number of messages before it.
+    pub(super) counts_from: u64,
+    pub(super) exempt: u64,
 }
 
 impl Line {
@@ -96,11 +99,13 @@ impl Line {
         self.regroup(&entry.group, |group| {
             group.with(&entry).insert(sequence);
         });
+        self.exempt += u64::from(sequence < self.counts_from);
         self.entries.insert(sequence, entry);
     }
 
     pub(super) fn remove(&mut self, sequence: u64) -> Option<Entry> {
         let entry = self.entries.remove(&sequence)?;
+        self.exempt -= u64::from(sequence < self.counts_from);
         self.deadlines.remove(&(entry.hidden_until, sequence));
         self.regroup(&entry.group, |group| {
             group.with(&entry).remove(&sequence);

@@ -3,13 +3,10 @@ use super::*;
 use crate::testing::NOON;
 
 fn index() -> Index {
-    Index::new(
-        Policy {
-            max_receives: 2,
-            ..Policy::default()
-        },
-        NOON,
-    )
+    Index::new(Policy {
+        max_receives: 2,
+        ..Policy::default()
+    })
 }
 
 /// Messages 1, 2, … of these groups, in order.
@@ -133,7 +130,7 @@ fn retention_takes_what_nobody_holds_from_the_front() {
     let kept = millis(Policy::default().retention);
     let early = index.expire(QueueId::Events, 10, NOON + 2 * kept);
     assert!(early.is_empty(), "nobody consumes yet: {early:?}");
-    index.consumed_from = Some(1);
+    index.begin_limits(1, NOON);
     let handle = pick(&mut index, 1, NOON + kept - 1)[0].1;
     let early = index.expire(QueueId::Events, 10, NOON + kept - 1);
     assert!(early.is_empty(), "{early:?}");

@@ -89,7 +89,13 @@ pub(super) fn page(queue: &dyn Browse, asked: &Asked) -> Result<Value, QueueErro
     }
     // A page that is full may be the last one.
     more = more && !queue.list(after, 1)?.is_empty();
-    Ok(json!({ "events": found, "next": after, "more": more, "total": queue.count()? }))
+    Ok(json!({
+        "events": found,
+        "next": after,
+        "more": more,
+        "total": queue.count()?,
+        "queue": queue.summary(),
+    }))
 }
 
 /// Returns a message as JSON: attributes by name, the body as the text that the queue holds.
@@ -100,12 +106,17 @@ fn event(held: &Held) -> Value {
         .iter()
         .map(|(name, value)| (name.to_string(), json!(value)))
         .collect();
-    json!({
+    let mut event = json!({
         "sequence": held.sequence,
         "sent_at": held.sent_at,
         "deduplication_id": message.deduplication_id,
         "group_id": message.group_id,
         "attributes": attributes,
         "body": String::from_utf8_lossy(&message.body),
-    })
+    });
+    if held.receives > 0 {
+        event["receives"] = held.receives.into();
+        event["visible_at"] = held.visible_at.into();
+    }
+    event
 }

@@ -246,6 +246,7 @@ fn depth(attributes: &Attributes) -> Depth {
         visible: of(QueueAttributeName::ApproximateNumberOfMessages),
         in_flight: of(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
         delayed: of(QueueAttributeName::ApproximateNumberOfMessagesDelayed),
+        exempt: 0,
     }
 }
 

@@ -197,15 +197,7 @@ async fn a_long_poll_does_not_hold_up_a_drain() {
     let consumed = Consumed::start("").await;
     let queue = consumed.consumer();
     let waiting = tokio::spawn(async move { queue.wait().await });
-    until("the receive waits", async || {
-        consumed
-            .gateway
-            .metric("hookgate_consumers_waiting")
-            .await
-            .ok()
-            == Some(1)
-    })
-    .await;
+    consumed.shows("hookgate_consumers_waiting", 1).await;
     let began = Instant::now();
     let status = consumed.gateway.terminate().await.expect("it ends");
     assert!(status.success(), "{status}");

@@ -1,0 +1,55 @@
+//! An operator's look into the queue. It receives nothing, and does not pass through the writer.
+
+use redb::{ReadTransaction, ReadableDatabase, ReadableTableMetadata};
+
+use super::Embedded;
+use super::record::{self, RecordError};
+use crate::queue::consume::QueueId;
+use crate::queue::{Browse, Held, QueueError, Summary};
+
+impl Embedded {
+    fn browse<T>(
+        &self,
+        read: impl FnOnce(&ReadTransaction) -> Result<T, RecordError>,
+    ) -> Result<T, QueueError> {
+        let closed = || QueueError::Refused("the database is closed after an error".into());
+        let database = self.database.load_full().ok_or_else(closed)?;
+        let transaction = database.begin_read().map_err(RecordError::from);
+        let found = transaction.and_then(|transaction| read(&transaction));
+        found.map_err(|error| QueueError::Refused(error.to_string()))
+    }
+}
+
+impl Browse for Embedded {
+    fn list(&self, after: u64, limit: usize) -> Result<Vec<Held>, QueueError> {
+        self.browse(|transaction| {
+            let messages = transaction.open_table(record::MESSAGES)?;
+            let received = transaction.open_table(record::RECEIVED)?;
+            let page = messages.range(after.saturating_add(1)..)?.take(limit);
+            page.map(|entry| {
+                let mut held = record::decode_message(entry?.1.value())?;
+                if let Some(row) = received.get(held.sequence)? {
+                    (_, held.receives, .., held.visible_at) = row.value();
+                }
+                Ok(held)
+            })
+            .collect()
+        })
+    }
+
+    fn count(&self) -> Result<u64, QueueError> {
+        self.browse(|transaction| Ok(transaction.open_table(record::MESSAGES)?.len()?))
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        let (index, now) = (self.queues.index(), self.clock.wall_ms());
+        let [events, dead] = QueueId::ALL.map(|queue| index.state(queue, now));
+        Some(Summary {
+            visible: events.depth.visible,
+            in_flight: events.depth.in_flight,
+            oldest_seconds: events.oldest.as_secs(),
+            dead_letters: dead.depth.total(),
+            limits: index.limits(),
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! Depth, water marks and retention of the embedded queue: when they begin, and where an operator reads them.
+
+use std::path::Path;
+
+use redb::{ReadableTable as _, TableDefinition};
+use serde_json::{Value, json};
+
+use super::client::code;
+use super::{Consumed, LISTEN, configured, hookgate};
+use crate::compatibility::{RELEASE, copy};
+use crate::world::until;
+
+const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
+const VISIBLE: &str = "hookgate_queue_depth{state=\"visible\"}";
+const IN_FLIGHT: &str = "hookgate_queue_depth{state=\"in-flight\"}";
+
+/// Delivers new events until one gets 429.
+async fn fill(gateway: &Consumed) {
+    let mut number = 0;
+    until("a new event is refused at the high mark", || {
+        number += 1;
+        async move {
+            let status = gateway.deliver(&format!("z{number}"), "z").await;
+            status == 429 && gateway.readyz().await["pressure"] == "full"
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn water_marks_hold_from_the_first_consumer_on() {
+    let gateway = Consumed::start(MARKS).await;
+    gateway.accept(&["a1", "a2", "a3", "a4"]).await;
+    gateway.shows(VISIBLE, 4).await;
+    gateway.accept(&["a5"]).await;
+    assert_eq!(gateway.readyz().await["queue"]["limits"], "pending");
+    gateway.consumer().receive(10).await;
+    gateway.shows(IN_FLIGHT, 5).await;
+    gateway.accept(&["b1"]).await;
+
+    let gateway = gateway.restart().await;
+    fill(&gateway).await;
+    assert_eq!(gateway.deliver("a1", "a").await, 200);
+    gateway.consumer().drain().await;
+    until("events are taken again", async || {
+        gateway.deliver("b2", "b").await == 202
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn water_marks_hold_without_a_consumer_where_that_is_configured() {
+    fill(
+        &Consumed::start(&format!(
+            "{MARKS}[queue.embedded]\nlimits_from = \"start\"\n"
+        ))
+        .await,
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
+    let gateway = Consumed::start(&format!("{MARKS}[queue.embedded]\nmax_receives = 1\n")).await;
+    gateway.accept(&["a1", "a2", "a3", "a4", "a5", "a6"]).await;
+    let queue = gateway.consumer();
+    assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
+    queue.receive(2).await;
+    for (metric, value) in [(VISIBLE, 3), (IN_FLIGHT, 2), ("hookgate_dead_letters", 1)] {
+        gateway.shows(metric, value).await;
+    }
+    let oldest = "hookgate_oldest_message_seconds{queue=\"events.fifo\"}";
+    until(oldest, async || {
+        gateway.gateway.metric(oldest).await.expect(oldest) > 0
+    })
+    .await;
+
+    let list = format!("events list --admin {}", gateway.gateway.admin);
+    let (_, text, _) = hookgate(&gateway.directory, &list).await;
+    assert!(
+        text.contains("5 events\n3 waiting, 2 in flight, 1 dead; the oldest came "),
+        "{text}"
+    );
+    let (_, text, _) = hookgate(&gateway.directory, &format!("{list} --json")).await;
+    let listed: Value = serde_json::from_str(&text).expect("JSON");
+    assert_eq!(listed["events"][0]["receives"], 1);
+    for told in [listed, gateway.readyz().await] {
+        let of =
+            ["visible", "in_flight", "dead_letters", "limits"].map(|name| &told["queue"][name]);
+        assert_eq!(json!(of), json!([3, 2, 1, "on"]));
+        assert!(told["queue"]["oldest_seconds"].as_u64() > Some(0), "{told}");
+    }
+}
+
+#[tokio::test]
+async fn check_says_what_becomes_of_messages() {
+    let start = "[queue.embedded]\nlimits_from = \"start\"\nretention = \"2days\"\n";
+    for (config, exit, says) in [
+        (
+            "",
+            0,
+            "note: queue: without `[queue.listen]` nobody can consume: all messages are kept (data holds up to 50)",
+        ),
+        (
+            LISTEN,
+            0,
+            "note: queue: from the first consumer on, messages are deleted after 14days",
+        ),
+        (
+            start,
+            0,
+            "warning: queue: from the start on, messages are deleted after 2days",
+        ),
+        (
+            &format!("{LISTEN}[store]\nclaim_ttl = \"20days\"\n"),
+            78,
+            "20days is too short",
+        ),
+    ] {
+        let directory = configured(config);
+        old_directory(&directory.path().join("data"), 50).expect("a directory of 0.1.0");
+        let (code, said, _) = hookgate(&directory, "check").await;
+        assert!(code == exit && said.contains(says), "{code}: {said}");
+    }
+}
+
+/// Copies a directory that release 0.1.0 left, and adds messages of the year 2020 in its format until it holds `count`.
+fn old_directory(data: &Path, count: u64) -> Result<(), Box<dyn std::error::Error>> {
+    copy(&Path::new(RELEASE).join("drained/data"), data);
+    let database = redb::Database::open(data.join("hookgate.redb"))?;
+    let transaction = database.begin_write()?;
+    let mut messages = transaction.open_table(TableDefinition::<u64, &[u8]>::new("messages"))?;
+    let last = messages.last()?.ok_or("no message")?.0.value();
+    for sequence in last + 1..=count {
+        let message =
+            format!(r#"{{"deduplication_id":"{sequence}","group_id":"old","attributes":[]}}"#);
+        let head = format!(
+            r#"{{"sequence":{sequence},"sent_at":1600000000000,"receives":0,"visible_at":0,"message":{message}}}"#
+        );
+        let length = u32::try_from(head.len())?.to_be_bytes();
+        messages.insert(sequence, &*[&length, head.as_bytes(), b"{}"].concat())?;
+    }
+    drop(messages);
+    let numbers = TableDefinition::<&str, u64>::new("numbers");
+    transaction
+        .open_table(numbers)?
+        .insert("next-sequence", count + 1)?;
+    transaction.commit()?;
+    Ok(std::fs::write(
+        data.join("SEQUENCE"),
+        (count + 1).to_be_bytes(),
+    )?)
+}
+
+#[tokio::test]
+async fn a_directory_of_the_first_release_keeps_100_000_old_messages_and_takes_new_ones() {
+    let directory = configured(&format!(
+        "{LISTEN}{MARKS}[queue.embedded]\nretention = \"1h\"\n"
+    ));
+    old_directory(&directory.path().join("data"), 100_000).expect("a directory of 0.1.0");
+    let (_, said, _) = hookgate(&directory, "check").await;
+    assert!(
+        said.contains("(data holds up to 100000) are kept for 1h from then"),
+        "{said}"
+    );
+
+    let gateway = Consumed::serve(directory, &[]).await;
+    gateway.shows(VISIBLE, 100_000).await;
+    gateway.accept(&["a1"]).await;
+    assert_eq!(gateway.consumer().receive(10).await.len(), 10);
+    gateway.shows(IN_FLIGHT, 10).await;
+    gateway.accept(&["a2"]).await;
+    assert_eq!(gateway.consumer().depth().await, (99_992, 10));
+}
