@@ -14,18 +14,20 @@
 
 mod batch;
 mod browse;
+mod compaction;
 mod consume;
 mod file;
 mod index;
 mod moves;
 mod processing;
 mod record;
+mod reserve;
 mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use redb::Database;
@@ -47,6 +49,7 @@ use file::Opened;
 use moves::Moves;
 use processing::Processing;
 use record::{Encoded, RecordError, encode_claim};
+use reserve::{Reserve, lacks_room};
 use writer::Writer;
 
 pub use file::{OpenError, last_sequence, try_directory};
@@ -91,6 +94,19 @@ enum Ask {
     Open,
     /// On behalf of a consumer.
     Consume(consume::Asked),
+    /// To give space back, if that is due.
+    Tidy,
+}
+
+impl Ask {
+    /// Returns the most disk space that its new message takes.
+    fn disk_space(&self) -> u64 {
+        match self {
+            Self::Accept(accept) => accept.2.disk_space(),
+            Self::Send(_, message, _) => message.disk_space(),
+            Self::Settle(_) | Self::Forget(..) | Self::Open | Self::Consume(_) | Self::Tidy => 0,
+        }
+    }
 }
 
 /// What came of it, durably.
@@ -100,6 +116,8 @@ enum Done {
     Forgotten(bool),
     Sent(Sent),
     LeaseEnded,
+    /// Nothing was written. The writer answers this as a refusal.
+    DiskFull,
     Opened,
     Consumed(consume::Told),
 }
@@ -119,25 +137,42 @@ impl Embedded {
         window: Duration,
         policy: Policy,
     ) -> Result<Self, OpenError> {
+        let opened = match file::open(directory) {
+            Err(OpenError::Io { reason, .. })
+                if lacks_room(&reason) && Reserve::remove(directory) =>
+            {
+                file::open(directory)?
+            }
+            opened => opened?,
+        };
+        let reserve = policy
+            .is_consumed
+            .then(|| Reserve::open(directory))
+            .transpose();
+        let reserve = reserve.unwrap_or_else(|error| {
+            tracing::warn!(%error, "no disk space is set aside: a full disk will stop consumers too");
+            None
+        });
         let directory = directory.to_owned();
         let opener = Box::new(move || file::open(&directory));
-        Self::start(opener, clock, window, policy)
+        Self::start(opened, opener, reserve, clock, window, policy)
     }
 
     fn start(
+        opened: Opened,
         opener: Opener,
+        reserve: Option<Reserve>,
         clock: SharedClock,
         window: Duration,
         policy: Policy,
     ) -> Result<Self, OpenError> {
-        let opened = opener()?;
         let queues = Arc::new(Queues::new(policy));
         let loaded = queues.load(&opened.database, clock.wall_ms());
         loaded.map_err(|error| OpenError::Unreadable(error.to_string()))?;
         let database: Shared = Arc::new(ArcSwapOption::from_pointee(opened.database));
         let (writer, requests) = mpsc::channel(WAITING);
         let processing = Arc::new(Processing::new(millis(window)));
-        let thread = Writer {
+        let mut thread = Writer {
             opener,
             database: Arc::clone(&database),
             processing: Arc::clone(&processing),
@@ -148,7 +183,12 @@ impl Embedded {
             mark: opened.mark,
             closed: None,
             swept: None,
+            reserve,
+            committed_at: Instant::now(),
+            failed_compaction: None,
         };
+        // Nobody waits yet.
+        thread.tidy(Duration::MAX);
         Ok(Self {
             database,
             processing,
@@ -160,6 +200,13 @@ impl Embedded {
         })
     }
 
+    /// Lets the database give space back if that is due, and does not wait for it. To be called every few seconds.
+    pub fn tidy(&self) {
+        let (ask, (result, _)) = (Ask::Tidy, oneshot::channel());
+        // A writer with that much to do has no time for it.
+        let _ = self.writer.try_send(Request { ask, result });
+    }
+
     async fn ask(&self, ask: Ask) -> Result<Done, StoreError> {
         let (result, answer) = oneshot::channel();
         let request = Request { ask, result };
@@ -167,13 +214,14 @@ impl Embedded {
         answer.await.map_err(|_| ended())?
     }
 
-    /// Returns the database; where it is closed after an error, the writer is asked to open it again.
+    /// Returns the database. Waits for the writer where it is being compacted, or closed after an error.
     async fn database(&self) -> Result<Arc<Database>, StoreError> {
-        if let Some(database) = self.database.load_full() {
-            return Ok(database);
+        loop {
+            if let Some(database) = self.database.load_full() {
+                return Ok(database);
+            }
+            self.ask(Ask::Open).await?;
         }
-        self.ask(Ask::Open).await?;
-        self.database.load_full().ok_or_else(ended)
     }
 }
 

@@ -143,6 +143,8 @@ pub struct Summary {
     pub dead_letters: u64,
     /// The standing of retention and water marks.
     pub limits: Limits,
+    /// True while new events are refused for lack of disk space.
+    pub disk_full: bool,
 }
 
 /// The standing of retention and water marks in a queue of this process.

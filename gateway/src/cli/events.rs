@@ -346,6 +346,9 @@ fn summary(queue: &Summary) -> String {
     if queue.limits == Limits::Pending {
         line.push_str("; no consumer has come yet");
     }
+    if queue.disk_full {
+        line.push_str("; the disk is full, so new events get 503");
+    }
     line
 }
 

@@ -45,11 +45,12 @@ impl Batch<'_, '_> {
     /// Decides about one request.
     pub(super) fn ask(&mut self, ask: &Ask) -> Result<Done, RecordError> {
         match ask {
-            Ask::Accept(ask) => self.accept(&ask.0, &ask.1, &ask.2).map(Done::Accepted),
+            Ask::Accept(ask) => self.accept(&ask.0, &ask.1, &ask.2),
             Ask::Settle(ask) => self.settle(&ask.0, &ask.1).map(|()| Done::Settled),
             Ask::Forget(key, asked) => self.forget(key, asked).map(Done::Forgotten),
             Ask::Send(id, message, lease) => self.send(id, message, lease),
-            Ask::Open => Ok(Done::Opened),
+            Ask::Open | Ask::Tidy => Ok(Done::Opened),
+            Ask::Consume(asked) if asked.is_move() && self.index.is_disk_full => Ok(Done::DiskFull),
             Ask::Consume(asked) => self.consume(asked).map(Done::Consumed),
         }
     }
@@ -59,18 +60,19 @@ impl Batch<'_, '_> {
         acceptance: &Acceptance,
         claim: &[u8],
         message: &Encoded,
-    ) -> Result<Accepted, RecordError> {
+    ) -> Result<Done, RecordError> {
         let recorded = self.tables.claim(&acceptance.key)?;
         let found = self
             .processing
             .find(&acceptance.key, recorded.clone(), self.now);
         match found {
             Some(found) if found.state == State::Accepted => {
-                return Ok(Accepted::Duplicate(Box::new(found)));
+                return Ok(Done::Accepted(Accepted::Duplicate(Box::new(found))));
             }
             Some(found) if acceptance.closes != Some(found.token) => {
-                return Ok(Accepted::Open(Box::new(found)));
+                return Ok(Done::Accepted(Accepted::Open(Box::new(found))));
             }
+            _ if self.index.is_disk_full => return Ok(Done::DiskFull),
             _ => {}
         }
         let id = &acceptance.message.deduplication_id;
@@ -84,7 +86,7 @@ impl Batch<'_, '_> {
             self.record(&acceptance.key, &acceptance.claim, claim, Some(self.next))?;
             self.hold(message)?;
         }
-        Ok(Accepted::New)
+        Ok(Done::Accepted(Accepted::New))
     }
 
     fn settle(&mut self, settlement: &Settlement, claim: &[u8]) -> Result<(), RecordError> {
@@ -118,6 +120,9 @@ impl Batch<'_, '_> {
         let recorded = self.tables.claim(id)?;
         if self.is_remembered(id, recorded.as_ref())? {
             return Ok(Done::Sent(Sent::Deduplicated));
+        }
+        if self.index.is_disk_full {
+            return Ok(Done::DiskFull);
         }
         self.tables.remember(id, self.now, self.next)?;
         self.hold(message)?;
@@ -156,6 +161,7 @@ impl Batch<'_, '_> {
         self.tables.messages.insert(self.next, record.as_slice())?;
         let entry = Entry {
             group: Arc::clone(&message.group),
+            bytes: record.len() as u64,
             since: self.now,
             ..Entry::default()
         };

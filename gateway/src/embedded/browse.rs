@@ -13,7 +13,10 @@ impl Embedded {
         read: impl FnOnce(&ReadTransaction) -> Result<T, RecordError>,
     ) -> Result<T, QueueError> {
         let closed = || QueueError::Refused("the database is closed after an error".into());
-        let database = self.database.load_full().ok_or_else(closed)?;
+        let database = {
+            let _not_compacting = self.queues.compacting.lock();
+            self.database.load_full().ok_or_else(closed)?
+        };
         let transaction = database.begin_read().map_err(RecordError::from);
         let found = transaction.and_then(|transaction| read(&transaction));
         found.map_err(|error| QueueError::Refused(error.to_string()))
@@ -50,6 +53,7 @@ impl Browse for Embedded {
             oldest_seconds: events.oldest.as_secs(),
             dead_letters: dead.depth.total(),
             limits: index.limits(),
+            disk_full: index.is_disk_full,
         })
     }
 }

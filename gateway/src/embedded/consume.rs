@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batch::Batch;
 use super::index::{Entry, Index, Picked};
-use super::record::{self, Encoded, RecordError, Tables};
+use super::record::{self, Encoded, RecordError};
 use super::{Ask, Done, Embedded, ended};
 use crate::clock::millis;
 use crate::queue::consume::{Consume, Handle, HandleError, MoveTask, Policy, QueueId, Receive};
@@ -43,6 +43,12 @@ pub(super) enum Asked {
     Expire,
 }
 
+impl Asked {
+    pub(super) fn is_move(&self) -> bool {
+        matches!(self, Self::Revive(..))
+    }
+}
+
 /// What came of it, durably.
 pub(super) enum Told {
     Given(Vec<(u64, Entry)>),
@@ -56,6 +62,8 @@ pub(super) struct Queues {
     /// Told after each commit.
     pub(super) changed: Notify,
     pub(super) policy: Policy,
+    /// Held while the database is away to be compacted.
+    pub(super) compacting: Mutex<()>,
 }
 
 impl Queues {
@@ -64,6 +72,7 @@ impl Queues {
             index: Mutex::new(Index::new(policy.clone())),
             changed: Notify::new(),
             policy,
+            compacting: Mutex::default(),
         }
     }
 
@@ -79,9 +88,7 @@ impl Queues {
             index.begin_limits(from, now);
         } else if self.policy.limits_from == LimitsFrom::Start {
             let from = record::next_sequence(database)?;
-            let noting = database.begin_write()?;
-            Tables::open(&noting)?.set_limited_from(from)?;
-            noting.commit()?;
+            record::change(database, |tables| tables.set_limited_from(from))?;
             index.begin_limits(from, now);
         }
         let received = transaction.open_table(record::RECEIVED)?;
@@ -96,6 +103,7 @@ impl Queues {
                 let (sequence, head) = (sequence.value(), record::read_head(record.value())?);
                 let mut entry = Entry {
                     group: head.message.group_id.into(),
+                    bytes: record.value().len() as u64,
                     since: head.sent_at,
                     ..Entry::default()
                 };

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 
 use redb::{Builder, Database, DatabaseError, StorageError};
 
-use super::record::{RecordError, Tables, next_sequence};
+use super::record::{self, RecordError, next_sequence};
+use super::reserve::lacks_room;
 
 const DATABASE: &str = "hookgate.redb";
 const MARKER: &str = "FORMAT";
@@ -104,9 +105,7 @@ pub enum OpenError {
 fn hint(reason: &io::Error) -> &'static str {
     match reason.kind() {
         io::ErrorKind::PermissionDenied => "the gateway's user needs to read and write it",
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "free some space; what was acknowledged is safe"
-        }
+        _ if lacks_room(reason) => "free some space; what was acknowledged is safe",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
             "`store.path` names a directory, not a file"
         }
@@ -262,11 +261,7 @@ fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, OpenError> {
         Ok(metadata) if metadata.len() > 0 => {
             let opened = builder().open(&path);
             let database = opened.map_err(|error| refused(&path, error))?;
-            let made = make_tables(&database);
-            made.map_err(|error| OpenError::Damaged {
-                path,
-                reason: error.to_string(),
-            })?;
+            make_tables(&database).map_err(|error| unwritten(&path, error))?;
             Ok(database)
         }
         Ok(_) => Err(OpenError::Missing { path, marker }),
@@ -281,17 +276,24 @@ fn fresh(path: &Path) -> Result<Database, OpenError> {
     let database = builder()
         .create(path)
         .map_err(|error| refused(path, error))?;
-    make_tables(&database).map_err(|error| OpenError::Damaged {
-        path: path.to_owned(),
-        reason: error.to_string(),
-    })?;
+    make_tables(&database).map_err(|error| unwritten(path, error))?;
     Ok(database)
 }
 
 pub(super) fn make_tables(database: &Database) -> Result<(), RecordError> {
-    let transaction = database.begin_write()?;
-    drop(Tables::open(&transaction)?);
-    Ok(transaction.commit()?)
+    record::change(database, |_| Ok(()))
+}
+
+fn unwritten(path: &Path, error: RecordError) -> OpenError {
+    match error {
+        RecordError::Database(redb::Error::Io(reason)) => {
+            refused(path, StorageError::Io(reason).into())
+        }
+        other => OpenError::Damaged {
+            path: path.to_owned(),
+            reason: other.to_string(),
+        },
+    }
 }
 
 fn builder() -> Builder {

@@ -28,6 +28,8 @@ pub(super) struct Index {
     /// The moment from which retention counts at the earliest, in ms since 1970: when the limits began, or the database was
     /// opened after that. `None` before they begin.
     limited_since: Option<u64>,
+    /// True while no message may be written, and so none moved.
+    pub(super) is_disk_full: bool,
 }
 
 /// What a receive takes, by sequence.
@@ -45,6 +47,7 @@ impl Index {
             policy,
             receipts: BTreeSet::new(),
             limited_since: None,
+            is_disk_full: false,
         }
     }
 
@@ -117,8 +120,8 @@ impl Index {
         now: u64,
     ) -> Picked {
         let max_receives = match queue {
-            QueueId::Events => self.policy.max_receives,
-            QueueId::Dead => u32::MAX,
+            QueueId::Events if !self.is_disk_full => self.policy.max_receives,
+            QueueId::Events | QueueId::Dead => u32::MAX,
         };
         let line = self.line(queue);
         line.wake(now);
@@ -273,6 +276,11 @@ impl Index {
             Some((sequence, entry))
         });
         left.collect()
+    }
+
+    /// Returns the size of all messages.
+    pub(super) fn bytes(&self) -> u64 {
+        self.lines.iter().map(|line| line.bytes).sum()
     }
 
     /// Returns the last sequence of a queue.

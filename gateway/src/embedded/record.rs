@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use redb::{
-    Database, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition,
-    WriteTransaction,
+    Database, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table,
+    TableDefinition, WriteTransaction,
 };
 
+use super::compaction::Stored;
 use crate::delivery::Message;
 use crate::queue::Held;
 use crate::queue::consume::QueueId;
@@ -35,6 +36,10 @@ const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
 
 const NEXT_SEQUENCE: &str = "next-sequence";
 const LIMITED_FROM: &str = "consumed-from";
+const PEAK: &str = "peak-bytes";
+
+/// The usual size of a claim with its entry in `expiry`, in bytes.
+const CLAIM_BYTES: u64 = 512;
 
 /// What is wrong with a record, or with the database under it.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +65,8 @@ from_redb!(
     redb::TransactionError,
     redb::TableError,
     redb::StorageError,
-    redb::CommitError
+    redb::CommitError,
+    redb::CompactionError
 );
 
 /// When a message came into its queue (0: as its record says), how often it was received, when first and last, the
@@ -139,10 +145,51 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
+    /// Returns how much is stored, given the bytes of the messages.
+    pub(super) fn stored(&self, messages: u64) -> Result<Stored, RecordError> {
+        stored_in(&self.claims, &self.numbers, messages)
+    }
+
+    pub(super) fn set_peak(&mut self, bytes: u64) -> Result<(), RecordError> {
+        self.numbers.insert(PEAK, bytes)?;
+        Ok(())
+    }
+
     pub(super) fn set_next_sequence(&mut self, next: u64) -> Result<(), RecordError> {
         self.numbers.insert(NEXT_SEQUENCE, next)?;
         Ok(())
     }
+}
+
+/// Returns how much is stored as of the last commit, given the bytes of the messages.
+pub(super) fn stored(database: &Database, messages: u64) -> Result<Stored, RecordError> {
+    let read = database.begin_read()?;
+    stored_in(
+        &read.open_table(CLAIMS)?,
+        &read.open_table(NUMBERS)?,
+        messages,
+    )
+}
+
+fn stored_in(
+    claims: &impl ReadableTableMetadata,
+    numbers: &impl ReadableTable<&'static str, u64>,
+    messages: u64,
+) -> Result<Stored, RecordError> {
+    Ok(Stored {
+        now: messages + claims.len()? * CLAIM_BYTES,
+        peak: numbers.get(PEAK)?.map_or(0, |peak| peak.value()),
+    })
+}
+
+/// Makes a change in a transaction of its own.
+pub(super) fn change(
+    database: &Database,
+    change: impl FnOnce(&mut Tables<'_>) -> Result<(), RecordError>,
+) -> Result<(), RecordError> {
+    let transaction = database.begin_write()?;
+    change(&mut Tables::open(&transaction)?)?;
+    Ok(transaction.commit()?)
 }
 
 /// Names the table of a queue's messages.
@@ -178,7 +225,6 @@ pub(super) fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>
 /// Counts how many deduplication ids are remembered, and how many of them in their order.
 #[cfg(test)]
 pub(super) fn remembered(database: &Database) -> Result<(u64, u64), RecordError> {
-    use redb::ReadableTableMetadata as _;
     let transaction = database.begin_read()?;
     let (ids, order) = (
         transaction.open_table(SENT)?,
@@ -206,6 +252,12 @@ impl Encoded {
             body: message.body.clone(),
             group: message.group_id.as_str().into(),
         })
+    }
+
+    /// Returns the most disk space that storing it takes: its record rounded up to a power of two, and the pages that its
+    /// claim changes.
+    pub(super) fn disk_space(&self) -> u64 {
+        2 * (self.json.len() + self.body.len()) as u64 + (32 << 10)
     }
 
     /// Returns the record of a [`Held`] that was sent now and not received yet.

@@ -343,7 +343,15 @@ impl Disk {
     fn embedded(&self, clock: &Arc<ManualClock>) -> Embedded {
         let (disk, clock): (_, SharedClock) = (self.clone(), Arc::<ManualClock>::clone(clock));
         let opener = Box::new(move || disk.open());
-        Embedded::start(opener, clock, WINDOW, Policy::default()).unwrap()
+        Embedded::start(
+            self.open().unwrap(),
+            opener,
+            None,
+            clock,
+            WINDOW,
+            Policy::default(),
+        )
+        .unwrap()
     }
 }
 

@@ -3,11 +3,13 @@
 //! After a failed commit nobody knows what the file holds, so the whole batch is told just that, and the
 //! database is opened anew before the next. A panic in here ends the process: the next start checks the file.
 
+mod space;
+
 use std::iter::repeat_with;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use redb::{Database, Durability, WriteTransaction};
 use tokio::sync::mpsc;
@@ -17,7 +19,8 @@ use super::consume::Queues;
 use super::file::{Mark, Opened};
 use super::processing::Processing;
 use super::record::{RecordError, Tables};
-use super::{Done, Opener, Request, Shared};
+use super::reserve::{Reserve, lacks_room};
+use super::{Ask, Done, Opener, Request, Shared};
 use crate::clock::millis;
 use crate::clock::{SharedClock, Span};
 use crate::failpoint;
@@ -43,6 +46,11 @@ pub(super) struct Writer {
     pub(super) closed: Option<Closed>,
     /// Runs while nothing is swept.
     pub(super) swept: Option<Span>,
+    /// `None` where nobody consumes.
+    pub(super) reserve: Option<Reserve>,
+    pub(super) committed_at: Instant,
+    /// Runs while no compaction is tried.
+    pub(super) failed_compaction: Option<Span>,
 }
 
 /// Why the database is closed, and for how long it is left alone.
@@ -91,6 +99,21 @@ impl Writer {
         {
             batch.push(request);
         }
+        let tidies = batch
+            .extract_if(.., |request| matches!(request.ask, Ask::Tidy))
+            .count()
+            > 0;
+        if !batch.is_empty() {
+            let bytes = batch.iter().map(|request| request.ask.disk_space()).sum();
+            self.with_room(bytes, |writer, is_full| writer.serve(batch, is_full));
+            self.committed_at = Instant::now();
+        }
+        if tidies {
+            self.tidy(self.committed_at.elapsed());
+        }
+    }
+
+    fn serve(&mut self, batch: Vec<Request>, is_disk_full: bool) {
         let database = match self.open() {
             Ok(database) => database,
             Err(reason) => {
@@ -98,17 +121,30 @@ impl Writer {
                 return answer(batch, repeat_with(refused));
             }
         };
-        match self.commit(&database, &batch) {
+        match self.commit(&database, &batch, is_disk_full) {
             Ok(results) => {
                 failpoint::here(failpoint::AFTER_COMMIT);
                 self.queues.changed.notify_waiters();
-                answer(batch, results.into_iter().map(Ok));
+                let results = results.into_iter().map(|done| match done {
+                    Done::DiskFull => Err(StoreError::Refused("the disk is full".into())),
+                    done => Ok(done),
+                });
+                answer(batch, results);
             }
             Err(error) => {
                 drop(database);
                 let reason = error.to_string();
                 tracing::error!(%error, "a commit failed; nothing of it was acknowledged");
                 self.close(reason.clone());
+                if let (RecordError::Database(redb::Error::Io(error)), Some(reserve)) =
+                    (&error, &mut self.reserve)
+                    && lacks_room(error)
+                    && !is_disk_full
+                {
+                    // New events stay out for a while, so consumers need not wait.
+                    reserve.refused(&self.clock);
+                    self.closed = None;
+                }
                 let lost = || Err(StoreError::Ambiguous(reason.clone()));
                 answer(batch, repeat_with(lost));
             }
@@ -168,6 +204,7 @@ impl Writer {
         &mut self,
         database: &Database,
         requests: &[Request],
+        is_disk_full: bool,
     ) -> Result<Vec<Done>, RecordError> {
         failpoint::here(failpoint::BEFORE_COMMIT);
         let mut transaction = database.begin_write()?;
@@ -178,7 +215,7 @@ impl Writer {
             next,
             accepted,
             is_swept,
-        } = self.write(&transaction, requests)?;
+        } = self.write(&transaction, requests, is_disk_full)?;
         failpoint::here(failpoint::INSIDE_COMMIT);
         transaction.commit()?;
         // Not before they are durably accepted: a claim reads the database, then what is at work.
@@ -201,9 +238,11 @@ impl Writer {
         &self,
         transaction: &WriteTransaction,
         requests: &[Request],
+        is_disk_full: bool,
     ) -> Result<Written, RecordError> {
         let mut tables = Tables::open(transaction)?;
         let mut index = self.queues.index();
+        index.is_disk_full = is_disk_full;
         let mut batch = Batch {
             tables: &mut tables,
             processing: &self.processing,
@@ -220,6 +259,10 @@ impl Writer {
         let Batch { next, accepted, .. } = batch;
         if next != self.next {
             tables.set_next_sequence(next)?;
+        }
+        let stored = tables.stored(index.bytes())?;
+        if stored.now > stored.peak {
+            tables.set_peak(stored.now)?;
         }
         Ok(Written {
             results,

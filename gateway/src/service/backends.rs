@@ -217,11 +217,19 @@ impl Backends {
         }
     }
 
+    /// Lets an embedded database give space back.
+    pub(crate) fn tidy(&self) {
+        if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
+            embedded.tidy();
+        }
+    }
+
     /// Tells metrics what the queues in this process look like.
     pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
         if let Some(embedded) = self.consumed() {
             let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
             telemetry.queue_depth(events.depth);
+            telemetry.disk_full(embedded.summary().is_some_and(|queue| queue.disk_full));
             let total = Some(dead.depth.total());
             telemetry.queue_state(QueueId::Events.name(), events.oldest, None);
             telemetry.queue_state(QueueId::Dead.name(), dead.oldest, total);

@@ -188,6 +188,7 @@ impl Monitor {
                 _ = polls.tick() => {
                     pressure.poll(self.gateway.backend.depth().await);
                     self.gateway.backend.tell_state(&self.gateway.telemetry);
+                    self.gateway.backend.tidy();
                 }
                 _ = checks.tick() => {
                     since += RECHECK;

@@ -28,6 +28,7 @@ pub(super) struct Consumers {
     waiting: Gauge,
     oldest: Family<QueueLabels, Gauge>,
     dead: Gauge,
+    disk_full: Gauge,
 }
 
 impl Consumers {
@@ -53,6 +54,11 @@ impl Consumers {
             "Messages in the embedded dead-letter queue, at the last reading",
             self.dead.clone(),
         );
+        to.register(
+            "disk_full",
+            "1 while the embedded queue refuses new events to leave disk space to consumers",
+            self.disk_full.clone(),
+        );
     }
 }
 
@@ -76,6 +82,11 @@ impl Telemetry {
     pub fn consumer_waits(&self) -> Waiting<'_> {
         self.consumers.waiting.inc();
         Waiting(&self.consumers.waiting)
+    }
+
+    /// Records whether the embedded queue's disk is full.
+    pub fn disk_full(&self, is_full: bool) {
+        self.consumers.disk_full.set(is_full.into());
     }
 
     /// Records what an embedded queue looks like.

@@ -6,8 +6,8 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::clock::{ManualClock, SharedClock, Span};
 use crate::delivery::Message;
-use crate::queue::EventQueue;
 use crate::queue::consume::Moving;
+use crate::queue::{Browse as _, EventQueue};
 
 use crate::testing::NOON;
 
@@ -21,11 +21,15 @@ fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
 }
 
 async fn send(embedded: &Embedded, key: &str, group: &str) {
+    send_body(embedded, key, group, format!("body of {key}")).await;
+}
+
+async fn send_body(embedded: &Embedded, key: &str, group: &str, body: String) {
     let message = Message {
         deduplication_id: key.to_owned(),
         group_id: group.to_owned(),
         attributes: vec![("ce-id".into(), key.to_owned())],
-        body: format!("body of {key}").into(),
+        body: body.into(),
     };
     let lease = Span::start(&embedded.clock, Duration::from_secs(30));
     embedded.send(&message, &lease).await.unwrap();
@@ -310,5 +314,43 @@ async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
         let read = embedded.database().await.unwrap().begin_read().unwrap();
         let rows = read.open_table(record::RECEIVED).unwrap();
         assert!(rows.first().unwrap().is_none(), "{round}");
+    }
+}
+
+#[tokio::test]
+async fn the_file_shrinks_once_most_is_consumed_and_keeps_the_rest() {
+    for restarts in [false, true] {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
+        let size = || {
+            directory
+                .path()
+                .join("hookgate.redb")
+                .metadata()
+                .unwrap()
+                .len()
+        };
+        let mut embedded = open(directory.path(), &clock);
+        for n in 0..=100 {
+            send_body(&embedded, &n.to_string(), "a", "b".repeat(200_000)).await;
+        }
+        for _ in 0..10 {
+            for taken in receive(&embedded, QueueId::Events).await {
+                assert_eq!(delete(&embedded, &taken).await, Ok(()));
+            }
+        }
+        let last = receive(&embedded, QueueId::Events).await.remove(0);
+        assert!(size() > 20_000_000, "{}", size());
+        if restarts {
+            drop(embedded);
+            embedded = open(directory.path(), &clock);
+        }
+        let began = Instant::now();
+        while size() > 2_000_000 {
+            assert!(!restarts && began.elapsed().as_secs() < 30, "{}", size());
+            embedded.tidy();
+            assert_eq!(embedded.count().unwrap(), 1, "a look waits for it");
+        }
+        assert_eq!(embedded.list(0, 10).unwrap()[0], last.held);
+        assert_eq!(delete(&embedded, &last).await, Ok(()));
     }
 }

@@ -12,6 +12,8 @@ use crate::queue::consume::{ATTEMPT_KEPT, Handle, HandleError};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Entry {
     pub group: Arc<str>,
+    /// The size of its record.
+    pub bytes: u64,
     /// When it came into this queue, in ms since 1970.
     pub since: u64,
     pub receives: u32,
@@ -76,6 +78,8 @@ pub(super) struct Line {
     /// The first sequence that counts against the water marks, and the number of messages before it.
     pub(super) counts_from: u64,
     pub(super) exempt: u64,
+    /// The size of all records.
+    pub(super) bytes: u64,
 }
 
 impl Line {
@@ -99,12 +103,14 @@ impl Line {
         self.regroup(&entry.group, |group| {
             group.with(&entry).insert(sequence);
         });
+        self.bytes += entry.bytes;
         self.exempt += u64::from(sequence < self.counts_from);
         self.entries.insert(sequence, entry);
     }
 
     pub(super) fn remove(&mut self, sequence: u64) -> Option<Entry> {
         let entry = self.entries.remove(&sequence)?;
+        self.bytes -= entry.bytes;
         self.exempt -= u64::from(sequence < self.counts_from);
         self.deadlines.remove(&(entry.hidden_until, sequence));
         self.regroup(&entry.group, |group| {

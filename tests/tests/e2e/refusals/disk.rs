@@ -8,11 +8,13 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use hookgate_tests::gateway::{self, Gateway, StartError};
-use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::provider::{Answer, Connection, Signed};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::{ENVIRONMENT, SECRET, configured, serving};
+use crate::consume::client::{Consumer, code};
 use crate::world;
 
 /// Room for some hundred orders, in KiB: the fresh database takes most of it.
@@ -95,13 +97,16 @@ async fn mount(arguments: &[&str], at: &Path) -> bool {
     command.status().await.is_ok_and(|status| status.success())
 }
 
+fn large(id: &str) -> Signed {
+    world::order("acme/orders", SECRET, id, "c-1", &"n".repeat(10_000))
+}
+
 /// Delivers orders until one is refused, and says which were accepted.
 async fn fill(connection: &mut Connection) -> (Vec<String>, Answer) {
     let mut accepted = Vec::new();
-    let note = "n".repeat(10_000);
     for number in 0..ORDERS {
         let id = format!("o-{number}");
-        let order = world::order("acme/orders", SECRET, &id, "c-1", &note);
+        let order = large(&id);
         let answer = connection.deliver(&order).await.expect("an answer");
         if !answer.is_promise() {
             return (accepted, answer);
@@ -163,6 +168,78 @@ async fn a_running_gateway_mends_itself_once_there_is_room() {
 async fn a_file_that_may_not_grow_refuses_deliveries_and_keeps_what_was_acknowledged() {
     let directory = configured(&config());
     fills_up(directory.path(), &Room::Limit, false).await;
+}
+
+/// Lets consumers in, whose secret is the source's.
+fn listen(directory: &Path) {
+    let listen = "[queue]\npressure.poll = \"50ms\"\nlisten.address = \"127.0.0.1:0\"\n\
+        listen.access_keys.worker = \"env:SECRET\"\n";
+    std::fs::write(directory.join("hookgate.toml"), config() + listen).expect("a file");
+}
+
+/// Consumes all that was accepted, without one failed call, and waits until new events are accepted again.
+async fn empties(gateway: &Gateway, accepted: &[String]) {
+    let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
+    let duplicate = Connection::to(gateway.ingress)
+        .deliver(&large(&accepted[0]))
+        .await;
+    assert_eq!(duplicate.expect("an answer").status, 200);
+    let first = &queue.receive(1).await[0];
+    assert_eq!(code(queue.hide(first, 60).await), "ok");
+    assert_eq!(code(queue.delete(first).await), "ok");
+    assert_eq!(queue.drain().await, accepted[1..]);
+    world::until("there is room again", async || {
+        status(gateway, "after").await == 202
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn consumers_empty_a_full_disk_and_so_make_room() {
+    for restarts in [false, true] {
+        let (directory, room) = with_room().await;
+        eprintln!("the disk is full by {}", room.name());
+        listen(directory.path());
+        let mut gateway = room.serve(directory.path()).await;
+        let (accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;
+        assert_eq!((refusal.status, refusal.retry_after), (503, Some(5)));
+        world::until("the metric says so", async || {
+            gateway.metric("hookgate_disk_full").await.ok() == Some(1)
+        })
+        .await;
+        if let Room::Mount(data) = &room {
+            // Another program takes every byte but the reserve's.
+            let reserve = || {
+                std::fs::metadata(data.join("RESERVE"))
+                    .expect("a reserve")
+                    .len()
+            };
+            world::until("the gateway is stopped with its reserve", async || {
+                gateway.signal(Signal::STOP).expect("a signal");
+                while !gateway.is_stopped().expect("its state") {}
+                reserve() > 0 || gateway.signal(Signal::CONT).is_err()
+            })
+            .await;
+            assert!(std::fs::write(data.join("other"), vec![1; ROOM << 10]).is_err());
+            gateway.signal(Signal::CONT).expect("a signal");
+            if restarts {
+                gateway.kill().await.expect("it is killed");
+                gateway = room.serve(directory.path()).await;
+            }
+            assert_eq!(status(&gateway, "refused").await, 503);
+        }
+        empties(&gateway, &accepted).await;
+    }
+}
+
+#[tokio::test]
+async fn consumers_empty_a_file_that_may_not_grow() {
+    let directory = configured(&config());
+    listen(directory.path());
+    let gateway = Room::Limit.serve(directory.path()).await;
+    let (accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;
+    assert_eq!(refusal.status, 503);
+    empties(&gateway, &accepted).await;
 }
 
 fn config() -> String {
