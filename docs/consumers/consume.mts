@@ -1,65 +1,46 @@
-// A consumer in TypeScript: `npm install @aws-sdk/client-sqs`, then QUEUE_URL=… npx tsx consume.mts.
+// A consumer in TypeScript: `npm install @aws-sdk/client-sqs`, then `QUEUE_URL=… npx tsx consume.mts`.
 //
-// In order per key, deleted only once its effect is there, hidden for as long as it is at work.
-import {
-  ChangeMessageVisibilityCommand,
-  DeleteMessageCommand,
-  type Message,
-  ReceiveMessageCommand,
-  SQSClient,
-} from "@aws-sdk/client-sqs";
+// It takes one message at a time, so the queue keeps each key in order. Run several for more speed; stop them at any moment.
+import { setTimeout } from "node:timers/promises";
+import { type Message, SQS } from "@aws-sdk/client-sqs";
 
 const QueueUrl = process.env.QUEUE_URL!;
 const VisibilityTimeout = 60;
-const sqs = new SQSClient({});
-let stopping = false;
-process.on("SIGTERM", () => (stopping = true));
+const sqs = new SQS({});
 
-/** The event of a message: its attributes, and the bytes that the provider sent. */
+/** Your work. It may be called twice with one `effect`: store that under a unique key, in the same transaction. */
+async function handle({ effect, type, body }: ReturnType<typeof read>) {
+  console.log("%s %s %d %s", effect, type, body.length, body.toString());
+}
+
 function read(message: Message) {
-  const attribute = (name: string) => message.MessageAttributes?.[name]?.StringValue;
-  const hookgate = JSON.parse(attribute("hookgate")!);
-  if (hookgate.v > 1) throw new Error("a newer gateway wrote this: upgrade the consumer");
-  const body =
-    hookgate.encoding === "empty" ? Buffer.alloc(0)
-    : Buffer.from(message.Body!, hookgate.encoding === "base64" ? "base64" : "utf8");
-  return { id: attribute("ce-id")!, source: attribute("ce-source")!, type: attribute("ce-type")!, hookgate, body };
+  const attribute = (name: string) => message.MessageAttributes![name].StringValue!;
+  const context = JSON.parse(attribute("hookgate"));
+  if (context.v > 1) throw new Error("a newer gateway wrote this: upgrade the consumer");
+  const effect: string = context.effect ?? `${attribute("ce-source")}/${attribute("ce-id")}~${context.generation}`;
+  const text = context.encoding === "empty" ? "" : message.Body!;
+  return { effect, type: attribute("ce-type"), body: Buffer.from(text, context.encoding === "base64" ? "base64" : "utf8") };
 }
 
-/** What is done about an event. It may be asked for twice with one `hookgate.effect`: insert that into a table with a
- * unique key first, in the transaction that is the effect. */
-async function handle(event: ReturnType<typeof read>) {
-  console.log(event.source, event.id, event.type, event.body.toString());
-}
-
-/** The messages of one key, one after another: a failure leaves it and those after it to the next receive. */
-async function work(messages: Message[]) {
-  const extend = () =>
-    messages.forEach(({ ReceiptHandle }) =>
-      sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl, ReceiptHandle, VisibilityTimeout })).catch(() => {}));
+/** Keeps the message hidden while it is handled, and deletes it only once that has succeeded. */
+async function consume(message: Message) {
+  const receipt = { QueueUrl, ReceiptHandle: message.ReceiptHandle };
+  const extend = () => sqs.changeMessageVisibility({ ...receipt, VisibilityTimeout }).catch(console.error);
   const heartbeat = setInterval(extend, (VisibilityTimeout * 1000) / 3);
   try {
-    while (messages.length > 0) {
-      await handle(read(messages[0]));
-      await sqs.send(new DeleteMessageCommand({ QueueUrl, ReceiptHandle: messages[0].ReceiptHandle }));
-      messages.shift();
-    }
-  } catch (error) {
-    console.error("left to its next receive:", error);
+    await handle(read(message));
   } finally {
     clearInterval(heartbeat);
   }
+  await sqs.deleteMessage(receipt);
 }
 
-while (!stopping) {
-  const { Messages = [] } = await sqs.send(new ReceiveMessageCommand({
-    QueueUrl, MaxNumberOfMessages: 10, WaitTimeSeconds: 20, VisibilityTimeout,
-    MessageAttributeNames: ["All"], MessageSystemAttributeNames: ["MessageGroupId"],
-  }));
-  const keys = new Map<string, Message[]>();
-  for (const message of Messages) {
-    const key = message.Attributes!.MessageGroupId!;
-    keys.set(key, [...(keys.get(key) ?? []), message]);
+while (true) {
+  try {
+    const asked = { QueueUrl, WaitTimeSeconds: 20, VisibilityTimeout, MessageAttributeNames: ["All"] };
+    for (const message of (await sqs.receiveMessage(asked)).Messages ?? []) await consume(message);
+  } catch (error) {
+    console.error("failed; what was not deleted comes again:", error);
+    await setTimeout(1000);
   }
-  await Promise.all([...keys.values()].map(work));
 }

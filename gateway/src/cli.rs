@@ -12,6 +12,7 @@ mod lines;
 pub mod log;
 pub mod plugin;
 mod providers;
+mod queue;
 mod send;
 mod serve;
 mod shell;
@@ -68,6 +69,9 @@ pub enum Command {
     /// Look into the queue of a running gateway, through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
+    /// Let consumers into the embedded queue
+    #[command(subcommand, after_help = help::QUEUE)]
+    Queue(queue::QueueCommand),
     /// Look into the claim store: what is known of an event, and let it be sent once more
     #[command(subcommand, after_help = help::CLAIMS)]
     Claims(claims::ClaimsCommand),
@@ -121,6 +125,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Dev(command) => dev::run(&command, out, err),
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
+        Command::Queue(command) => queue::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
         Command::Providers(command) => providers::run(&command, out, err),
         Command::Completions(command) => shell::completions(&command, out),

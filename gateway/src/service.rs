@@ -211,6 +211,7 @@ impl Service {
             Arc::clone(&live),
             Arc::clone(&gateway),
             Arc::clone(&readiness),
+            Arc::clone(&parts.consumers.keys),
         );
         Ok(Self {
             runtime,

@@ -84,6 +84,16 @@ Exit codes:
   1   there is none of that sequence, or the gateway cannot be asked
   78  the configuration is at fault";
 
+pub(super) const QUEUE: &str = "\
+Examples:
+  hookgate queue keys new
+  eval \"$(hookgate queue keys new billing)\"
+
+Exit codes:
+  0   the key is made; standard error says what is left to do
+  1   it is not: a key of that id exists, or its file cannot be written
+  78  the configuration cannot be read, or its queue is not the embedded one";
+
 pub(super) const CLAIMS: &str = "\
 Examples:
   hookgate claims show acme/orders/evt_1

@@ -15,7 +15,7 @@ use super::secret::{SecretRef, Surroundings};
 use super::units::shown;
 use super::{Config, Loaded};
 use crate::crypto::sigv4::AccessSecret;
-use crate::http::sqs::AccessKeys;
+use crate::http::sqs::{AccessKeys, key_id};
 use crate::http::tls::{self, TlsFiles};
 use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, Policy};
 
@@ -50,14 +50,13 @@ pub(super) fn consumers(
     }
     if listen.access_keys.is_empty() {
         let what = "it has no keys: nobody could consume";
-        problems.add_new(Problem::error(at("access_keys"), what).hint(
-            "name one and where its secret is, as [queue.listen.access_keys] worker = \"file:worker.key\"",
-        ));
+        problems.add_new(
+            Problem::error(at("access_keys"), what)
+                .hint("`hookgate queue keys new` makes one, and prints the line to add"),
+        );
     }
-    let is_id = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     for id in listen.access_keys.keys() {
-        if id.is_empty() || id.len() > 128 || !id.bytes().all(is_id) {
-            let what = "it is no id of an access key: letters, digits, `-` and `_`, at most 128";
+        if let Err(what) = key_id(id) {
             problems.add_new(Problem::error(at("access_keys").then(id), what));
         }
     }
@@ -173,7 +172,15 @@ impl Loaded {
                     );
                     problems.add(Problem::warning(path, what).hint("save it as UTF-8"));
                 }
-                Err(what) => problems.add(Problem::error(path, what)),
+                Err(what) => {
+                    let problem = Problem::error(path, what);
+                    problems.add(match place {
+                        SecretRef::File(file) if !file.exists() => {
+                            problem.hint(format!("`hookgate queue keys new {id}` makes it"))
+                        }
+                        _ => problem,
+                    });
+                }
             }
         }
         let acceptor = settings.tls.as_ref().and_then(|files| {

@@ -21,6 +21,9 @@ use crate::pipeline::Timing;
 use crate::queue::consume::{LimitsFrom, Policy};
 use crate::queue::sqs::SqsSettings;
 
+/// The default address of the consumers' listener.
+pub const QUEUE_LISTEN: &str = "127.0.0.1:9324";
+
 /// The deduplication window of SQS FIFO (SQS developer guide, "Exactly-once processing").
 const SQS_WINDOW: Duration = Duration::from_secs(300);
 
@@ -115,14 +118,14 @@ pub(crate) struct Listen {
     /// The certificate's private key, as `server.tls_key`.
     pub tls_key: Option<PathBuf>,
     /// Where the secrets of the access keys are, as `"env:NAME"` or `"file:PATH"`, by the keys' ids: at least 16
-    /// characters each. Required. Several are good at once, which is how one is rotated.
+    /// characters each. Required; `hookgate queue keys new` makes one. Several are good at once, and a change needs no restart.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
 
 impl Default for Listen {
     fn default() -> Self {
         Self {
-            address: "127.0.0.1:9324".into(),
+            address: QUEUE_LISTEN.into(),
             tls_certificate: None,
             tls_key: None,
             access_keys: BTreeMap::new(),

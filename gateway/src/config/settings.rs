@@ -21,7 +21,7 @@ use crate::queue::consume::Policy;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
 use crate::{http, plugin, pressure};
 
-pub use super::queue::QueueSettings;
+pub use super::queue::{QUEUE_LISTEN, QueueSettings};
 pub use super::store::{RedisServers, StoreSettings};
 
 /// The default for a signature's `max_age` and `max_future`.
@@ -75,6 +75,11 @@ pub struct Settings {
 impl Settings {
     /// Puts what a running gateway cannot change back to what it was, and tells the sections that this is in.
     pub fn keep_fixed(&mut self, before: &Self) -> Vec<&'static str> {
+        // Access keys change while the listener stays.
+        let mut before = before.clone();
+        if let (Some(before), Some(now)) = (&mut before.consumers, &self.consumers) {
+            before.access_keys.clone_from(&now.access_keys);
+        }
         let mut sections = Vec::new();
         macro_rules! keep {
             ($($section:literal: $($field:ident),+;)+) => {

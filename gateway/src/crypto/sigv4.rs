@@ -7,6 +7,9 @@ use aws_sdk_sqs::config::Credentials;
 use aws_sigv4::http_request::{SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
 use aws_smithy_runtime_api::client::identity::Identity;
+use data_encoding::HEXLOWER;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use zeroize::Zeroizing;
 
 use super::{KeyError, MIN_KEY, equal};
 
@@ -65,6 +68,13 @@ impl AccessSecret {
             .and_then(|parameters| sign(request, &parameters.into()).ok());
         signed.is_some_and(|signed| equal(signed.signature().as_bytes(), signature.as_bytes()))
     }
+}
+
+/// Makes the secret of a new access key, 40 characters as those of AWS, or `None` if the system has no random bytes.
+pub fn new_secret() -> Option<Zeroizing<String>> {
+    let mut bytes = Zeroizing::new([0; 20]);
+    SystemRandom::new().fill(&mut *bytes).ok()?;
+    Some(Zeroizing::new(HEXLOWER.encode(&*bytes)))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ mod signature;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, header};
@@ -28,9 +29,10 @@ use crate::clock::SharedClock;
 use crate::queue::consume::Consume;
 use crate::telemetry::SharedTelemetry;
 use operations::Call;
+pub use operations::queue_url;
 use refusal::Refusal;
-pub use signature::AccessKeys;
 use signature::Signer;
+pub use signature::{AccessKeys, key_id};
 
 /// The largest body of a request, in bytes: ten receipt handles or the names of all attributes are far smaller.
 const MAX_BODY: usize = 256 << 10;
@@ -47,7 +49,7 @@ const TARGET: &str = "AmazonSQS.";
 /// The consumers' listener.
 pub struct Sqs<C> {
     queues: Arc<C>,
-    keys: AccessKeys,
+    keys: Arc<ArcSwap<AccessKeys>>,
     clock: SharedClock,
     /// What its own URLs begin with.
     scheme: &'static str,
@@ -60,7 +62,7 @@ impl<C: Consume> Sqs<C> {
     /// Makes a listener on these queues for who has one of these keys.
     pub fn new(
         queues: Arc<C>,
-        keys: AccessKeys,
+        keys: Arc<ArcSwap<AccessKeys>>,
         clock: SharedClock,
         telemetry: SharedTelemetry,
         is_tls: bool,
@@ -84,11 +86,11 @@ impl<C: Consume> Sqs<C> {
     /// Reads a request's body and finds out who asks.
     async fn authenticate(&self, head: &Parts, body: Incoming) -> Result<(Bytes, Signer), Refusal> {
         // Before a byte of it is read: who names no access key of these costs nothing.
-        signature::names_key(head, &self.keys)?;
+        signature::names_key(head, &self.keys.load())?;
         // Never closed.
         let _reading = self.reading.acquire().await;
         let body = read(body).await?;
-        let signer = signature::verify(head, &body, &self.keys, self.clock.wall_ms())?;
+        let signer = signature::verify(head, &body, &self.keys.load(), self.clock.wall_ms())?;
         Ok((body, signer))
     }
 

@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -24,7 +25,7 @@ use crate::telemetry::SharedTelemetry;
 #[derive(Default)]
 pub(super) struct Consumers {
     address: Option<SocketAddr>,
-    keys: AccessKeys,
+    pub(super) keys: Arc<ArcSwap<AccessKeys>>,
     tls: Option<TlsAcceptor>,
 }
 
@@ -48,7 +49,15 @@ impl Consumers {
         let (keys, tls, problems) = loaded.consumers(&Process);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
+        let keys = Arc::new(ArcSwap::from_pointee(keys));
         (Self { address, keys, tls }, problems)
+    }
+
+    /// Gives a running listener these keys. One whose section is gone keeps its own until the next start.
+    pub(super) fn hand_keys_to(&self, running: &ArcSwap<AccessKeys>) {
+        if self.address.is_some() {
+            running.store(self.keys.load_full());
+        }
     }
 
     /// Opens the listener, where there is to be one.

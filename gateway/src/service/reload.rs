@@ -19,6 +19,7 @@ use super::backends::Backends;
 use super::start::{self, Given, Policy, Stage};
 use crate::config::secret::Process;
 use crate::config::{self, Problems, Settings, Severity};
+use crate::http::sqs::AccessKeys;
 use crate::pipeline::Gateway;
 use crate::plugin::registry::{Refused, Registry};
 use crate::plugin::{Sandbox, SandboxError};
@@ -40,6 +41,7 @@ pub(super) struct Reload {
     live: Arc<ArcSwap<Live>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
+    access_keys: Arc<ArcSwap<AccessKeys>>,
     tried: Mutex<Tried>,
 }
 
@@ -66,6 +68,7 @@ impl Reload {
         live: Arc<ArcSwap<Live>>,
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
+        access_keys: Arc<ArcSwap<AccessKeys>>,
     ) -> Arc<Self> {
         let settings = Arc::new(live.load().loaded.settings.clone());
         let files = Files::look(file, &settings, &Files::default());
@@ -76,6 +79,7 @@ impl Reload {
             live,
             gateway,
             readiness,
+            access_keys,
             tried,
         })
     }
@@ -193,6 +197,7 @@ impl Reload {
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         tenants.follow(&self.gateway.tenants.load());
         self.gateway.tenants.store(Arc::new(tenants));
+        parts.consumers.hand_keys_to(&self.access_keys);
         self.live.store(Arc::new(Live {
             loaded: parts.loaded,
             registry: parts.registry,

@@ -3,6 +3,7 @@
 pub mod client;
 mod contract;
 mod documented;
+mod keys;
 mod limits;
 mod python;
 mod refusals;
@@ -70,12 +71,12 @@ impl Consumed {
     }
 
     /// Starts one whose queue is at the stand-in for AWS. A message is received three times there before it is dead.
-    async fn at_stand_in() -> Self {
+    async fn at_stand_in(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
         let at = aws.endpoint();
         let directory = configured(&format!(
             "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{at}\"\n\
-             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/events.fifo\"\n"
+             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/events.fifo\"\n{more}"
         ));
         let (code, _, said) = hookgate(&directory, "dev create-tables").await;
         assert_eq!(code, 0, "{said}");

@@ -80,6 +80,13 @@ async fn the_configurations_in_the_readme_are_free_of_problems() {
         };
         let directory = world::directory();
         std::fs::write(directory.path().join("hookgate.toml"), &config).expect("a file");
+        if config.contains("[queue.listen]") {
+            let made = gateway::command(directory.path())
+                .args(["queue", "keys", "new"])
+                .output()
+                .await;
+            assert!(made.expect("the gateway runs").status.success());
+        }
         let names = config
             .split("env:")
             .skip(1)

@@ -62,6 +62,11 @@ pub(super) fn known(operation: &str) -> &'static str {
     known.unwrap_or("unknown")
 }
 
+/// Returns a queue's URL at this endpoint.
+pub fn queue_url(endpoint: &str, queue: QueueId) -> String {
+    format!("{endpoint}/{ACCOUNT}/{}", queue.name())
+}
+
 /// One request.
 pub(super) struct Call<'a, C> {
     pub(super) queues: &'a C,
@@ -203,7 +208,7 @@ impl<C: Consume> Call<'_, C> {
     }
 
     fn url(&self, queue: QueueId) -> String {
-        format!("{}/{ACCOUNT}/{}", self.base, queue.name())
+        queue_url(&self.base, queue)
     }
 
     fn arn(&self, queue: QueueId) -> String {

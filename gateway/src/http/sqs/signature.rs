@@ -28,6 +28,15 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// Headers that have to be among the signed ones: what is asked for, of whom and when.
 const ALWAYS_SIGNED: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
 
+/// Returns the text as the id of an access key, or says why it cannot be one.
+pub fn key_id(text: &str) -> Result<String, &'static str> {
+    let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    match (1..=128).contains(&text.len()) && text.bytes().all(fits) {
+        true => Ok(text.to_owned()),
+        false => Err("it is no id of an access key: letters, digits, `-` and `_`, at most 128"),
+    }
+}
+
 /// Who signed, and for which region.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Signer {

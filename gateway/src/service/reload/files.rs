@@ -66,10 +66,16 @@ impl Files {
             .sources
             .iter()
             .flat_map(|s| s.secrets.values().flatten());
-        let secrets = secrets.filter_map(|secret| match secret {
-            SecretRef::File(path) => Some(path.clone()),
-            SecretRef::Env(_) => None,
-        });
+        let access_keys = settings
+            .consumers
+            .iter()
+            .flat_map(|of| of.access_keys.values());
+        let secrets = secrets
+            .chain(access_keys)
+            .filter_map(|secret| match secret {
+                SecretRef::File(path) => Some(path.clone()),
+                SecretRef::Env(_) => None,
+            });
         let own =
             Some(config.to_owned()).filter(|path| !path.to_string_lossy().starts_with("env:"));
         let plugins = plugin_files(&settings.plugin_directory);

@@ -98,21 +98,32 @@ impl Consumer {
         }
     }
 
-    pub async fn attribute(&self, name: &str) -> String {
+    /// Reads attributes of the queue, all at one moment.
+    async fn attributes<const N: usize>(&self, names: [&str; N]) -> [String; N] {
         let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
-        let told = asked.attribute_names(name.into()).send().await;
+        let told = asked
+            .set_attribute_names(Some(names.map(Into::into).into()))
+            .send()
+            .await;
         let mut attributes = told.expect("an answer").attributes.unwrap_or_default();
-        attributes.remove(&name.into()).expect(name)
+        names.map(|name| attributes.remove(&name.into()).expect(name))
+    }
+
+    pub async fn arn(&self) -> String {
+        let [arn] = self.attributes(["QueueArn"]).await;
+        arn
     }
 
     /// Counts the visible messages and those in flight.
     pub async fn depth(&self) -> (usize, usize) {
-        let visible = self.attribute("ApproximateNumberOfMessages").await;
-        let in_flight = self
-            .attribute("ApproximateNumberOfMessagesNotVisible")
-            .await;
-        let number = |text: String| text.parse().expect("a number");
-        (number(visible), number(in_flight))
+        let names = [
+            "ApproximateNumberOfMessages",
+            "ApproximateNumberOfMessagesNotVisible",
+        ];
+        self.attributes(names)
+            .await
+            .map(|text| text.parse().expect("a number"))
+            .into()
     }
 }
 

@@ -29,7 +29,7 @@ macro_rules! contract {
 
             #[tokio::test]
             async fn stand_in() {
-                let gateway = Consumed::at_stand_in().await;
+                let gateway = Consumed::at_stand_in("").await;
                 let case = async move { super::$case(&gateway, &gateway.consumer()).await };
                 let holds = tokio::spawn(case).await.is_ok();
                 judge(holds, &[$($wrong)?]);
@@ -360,10 +360,7 @@ async fn a_dead_letter_names_its_source_and_first_id(gateway: &Consumed, queue: 
     let last = fail_thrice(queue).await;
     assert_eq!(queue.receive(1).await, []);
     let dead = &queue.dead().wait().await[0];
-    assert_eq!(
-        system(dead, "DeadLetterQueueSourceArn"),
-        queue.attribute("QueueArn").await
-    );
+    assert_eq!(system(dead, "DeadLetterQueueSourceArn"), queue.arn().await);
     assert_eq!(
         Some(system(dead, "MessageDeduplicationId")),
         last.message_id()
@@ -375,7 +372,7 @@ async fn a_move_task_brings_dead_letters_back_in_order(gateway: &Consumed, queue
     fail_thrice(queue).await;
     fail_thrice(queue).await;
     assert_eq!(queue.receive(1).await, []);
-    let arn = &queue.dead().attribute("QueueArn").await;
+    let arn = &queue.dead().arn().await;
     assert_eq!(
         code(
             queue

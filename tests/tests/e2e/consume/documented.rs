@@ -1,83 +1,93 @@
-//! The consumers of `docs/consuming.md`, run as a team would run them: events come out in order, and are deleted.
+//! The consumers of `docs/consuming.md`, run against the embedded queue and the stand-in for AWS.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use hookgate_tests::gateway::built;
-use rustix::process::{Pid, Signal, kill_process};
+use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::sign;
 use tokio::process::Command;
 
-use super::python::{installed, python, run};
-use super::{ACCESS_SECRET, Consumed};
-use crate::world::{directory, until};
+use super::python::{command, installed, python, run};
+use super::{Consumed, SECRET};
+use crate::world::until;
 
 const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/consumers/consume.py");
-
 const TYPESCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/consumers/consume.mts");
+const RUST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
 
-/// Runs a consumer until the queue is empty, then stops it: what it printed.
-async fn consumed_by(program: &Path, arguments: &[&str]) -> String {
-    let consumed = Consumed::start("").await;
-    for (id, customer) in [("a1", "ann"), ("b1", "bob"), ("a2", "ann")] {
-        assert_eq!(consumed.deliver(id, customer).await, 202);
+/// A source that takes any bytes.
+const BYTES: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\
+    options.header = \"X-Signature\"\noptions.id = \"header:X-Id\"\n";
+
+/// Runs a consumer on each queue until that is empty, and expects a key's events in order. Returns what it printed.
+async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
+    let mut printed = Vec::new();
+    for consumed in [
+        Consumed::start(BYTES).await,
+        Consumed::at_stand_in(BYTES).await,
+    ] {
+        consumed.accept(&["a1", "b1", "a2"]).await;
+        for (id, body) in [("binary", &b"a\xffz"[..]), ("empty", b"")] {
+            let signature = sign::hmac_sha256_hex(SECRET, &[body]);
+            let signed = Signed::post(
+                "acme/bytes",
+                &[("X-Signature", &signature), ("X-Id", id)],
+                body,
+            );
+            let answer = Connection::to(consumed.gateway.ingress)
+                .deliver(&signed)
+                .await;
+            assert_eq!(answer.expect("an answer").status, 202);
+        }
+        let child = command(&consumed, program, arguments)
+            .stdout(Stdio::piped())
+            .spawn();
+        let mut child = child.unwrap_or_else(|error| panic!("{}: {error}", program.display()));
+        let queue = consumed.consumer();
+        until("every event is consumed", async || {
+            queue.depth().await == (0, 0)
+        })
+        .await;
+        child.start_kill().expect("it still runs");
+        let output = child.wait_with_output().await.expect("it ends");
+        let said = String::from_utf8_lossy(&output.stdout).into_owned();
+        let [a1, a2, b1] = ["a1", "a2", "b1"].map(|id| said.find(&format!(r#""id":"{id}""#)));
+        assert!(a1.is_some() && a1 < a2 && b1.is_some(), "{said}");
+        printed.push(said);
     }
-    let (at, own) = (format!("http://{}", consumed.queue()), directory());
-    let child = Command::new(program)
-        .args(arguments)
-        .current_dir(own.path())
-        .env("QUEUE_URL", format!("{at}/000000000000/events.fifo"))
-        .env("AWS_ENDPOINT_URL_SQS", &at)
-        .env("AWS_ACCESS_KEY_ID", "worker")
-        .env("AWS_SECRET_ACCESS_KEY", ACCESS_SECRET)
-        .env("AWS_REGION", "eu-central-1")
-        .env("AWS_DEFAULT_REGION", "eu-central-1")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-    let child = std::cell::RefCell::new(child);
-    until("every event is consumed", || async {
-        let ended = child.borrow_mut().try_wait().expect("its state");
-        assert!(ended.is_none(), "it ended with {ended:?}");
-        let events = consumed.gateway.events().await;
-        events.expect("the queue's events").is_empty()
-    })
-    .await;
-    let child = child.into_inner();
-    let id = child.id().and_then(|id| i32::try_from(id).ok());
-    let id = id.and_then(Pid::from_raw).expect("it runs");
-    kill_process(id, Signal::TERM).expect("it is told to stop");
-    let output = child.wait_with_output().await.expect("it ends");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    printed
 }
 
-/// Returns the places of these texts, in their order.
-fn stand_in_order(said: &str, texts: &[&str]) -> bool {
-    let places: Vec<_> = texts.iter().map(|text| said.find(text)).collect();
-    places.iter().all(Option::is_some) && places.is_sorted()
+/// Expects a short consumer to print each event once, with its bytes decoded.
+async fn does_what_the_page_says(source: &str, program: &Path, arguments: &[&str]) {
+    let lines = std::fs::read_to_string(source)
+        .expect(source)
+        .lines()
+        .count();
+    assert!(lines < 60, "{source} has {lines} lines");
+    for said in consumed_by(program, arguments).await {
+        assert_eq!(said.lines().count(), 5, "{said}");
+        assert!(said.contains(" hmac.event 3 a\u{fffd}z\n"), "{said}");
+        assert!(said.contains(" hmac.event 0 \n"), "{said}");
+    }
 }
 
 #[tokio::test]
 async fn the_consumer_in_python_does_what_the_page_says() {
-    let said = consumed_by(&python(), &[PYTHON]).await;
-    assert!(
-        stand_in_order(&said, &["/acme/orders a1", "/acme/orders a2"]),
-        "{said}"
-    );
-    assert!(said.contains("/acme/orders b1 "), "{said}");
+    does_what_the_page_says(PYTHON, &python(), &["-X", "utf8", PYTHON]).await;
 }
 
 #[tokio::test]
 async fn the_consumer_in_rust_does_what_the_page_says() {
-    let said = consumed_by(&built("examples/consume"), &[]).await;
-    assert!(
-        stand_in_order(&said, &[r#""id":"a1""#, r#""id":"a2""#]),
-        "{said}"
-    );
-    assert!(said.contains(r#""id":"b1""#), "{said}");
+    does_what_the_page_says(RUST, &built("examples/sdk"), &[]).await;
+}
+
+#[tokio::test]
+async fn the_consumer_on_the_library_handles_each_order_once() {
+    for said in consumed_by(&built("examples/consume"), &[]).await {
+        assert_eq!(said.matches("\"an order\"").count(), 3, "{said}");
+    }
 }
 
 /// Copies the consumer beside the packages that the test setup installs, where node finds them.
@@ -104,12 +114,12 @@ async fn the_consumer_in_typescript_fits_its_types_and_does_what_the_page_says()
     assert!(checked.status.success(), "{said}");
     let loader = packages.join("tsx/dist/loader.mjs");
     let loader = format!("file://{}", loader.display());
-    let said = consumed_by(Path::new("node"), &["--import", &loader, &consumer]).await;
-    assert!(
-        stand_in_order(&said, &["/acme/orders a1", "/acme/orders a2"]),
-        "{said}"
-    );
-    assert!(said.contains("/acme/orders b1 "), "{said}");
+    does_what_the_page_says(
+        TYPESCRIPT,
+        Path::new("node"),
+        &["--import", &loader, &consumer],
+    )
+    .await;
 }
 
 #[tokio::test]

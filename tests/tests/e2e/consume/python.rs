@@ -60,6 +60,14 @@ except ClientError as error:
 attributes = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"]
 assert attributes["ApproximateNumberOfMessages"] == "0", attributes
 assert attributes["FifoQueue"] == "true", attributes
+
+import botocore.auth, datetime
+botocore.auth.get_current_datetime = lambda: datetime.datetime(2020, 1, 1)
+try:
+    sqs.list_queues()
+    sys.exit("a clock that is years behind, and no error")
+except ClientError as error:
+    assert "(SignatureDoesNotMatch)" in str(error) and "Signature expired: 2020" in str(error), error
 "#;
 
 /// Returns what the test setup installs here, beside what cargo builds.
@@ -75,17 +83,27 @@ pub fn python() -> PathBuf {
     installed("venv/bin/python")
 }
 
-/// Runs a program as a consumer that has an access key: what it printed.
-pub async fn run(consumed: &Consumed, program: &Path, arguments: &[&str]) -> String {
+/// Returns the command of a consumer that has an access key.
+pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Command {
     let endpoint = format!("http://{}", consumed.queue());
-    let output = Command::new(program)
+    let mut command = Command::new(program);
+    command
         .args(arguments)
+        .current_dir(consumed.directory.path())
+        .env("QUEUE_URL", consumed.consumer().url)
         .env("AWS_ENDPOINT_URL_SQS", endpoint)
         .env("AWS_ACCESS_KEY_ID", "worker")
         .env("AWS_SECRET_ACCESS_KEY", ACCESS_SECRET)
         .env("AWS_REGION", "eu-central-1")
+        .env("NODE_NO_WARNINGS", "1")
         .env("AWS_DEFAULT_REGION", "eu-central-1")
-        .kill_on_drop(true)
+        .kill_on_drop(true);
+    command
+}
+
+/// Runs a consumer to its end: what it printed.
+pub async fn run(consumed: &Consumed, program: &Path, arguments: &[&str]) -> String {
+    let output = command(consumed, program, arguments)
         .output()
         .await
         .expect("it runs");

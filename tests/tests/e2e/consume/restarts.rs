@@ -154,7 +154,7 @@ async fn a_move_task_killed_half_way_is_finished_by_the_next() {
     for (point, is_done) in POINTS {
         let gateway = given_back(1).await;
         assert_eq!(gateway.consumer().drain().await, ["a3"]);
-        let arn = gateway.consumer().dead().attribute("QueueArn").await;
+        let arn = gateway.consumer().dead().arn().await;
         let start = |gateway: &Consumed| {
             let task = gateway
                 .consumer()

@@ -1,0 +1,177 @@
+//! `hookgate queue`: access keys for consumers of the embedded queue.
+//!
+//! Standard output is for a shell, standard error for the person. No key is ever overwritten, and no configuration edited.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+
+use super::{CONFIG, ConfigFile, FAILED, OK, help, here};
+use crate::config::secret::{Process, SecretRef, Surroundings as _};
+use crate::config::settings::QUEUE_LISTEN;
+use crate::config::{self, Settings};
+use crate::crypto::sigv4::new_secret;
+use crate::http::sqs::{key_id, queue_url};
+use crate::queue::consume::QueueId;
+
+/// The commands on the embedded queue.
+#[derive(Debug, Subcommand)]
+pub enum QueueCommand {
+    /// Manage the access keys that consumers sign with
+    #[command(subcommand, after_help = help::QUEUE)]
+    Keys(KeysCommand),
+}
+
+/// The commands on access keys.
+#[derive(Debug, Subcommand)]
+pub enum KeysCommand {
+    /// Make an access key, and print the lines that point an AWS SDK or the AWS CLI at the queue
+    #[command(after_help = help::QUEUE)]
+    New {
+        /// The key's id [default: the first configured key that has no secret yet, else a new one]
+        #[arg(value_parser = key_id)]
+        id: Option<String>,
+        /// The configuration
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum KeysError {
+    #[error(
+        "the key `{0}` has a secret already, in {1}\nhint: name another id, or remove that secret first"
+    )]
+    Exists(String, SecretRef),
+    #[error("cannot write {}: {_1}\nhint: its directory must exist and be writable", _0.display())]
+    File(PathBuf, io::Error),
+    #[error("the system has no random bytes")]
+    Random,
+    #[error("cannot write: {0}")]
+    Output(#[from] io::Error),
+}
+
+/// Runs a command.
+pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
+    // Read in spite of its errors: the lack of a key is one.
+    let settings = match config::read(&file.config, &Process) {
+        Ok(loaded) => loaded.settings,
+        Err(problems) => {
+            let _ = writeln!(err, "{problems}");
+            return CONFIG;
+        }
+    };
+    if settings.backend.queue_directory().is_none() {
+        let _ = writeln!(
+            err,
+            "error: only the embedded queue has access keys\nhint: consumers of SQS use credentials of AWS"
+        );
+        return CONFIG;
+    }
+    match new_key(id.as_deref(), &file.config, &settings, out, err) {
+        Ok(()) => OK,
+        Err(error) => {
+            let _ = writeln!(err, "error: {error}");
+            FAILED
+        }
+    }
+}
+
+fn new_key(
+    id: Option<&str>,
+    config: &Path,
+    settings: &Settings,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), KeysError> {
+    let (listener, none) = (settings.consumers.as_ref(), BTreeMap::new());
+    let configured = listener.map_or(&none, |listener| &listener.access_keys);
+    let place_of = |id: &str| {
+        let beside = || SecretRef::File(config.with_file_name(format!("{id}.key")));
+        configured.get(id).cloned().unwrap_or_else(beside)
+    };
+    let id = id.map(str::to_owned).or_else(|| {
+        let known = configured.keys().filter_map(|id| key_id(id).ok());
+        let mut ids = known.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
+        ids.find(|id| !exists(&place_of(id)))
+    });
+    let id = id.unwrap_or_default();
+    let place = place_of(&id);
+    if exists(&place) {
+        return Err(KeysError::Exists(id, place));
+    }
+    let secret = new_secret().ok_or(KeysError::Random)?;
+    match &place {
+        SecretRef::File(path) => {
+            store(path, &secret).map_err(|error| KeysError::File(path.clone(), error))?;
+            writeln!(err, "# The secret of `{id}` is in {}.", path.display())?;
+        }
+        SecretRef::Env(name) => writeln!(
+            err,
+            "# The secret is stored nowhere. Start the gateway with {name}=$AWS_SECRET_ACCESS_KEY."
+        )?,
+    }
+    if !configured.contains_key(&id) {
+        let then = if listener.is_some() {
+            ""
+        } else {
+            ", and start the gateway anew"
+        };
+        let config = config.display();
+        writeln!(
+            err,
+            "# Add this under [queue.listen] in {config}{then}:\n#   access_keys.{id} = \"file:{id}.key\""
+        )?;
+    }
+    if listener.is_some_and(|listener| listener.listen.port() == 0) {
+        writeln!(
+            err,
+            "# Replace port 0 with the one that `hookgate serve` prints."
+        )?;
+    }
+    Ok(exports(&id, &secret, settings, out)?)
+}
+
+fn exists(place: &SecretRef) -> bool {
+    match place {
+        SecretRef::File(path) => path.exists(),
+        SecretRef::Env(name) => Process.variable(name).is_some(),
+    }
+}
+
+/// Writes a new file that its owner alone can read.
+fn store(path: &Path, secret: &str) -> io::Result<()> {
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    let written = writeln!(file, "{secret}").and_then(|()| file.sync_all());
+    written.inspect_err(|_| drop(std::fs::remove_file(path)))
+}
+
+/// Prints the environment of a consumer. Any region does; boto3 reads another variable for it than the other SDKs.
+fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> io::Result<()> {
+    let endpoint = match &settings.consumers {
+        Some(listener) if listener.tls.is_some() => format!("https://{}", here(listener.listen)),
+        Some(listener) => format!("http://{}", here(listener.listen)),
+        None => format!("http://{QUEUE_LISTEN}"),
+    };
+    for (name, value) in [
+        ("AWS_ACCESS_KEY_ID", id),
+        ("AWS_SECRET_ACCESS_KEY", secret),
+        ("AWS_REGION", "us-east-1"),
+        ("AWS_DEFAULT_REGION", "us-east-1"),
+        ("AWS_ENDPOINT_URL_SQS", &endpoint),
+        ("QUEUE_URL", &queue_url(&endpoint, QueueId::Events)),
+    ] {
+        writeln!(out, "export {name}={value}")?;
+    }
+    // One that is left from a login to AWS would be sent along, and refused.
+    writeln!(out, "unset AWS_SESSION_TOKEN")
+}
