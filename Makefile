@@ -52,6 +52,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
 	@tests/bench/neighbour.sh
+	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000
 
 model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \

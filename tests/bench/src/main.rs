@@ -3,12 +3,13 @@
 //! `ladder serve RUNG`: 1 raw hyper, 2 with a native HMAC, 3 with the plugin in a fresh sandbox; the upper rungs
 //! are the gateway itself. `ladder sandbox`: one thread, both by turns, medians. `ladder load` delivers at a fixed
 //! rate (see [`open_loop`]); `ladder redis MS` and `ladder aws MS` are backends whose calls are held up so long
-//! (see [`stand_in`]); `ladder fsync` measures the device alone. The rest is for `neighbour.sh` (see [`crowd`]). Build
-//! with `--release`.
+//! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
+//! [`queue`]). The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
 
 mod crowd;
 mod decision;
 mod open_loop;
+mod queue;
 mod stand_in;
 
 use std::convert::Infallible;
@@ -61,6 +62,7 @@ fn main() {
             let lasts = Duration::from_secs(number(seconds).into());
             crowd::busy(number(thousandths), lasts);
         }
+        ["queue", gateway, depth] => queue::measure(gateway, number(depth)).expect("a measurement"),
         ["silent"] => crowd::silent().expect("a port"),
         ["endless-plugin", file] => {
             crowd::endless_plugin(file).expect("a file that can be written");
@@ -72,7 +74,7 @@ fn main() {
             "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
              ladder load ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
              ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
-             ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY"
+             ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH"
         ),
     }
 }

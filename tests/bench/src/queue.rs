@@ -1,0 +1,206 @@
+//! The speed at which the AWS SDK receives and deletes from the embedded queue, in batches of 10.
+//!
+//! A queue of 1,000 and a deep one take turns, 1,000 messages each; the table has the medians. Then the deep one is
+//! emptied. Each message has a body of 2 KiB and a group of its own, which costs the queue the most.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::MetadataExt as _;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use aws_sdk_sqs::config::{BehaviorVersion, Credentials, Region};
+use aws_sdk_sqs::types::DeleteMessageBatchRequestEntry;
+use aws_sdk_sqs::{Client, Config};
+use hookgate::clock::{SharedClock, Span, SystemClock};
+use hookgate::delivery::Message;
+use hookgate::embedded::Embedded;
+use hookgate::queue::EventQueue as _;
+use tempfile::TempDir;
+use tokio::task::JoinSet;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+const TURN: u32 = 1_000;
+const TURNS: u32 = 15;
+const SENDERS: u32 = 256;
+const SECRET: &str = "a secret for the ladder only";
+const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
+    queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
+
+/// A gateway whose queue was filled before its start.
+struct Queue {
+    gateway: Child,
+    sqs: Client,
+    directory: TempDir,
+    start: Duration,
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        let _ = self.gateway.kill().and_then(|()| self.gateway.wait());
+    }
+}
+
+async fn filled(depth: u32) -> Result<TempDir> {
+    let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
+    let lease = Span::start(&clock, Duration::from_hours(1));
+    let queue = Arc::new(Embedded::open(
+        &directory.path().join("data"),
+        clock,
+        Duration::ZERO,
+    )?);
+    let mut senders = JoinSet::new();
+    for first in 0..SENDERS {
+        let (queue, lease) = (Arc::clone(&queue), lease.clone());
+        senders.spawn(async move {
+            for number in (first..depth).step_by(SENDERS as usize) {
+                let message = Message {
+                    deduplication_id: format!("t.gh.{number}"),
+                    group_id: format!("t.gh.{number}"),
+                    attributes: vec![("hookgate".into(), "a".repeat(600))],
+                    body: vec![b'b'; 2048].into(),
+                };
+                queue.send(&message, &lease).await?;
+            }
+            Ok(())
+        });
+    }
+    senders
+        .join_all()
+        .await
+        .into_iter()
+        .collect::<Result<()>>()?;
+    Ok(directory)
+}
+
+impl Queue {
+    async fn start(program: &str, depth: u32) -> Result<Self> {
+        let directory = filled(depth).await?;
+        let config = directory.path().join("hookgate.toml");
+        std::fs::write(&config, CONFIG)?;
+        let began = Instant::now();
+        let mut gateway = Command::new(program)
+            .args(["serve", "--config"])
+            .arg(config)
+            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut ready = String::new();
+        BufReader::new(gateway.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
+        let start = began.elapsed();
+        let (_, endpoint) = ready
+            .trim()
+            .split_once(" queue ")
+            .ok_or("the gateway did not start")?;
+        let config = Config::builder()
+            .behavior_version(BehaviorVersion::latest())
+            .region(Region::new("us-east-1"))
+            .endpoint_url(endpoint)
+            .credentials_provider(Credentials::new("ladder", SECRET, None, None, "ladder"))
+            .http_client(aws_smithy_http_client::Builder::new().build_http());
+        let sqs = Client::from_conf(config.build());
+        Ok(Self {
+            gateway,
+            sqs,
+            directory,
+            start,
+        })
+    }
+
+    /// Receives and deletes so many messages, and returns the time that took.
+    async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
+        let (mut all, began) = (JoinSet::new(), Instant::now());
+        for first in 0..clients {
+            let sqs = self.sqs.clone();
+            all.spawn(async move {
+                for _ in (first..messages / 10).step_by(clients as usize) {
+                    consume_ten(&sqs).await?;
+                }
+                Ok(())
+            });
+        }
+        all.join_all().await.into_iter().collect::<Result<()>>()?;
+        Ok(began.elapsed())
+    }
+
+    /// Returns the database's size on the disk and the gateway's memory.
+    fn sizes(&self) -> Result<String> {
+        let file = self
+            .directory
+            .path()
+            .join("data/hookgate.redb")
+            .metadata()?;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.gateway.id()))?;
+        let mut words = status
+            .split_whitespace()
+            .skip_while(|word| *word != "RssAnon:");
+        let memory: u64 = words.nth(1).ok_or("no RssAnon")?.parse()?;
+        Ok(format!(
+            "{} MiB on disk, {} MiB in memory",
+            file.blocks() >> 11,
+            memory >> 10
+        ))
+    }
+}
+
+async fn consume_ten(sqs: &Client) -> Result<()> {
+    let receive = sqs.receive_message().queue_url("events.fifo");
+    let receive = receive
+        .max_number_of_messages(10)
+        .message_attribute_names("All");
+    let mut delete = sqs.delete_message_batch().queue_url("events.fifo");
+    for message in receive.send().await?.messages.unwrap_or_default() {
+        let entry = DeleteMessageBatchRequestEntry::builder().set_id(message.message_id);
+        delete = delete.entries(entry.set_receipt_handle(message.receipt_handle).build()?);
+    }
+    match delete.send().await?.successful.len() {
+        10 => Ok(()),
+        deleted => Err(format!("{deleted} of 10 were deleted").into()),
+    }
+}
+
+/// Measures the gateway at this path, and prints Markdown.
+#[tokio::main]
+pub async fn measure(program: &str, depth: u32) -> Result<()> {
+    eprintln!("filling a queue with {depth} messages: 4 GiB and a minute for each million");
+    let deep = Queue::start(program, depth + 2 * TURNS * TURN).await?;
+    println!(
+        "{depth} messages: a start of {:.1?}, {}\n",
+        deep.start,
+        deep.sizes()?
+    );
+    println!("| clients | messages/s from {TURN} | from {depth} | ratio |\n|---|---|---|---|");
+    for clients in [1, 8] {
+        let (mut of_shallow, mut of_deep) = (Vec::new(), Vec::new());
+        for _ in 0..TURNS {
+            of_shallow.push(
+                Queue::start(program, TURN)
+                    .await?
+                    .consume(TURN, clients)
+                    .await?,
+            );
+            of_deep.push(deep.consume(TURN, clients).await?);
+        }
+        let [shallow, deep] =
+            [of_shallow, of_deep].map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+        println!(
+            "| {clients} | {shallow:.0} | {deep:.0} | {:.2} |",
+            deep / shallow
+        );
+    }
+    eprintln!("emptying it");
+    let rate = f64::from(depth) / deep.consume(depth, 8).await?.as_secs_f64();
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    println!(
+        "\nemptied by 8 clients at {rate:.0} messages/s; 15 s later {}",
+        deep.sizes()?
+    );
+    Ok(())
+}
