@@ -187,8 +187,7 @@ impl Embedded {
             committed_at: Instant::now(),
             failed_compaction: None,
         };
-        // Nobody waits yet.
-        thread.tidy(Duration::MAX);
+        thread.tidy(compaction::AT_START);
         Ok(Self {
             database,
             processing,

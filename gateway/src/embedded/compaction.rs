@@ -12,7 +12,10 @@ const WORTH: u64 = 1 << 20;
 const UNDER_LOAD: u64 = 16 << 20;
 
 /// The bytes that each idle second adds to those.
-const PER_IDLE_SECOND: u64 = 4 << 20;
+const PER_IDLE_SECOND: u64 = 2 << 20;
+
+/// The idle time that a start counts as: no request waits yet, but providers do.
+pub(super) const AT_START: Duration = Duration::from_mins(5);
 
 /// The bytes of messages and claims in a database.
 #[derive(Debug, Clone, Copy)]

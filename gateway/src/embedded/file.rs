@@ -19,6 +19,8 @@ const MARK: &str = "SEQUENCE";
 const MARKER_TEXT: &str = "Hookgate embedded store and queue, format 1\n";
 /// Pages that are kept in memory, in bytes.
 const CACHE: usize = 64 << 20;
+/// The size from which opening takes long enough to be told, in bytes.
+const SLOW_TO_OPEN: u64 = 256 << 20;
 
 /// Why the database cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -259,6 +261,9 @@ fn open_file(directory: &Path) -> Result<Database, OpenError> {
 fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, OpenError> {
     match fs::metadata(&path) {
         Ok(metadata) if metadata.len() > 0 => {
+            if metadata.len() > SLOW_TO_OPEN {
+                tracing::info!(bytes = metadata.len(), "checking and reading the database");
+            }
             let opened = builder().open(&path);
             let database = opened.map_err(|error| refused(&path, error))?;
             make_tables(&database).map_err(|error| unwritten(&path, error))?;
