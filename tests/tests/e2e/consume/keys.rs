@@ -127,3 +127,14 @@ async fn no_key_is_made_that_could_not_work() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_secret_that_is_not_text_is_named_and_refuses_no_start() {
+    let directory = configured(&format!("[queue.listen]\n{FIRST}\n"));
+    std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
+    let (exit, said, _) = hookgate(&directory, "check").await;
+    assert!(
+        exit == 0 && said.contains("first.key is not text"),
+        "{said}"
+    );
+}
