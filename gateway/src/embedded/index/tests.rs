@@ -150,3 +150,15 @@ fn a_queue_is_purged_once_a_minute() {
     assert_eq!(index.purge(QueueId::Events, 2, 10, NOON), [1]);
     assert_eq!(index.state(QueueId::Events, NOON).depth.total(), 1);
 }
+
+#[test]
+fn on_a_full_disk_a_message_is_given_out_again_instead_of_being_moved() {
+    let mut index = filled(&["a", "a"]);
+    index.is_disk_full = true;
+    for n in 0..3 {
+        assert_eq!(sequences(&pick(&mut index, 1, NOON + n * 1_000)), [1]);
+    }
+    index.is_disk_full = false;
+    let picked = index.pick(QueueId::Events, 1, 1_000, None, NOON + 3_000);
+    assert_eq!((picked.dead[0].0, picked.given[0].0), (1, 2));
+}
