@@ -9,12 +9,10 @@
 
 pub mod admin;
 mod aws;
-mod document;
 mod fetch;
 pub mod listen;
 mod machine;
 mod policy;
-pub mod problem;
 mod queue;
 #[cfg(test)]
 mod reference;
@@ -26,12 +24,14 @@ pub mod sources;
 mod store;
 #[cfg(test)]
 mod tests;
-mod units;
 mod validate;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use hookgate_config::document::{Document, Shape};
+pub use hookgate_config::problem;
+use hookgate_config::units;
 use serde::Deserialize;
 
 use crate::crypto::KeyForm;
@@ -40,7 +40,6 @@ use crate::plugin::SignedBody;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
 
 use aws::Aws;
-use document::Document;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
 use queue::Queue;
@@ -329,6 +328,15 @@ pub(crate) struct Source {
     pub allow_weak_key: bool,
 }
 
+impl Shape for Config {
+    fn is_table(keys: &[&str]) -> bool {
+        matches!(
+            keys,
+            [_] | ["tenants", _] | ["tenants", _, "sources"] | ["tenants", _, "sources", _]
+        )
+    }
+}
+
 /// A file that is well formed: what it says, and what may be said about it.
 pub struct Loaded {
     /// What the gateway is to do.
@@ -373,14 +381,7 @@ pub fn load(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
 /// then needs no file. Paths in it start at the working directory. A file of such a name is `./env:NAME`.
 pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Problems> {
     let mut problems = Problems::of(file);
-    let read = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
-        Some(name) => problem::set(name, surroundings.variable(name), &mut problems),
-        None => problem::readable(surroundings.file(file), &mut problems),
-    };
-    let Some(text) = read else {
-        return Err(problems);
-    };
-    let Some((document, config)) = Document::read(&text, &mut problems) else {
+    let Some((document, config)) = Document::read(file, surroundings, &mut problems) else {
         return Err(problems);
     };
     let directory = file.parent().unwrap_or(Path::new(""));

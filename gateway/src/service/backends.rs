@@ -10,7 +10,7 @@ use crate::aws;
 use crate::backend::Backend;
 use crate::clock::skew::Skew;
 use crate::clock::{SharedClock, Span, SystemClock};
-use crate::config::secret::{Process, SecretRef};
+use crate::config::secret::{Process, SecretRef, password};
 use crate::config::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
 use crate::delivery::Message;
 use crate::embedded::{self, Embedded};
@@ -122,7 +122,7 @@ impl Backends {
             }
             StoreSettings::Redis(servers) => {
                 let read = |at: &Option<SecretRef>| {
-                    let password = at.as_ref().map(|at| at.password(&Process));
+                    let password = at.as_ref().map(|at| password(at, &Process));
                     password.transpose().map_err(OpenError::Secret)
                 };
                 let redis = RedisSettings {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 /// How bad a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// The gateway, or the source that it is about, cannot work.
+    /// The program, or the source that it is about, cannot work.
     Error,
     /// It works, but perhaps not as it was meant.
     Warning,
@@ -46,8 +46,14 @@ impl KeyPath {
         self.0.iter().cloned().chain([key.to_owned()]).collect()
     }
 
+    /// Returns the path of one of a list of tables, counted from 0.
+    #[must_use]
+    pub fn element(&self, index: usize) -> Self {
+        self.then(&format!("[{index}]"))
+    }
+
     /// Returns the path of the table that the key is in; none above the file itself.
-    pub(super) fn above(&self) -> Option<Self> {
+    pub fn above(&self) -> Option<Self> {
         let (_, above) = self.0.split_last()?;
         Some(Self(above.to_vec()))
     }
@@ -74,7 +80,10 @@ impl fmt::Display for KeyPath {
         };
         for (place, key) in self.0.iter().enumerate() {
             let dot = if place > 0 { "." } else { "" };
-            if bare(key) {
+            let index = key.strip_prefix('[').and_then(|key| key.strip_suffix(']'));
+            if index.is_some_and(|index| index.parse::<usize>().is_ok()) {
+                f.write_str(key)?;
+            } else if bare(key) {
                 write!(f, "{dot}{key}")?;
             } else {
                 write!(f, "{dot}{key:?}")?;
@@ -141,7 +150,7 @@ impl Problem {
 
     /// Returns the problem at a line.
     #[must_use]
-    pub(super) fn at(mut self, line: usize) -> Self {
+    pub(crate) fn at(mut self, line: usize) -> Self {
         self.line = Some(line);
         self
     }
@@ -184,12 +193,13 @@ impl Problems {
         self.list.push(problem);
     }
 
-    pub(super) fn add_all(&mut self, found: Vec<Problem>) {
+    /// Adds several.
+    pub fn add_all(&mut self, found: Vec<Problem>) {
         self.list.extend(found);
     }
 
     /// Adds one unless its place has an error already, which it would only follow from.
-    pub(super) fn add_new(&mut self, problem: Problem) {
+    pub fn add_new(&mut self, problem: Problem) {
         if !self.has_error_at(&problem.path) {
             self.list.push(problem);
         }
@@ -239,7 +249,7 @@ impl Problems {
         json!({ "file": self.file, "ok": !self.has_errors(), "problems": problems })
     }
 
-    /// Returns whether anything keeps the gateway or a source from working.
+    /// Returns whether anything keeps the program or a source from working.
     pub fn has_errors(&self) -> bool {
         self.list
             .iter()
@@ -247,7 +257,7 @@ impl Problems {
     }
 
     /// Returns whether there is an error at exactly this place.
-    pub(super) fn has_error_at(&self, path: &KeyPath) -> bool {
+    pub fn has_error_at(&self, path: &KeyPath) -> bool {
         self.list
             .iter()
             .any(|p| p.severity == Severity::Error && p.path == *path)
@@ -258,7 +268,7 @@ impl Problems {
         self.list.iter()
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Problem> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Problem> {
         self.list.iter_mut()
     }
 }
@@ -293,7 +303,7 @@ impl fmt::Display for Problems {
 }
 
 /// Returns the text of the environment variable that stands in the file's place, or a problem with it as a whole.
-pub(super) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -> Option<String> {
+pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -> Option<String> {
     // An empty one is a deployment's mistake, and not a wish for all of the defaults.
     if let Some(value) = value.filter(|value| !value.is_empty()) {
         return readable(Ok(value), problems);
@@ -311,7 +321,7 @@ pub(super) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -
 }
 
 /// Returns the file's text, or a problem with the file as a whole.
-pub(super) fn readable(read: io::Result<Vec<u8>>, problems: &mut Problems) -> Option<String> {
+pub(crate) fn readable(read: io::Result<Vec<u8>>, problems: &mut Problems) -> Option<String> {
     let whole = KeyPath::default();
     let problem = match read.map(String::from_utf8) {
         Ok(Ok(text)) => return Some(text),
@@ -332,19 +342,19 @@ pub(super) fn readable(read: io::Result<Vec<u8>>, problems: &mut Problems) -> Op
 }
 
 /// Returns what to do about a file that the configuration names.
-pub(super) fn file_hint(error: &io::Error) -> &'static str {
+pub fn file_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::NotFound => {
             "check the path; one that is not absolute starts at the configuration file's directory"
         }
-        ErrorKind::PermissionDenied => "let the gateway's user read it",
+        ErrorKind::PermissionDenied => "let the program's user read it",
         ErrorKind::NotADirectory => "name a directory, not a file",
         _ => "check what is there",
     }
 }
 
 /// Returns an error's reason without the system's number for it.
-pub(super) fn io_reason(error: &io::Error) -> String {
+pub fn io_reason(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
     let mut letters = text.chars();
@@ -355,11 +365,7 @@ pub(super) fn io_reason(error: &io::Error) -> String {
 }
 
 /// Returns a hint that names what is near, or else all that is known.
-pub(crate) fn nearest<'a>(
-    name: &str,
-    what: &str,
-    known: impl IntoIterator<Item = &'a str>,
-) -> String {
+pub fn nearest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
     let near = known
         .iter()

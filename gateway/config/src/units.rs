@@ -9,29 +9,32 @@ use bytesize::ByteSize;
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
 
 /// The longest duration that there is: beyond it sums with the time of day would overflow somewhere.
-pub(crate) const LONGEST: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
+pub const LONGEST: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
 
 /// A duration of at most [`LONGEST`], written as `"300s"` or `"5m"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Time(pub Duration);
+pub struct Time(pub Duration);
 
 /// A number of bytes, written as `"1MiB"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Size(pub usize);
+pub struct Size(pub usize);
 
 /// Bytes a second, written as `"1KiB/s"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Rate(pub usize);
+pub struct Rate(pub usize);
 
 /// A duration, or `"auto"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ttl {
+pub enum Ttl {
+    /// Left to the program.
     Auto,
+    /// As written.
     Fixed(Duration),
 }
 
 impl Time {
-    pub(crate) const fn seconds(seconds: u64) -> Self {
+    /// Makes one of whole seconds.
+    pub const fn seconds(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
 }
@@ -144,7 +147,7 @@ macro_rules! deserialize_with_unit {
 deserialize_with_unit!(Time, Size, Rate, Ttl);
 
 /// Returns a duration as it would be written.
-pub(crate) fn shown(duration: Duration) -> String {
+pub fn shown(duration: Duration) -> String {
     // Whole seconds below ten minutes as such: what the protocol speaks of.
     match duration.subsec_nanos() {
         0 if duration.as_secs() < 600 => format!("{}s", duration.as_secs()),

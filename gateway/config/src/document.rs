@@ -1,30 +1,48 @@
-//! The file as TOML: from text to what it says, and from a key's path to its line. Only this file and the
-//! option values name the TOML crate.
+//! The file as TOML: from text to what it says, and from a key's path to its line.
 //!
 //! Reading stops at no mistake: what is wrong is noted, taken out, and the rest is read again, so that all
 //! mistakes are told at once. Values are never repeated in what is told, since one may be a secret.
 
 use std::collections::HashMap;
+use std::path::Path;
 
-use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
-use super::Config;
-use super::problem::{KeyPath, Problem, Problems, nearest};
+use crate::problem::{self, KeyPath, Problem, Problems, nearest};
+use crate::secret::Surroundings;
 
 /// The most mistakes that are told of one file: each costs one more reading.
 const MAX_MISTAKES: usize = 50;
 
+/// A file's shape. Every key has a default, which stands in for a value that is wrong.
+pub trait Shape: DeserializeOwned + Default {
+    /// Returns whether a list in this place is refused because a table belongs there.
+    fn is_table(keys: &[&str]) -> bool;
+}
+
 /// Where everything stands.
-pub(super) struct Document {
+pub struct Document {
     /// The line of every key.
     lines: HashMap<KeyPath, usize>,
 }
 
 impl Document {
-    /// Reads the text; `None` where it is not TOML at all.
-    pub(super) fn read(text: &str, problems: &mut Problems) -> Option<(Self, Config)> {
+    /// Reads a file, or the environment variable that `env:NAME` names; `None` where there is no TOML at all.
+    pub fn read<T: Shape>(
+        file: &Path,
+        surroundings: &impl Surroundings,
+        problems: &mut Problems,
+    ) -> Option<(Self, T)> {
+        let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
+            Some(name) => problem::set(name, surroundings.variable(name), problems),
+            None => problem::readable(surroundings.file(file), problems),
+        };
+        Self::parse(&text?, problems)
+    }
+
+    fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
         let (root, errors) = DeTable::parse_recoverable(text);
         let lines = LineIndex::of(text);
         let mut document = Self {
@@ -49,6 +67,14 @@ impl Document {
             let path = above.then(key.get_ref());
             if let DeValue::Table(below) = value.get_ref() {
                 self.enter(below, &path, lines);
+            }
+            let elements = value.get_ref().as_array().into_iter().flatten();
+            for (index, element) in elements.enumerate() {
+                if let DeValue::Table(below) = element.get_ref() {
+                    let path = path.element(index);
+                    self.enter(below, &path, lines);
+                    self.lines.insert(path, lines.line(element.span().start));
+                }
             }
             self.lines.insert(path, lines.line(key.span().start));
         }
@@ -105,7 +131,7 @@ impl Document {
     }
 
     /// Gives every problem the line of its key, or of the table that lacks it.
-    pub(super) fn locate(&self, problems: &mut Problems) {
+    pub fn locate(&self, problems: &mut Problems) {
         for problem in problems.iter_mut().filter(|problem| problem.line.is_none()) {
             let mut tables = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
             problem.line = tables.find_map(|path| self.lines.get(&path).copied());
@@ -183,10 +209,14 @@ fn syntax_error(error: &Error, lines: &LineIndex) -> Problem {
 }
 
 /// Returns what the file says where it can be understood, and the defaults elsewhere.
-fn config(mut root: Spanned<DeTable<'_>>, lines: &LineIndex, problems: &mut Problems) -> Config {
-    refuse_lists(root.get_mut(), &KeyPath::default(), problems);
+fn config<T: Shape>(
+    mut root: Spanned<DeTable<'_>>,
+    lines: &LineIndex,
+    problems: &mut Problems,
+) -> T {
+    refuse_lists::<T>(root.get_mut(), &KeyPath::default(), problems);
     for _ in 0..MAX_MISTAKES {
-        let error = match Config::deserialize(Deserializer::from(root.clone())) {
+        let error = match T::deserialize(Deserializer::from(root.clone())) {
             Ok(config) => return config,
             Err(error) => error,
         };
@@ -201,17 +231,18 @@ fn config(mut root: Spanned<DeTable<'_>>, lines: &LineIndex, problems: &mut Prob
             break;
         }
     }
-    Config::default()
+    T::default()
 }
 
-/// Empties the lists that stand where sections, tenants and sources must: the deserializer would read a
+/// Empties the lists that stand where tables must: the deserializer would read a
 /// list's elements as the fields of a table, in their order.
-fn refuse_lists(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problems) {
+fn refuse_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problems) {
     for (key, value) in table.iter_mut() {
         let path = above.then(key.get_ref());
+        let keys: Vec<_> = path.keys().iter().map(String::as_str).collect();
         match value.get_mut() {
-            _ if !is_table(&path) => {}
-            DeValue::Table(below) => refuse_lists(below, &path, problems),
+            _ if !T::is_table(&keys) => {}
+            DeValue::Table(below) => refuse_lists::<T>(below, &path, problems),
             list @ DeValue::Array(_) => {
                 *list = DeValue::Table(DeTable::new());
                 let what = "it is a list, but must be a table";
@@ -223,14 +254,6 @@ fn refuse_lists(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problem
     }
 }
 
-fn is_table(path: &KeyPath) -> bool {
-    let keys: Vec<_> = path.keys().iter().map(String::as_str).collect();
-    matches!(
-        keys[..],
-        [_] | ["tenants", _] | ["tenants", _, "sources"] | ["tenants", _, "sources", _]
-    )
-}
-
 /// Removes the entry that holds what stands at `span`, and says which that was.
 fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
     let mut found = None;
@@ -240,9 +263,7 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
             found = Some((key.clone(), KeyPath::new(&[&name])));
             break;
         }
-        if let DeValue::Table(below) = value.get_mut()
-            && let Some(path) = take_out(below, span)
-        {
+        if let Some(path) = take_out_below(value.get_mut(), span) {
             let keys = path.keys().iter().cloned();
             return Some(std::iter::once(name).chain(keys).collect());
         }
@@ -250,6 +271,19 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
     let (key, path) = found?;
     table.remove(&key);
     Some(path)
+}
+
+/// Removes it from a table, or from one of a list of tables.
+fn take_out_below(value: &mut DeValue<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
+    match value {
+        DeValue::Table(below) => take_out(below, span),
+        DeValue::Array(list) => list.iter_mut().enumerate().find_map(|(index, element)| {
+            let below = take_out_below(element.get_mut(), span)?;
+            let element = KeyPath::default().element(index);
+            Some(element.keys().iter().chain(below.keys()).cloned().collect())
+        }),
+        _ => None,
+    }
 }
 
 fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {

@@ -1,0 +1,289 @@
+//! Where secrets are, and how their values are had.
+//!
+//! A value is read, made into a key and forgotten; it never stands in the configuration, in a message or in
+//! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Surroundings`], so that tests own it.
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
+
+use zeroize::Zeroizing;
+
+use crate::problem::{file_hint, io_reason};
+
+/// The environment and the files around the process.
+pub trait Surroundings {
+    /// Returns the environment variable's value, or none where it is not set.
+    fn variable(&self, name: &str) -> Option<Vec<u8>>;
+
+    /// Returns the file's bytes.
+    fn file(&self, path: &Path) -> io::Result<Vec<u8>>;
+}
+
+/// The process's own surroundings.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Process;
+
+impl Surroundings for Process {
+    fn variable(&self, name: &str) -> Option<Vec<u8>> {
+        std::env::var_os(name).map(std::ffi::OsString::into_encoded_bytes)
+    }
+
+    fn file(&self, path: &Path) -> io::Result<Vec<u8>> {
+        std::fs::read(path)
+    }
+}
+
+/// A secret's value. Shown nowhere.
+pub struct SecretValue(Zeroizing<Vec<u8>>);
+
+impl SecretValue {
+    /// Takes the bytes.
+    pub fn new(value: Vec<u8>) -> Self {
+        Self(Zeroizing::new(value))
+    }
+
+    /// Returns the bytes.
+    pub fn expose(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Returns what an editor or a shell has most likely added to it, if anything. Never a part of the value.
+    pub fn oddity(&self) -> Option<&'static str> {
+        let value = self.expose();
+        if is_utf16(value) {
+            return Some("it is written as UTF-16, each character as two bytes");
+        }
+        // What is no text may begin and end with anything.
+        let text = std::str::from_utf8(value).ok()?;
+        let text = match text.strip_prefix('\u{feff}') {
+            Some(_) => return Some("it begins with a byte order mark"),
+            None => text,
+        };
+        if text.ends_with(['\n', '\r']) {
+            return Some("it ends in a newline that is taken as a part of it");
+        }
+        if text.trim() != text {
+            return Some("it begins or ends with white space, which is taken as a part of it");
+        }
+        if is_quoted(text) {
+            return Some("it is in quotes, which are taken as a part of it");
+        }
+        is_assignment(text)
+            .then_some("it looks like NAME=value, all of which is taken as the secret")
+    }
+}
+
+/// Returns whether, with its byte order mark, and so every other byte of plain letters and digits zero.
+fn is_utf16(value: &[u8]) -> bool {
+    let zero = match value {
+        [0xff, 0xfe, ..] => 1,
+        [0xfe, 0xff, ..] => 0,
+        _ => return false,
+    };
+    let mut characters = value[2..].chunks(2);
+    value.len() > 2 && characters.all(|pair| pair.get(zero).is_none_or(|byte| *byte == 0))
+}
+
+fn is_quoted(text: &str) -> bool {
+    ['"', '\'', '`']
+        .iter()
+        .any(|quote| text.len() > 1 && text.starts_with(*quote) && text.ends_with(*quote))
+}
+
+/// Returns whether it is `NAME=value`, as in a shell's or a container's file of variables. Base64 that ends in `=` is none.
+fn is_assignment(text: &str) -> bool {
+    let exported = text.strip_prefix("export ");
+    let Some((name, value)) = exported.unwrap_or(text).split_once('=') else {
+        return false;
+    };
+    let is_of_name = |b: u8| b.is_ascii_uppercase() || b.is_ascii_digit() || b == b'_';
+    let is_name = name.len() > 1
+        && name.bytes().all(is_of_name)
+        && !name.starts_with(|c: char| c.is_ascii_digit());
+    (is_name || exported.is_some()) && !value.trim_end_matches('=').is_empty()
+}
+
+impl fmt::Debug for SecretValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretValue(withheld)")
+    }
+}
+
+/// Where one value of a secret is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecretRef {
+    /// In this environment variable.
+    Env(String),
+    /// In this file, whose one trailing newline is no part of it.
+    File(PathBuf),
+}
+
+impl SecretRef {
+    /// Reads `env:NAME` or `file:PATH`.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.split_once(':')? {
+            (_, "") => None,
+            ("env", name) => Some(Self::Env(name.to_owned())),
+            ("file", path) => Some(Self::File(path.into())),
+            _ => None,
+        }
+    }
+
+    /// Returns the reference with a path that starts at this directory.
+    #[must_use]
+    pub fn below(&self, directory: &Path) -> Self {
+        match self {
+            Self::Env(name) => Self::Env(name.clone()),
+            Self::File(path) => Self::File(directory.join(path)),
+        }
+    }
+
+    /// Returns the value, or why it cannot be had.
+    pub fn read(&self, from: &impl Surroundings) -> Result<SecretValue, String> {
+        match self {
+            Self::Env(name) => from.variable(name).map(SecretValue::new).ok_or_else(|| {
+                format!("the environment variable {name} is not set\nhint: set it before the program starts")
+            }),
+            Self::File(path) => {
+                let read = from.file(path).map_err(|error| {
+                    let (path, reason) = (path.display(), io_reason(&error));
+                    format!("cannot read the file {path}: {reason}
+hint: {}", file_hint(&error))
+                })?;
+                Ok(SecretValue::new(without_newline(read)))
+            }
+        }
+    }
+}
+
+impl fmt::Display for SecretRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Env(name) => write!(f, "env:{name}"),
+            Self::File(path) => write!(f, "file:{}", path.display()),
+        }
+    }
+}
+
+fn without_newline(mut value: Vec<u8>) -> Vec<u8> {
+    if value.last() == Some(&b'\n') {
+        value.pop();
+        if value.last() == Some(&b'\r') {
+            value.pop();
+        }
+    }
+    value
+}
+
+impl<'de> Deserialize<'de> for SecretRef {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(from)?;
+        // The text may be the secret itself: it is not repeated.
+        Self::parse(&text).ok_or_else(|| {
+            D::Error::custom(
+                "it is neither `env:NAME` nor `file:PATH`\n\
+                 hint: a secret itself never stands here, only where it is",
+            )
+        })
+    }
+}
+
+/// Where the active values of a secret are.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SecretRefs(pub Vec<SecretRef>);
+
+impl<'de> Deserialize<'de> for SecretRefs {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(References)
+    }
+}
+
+struct References;
+
+impl<'de> Visitor<'de> for References {
+    type Value = SecretRefs;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of where its values are, such as [\"env:NAME\", \"file:PATH\"]")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SecretRefs, A::Error> {
+        let mut refs = Vec::new();
+        while let Some(text) = list.next_element::<String>()? {
+            // The text may be the secret itself: it is not repeated.
+            refs.push(SecretRef::parse(&text).ok_or_else(|| {
+                A::Error::custom(
+                    "one of its values is neither `env:NAME` nor `file:PATH`\n\
+                     hint: a secret itself never stands here, only where it is",
+                )
+            })?);
+        }
+        if refs.is_empty() {
+            return Err(A::Error::custom(
+                "it has no values\nhint: name where one is, such as [\"env:NAME\"]",
+            ));
+        }
+        Ok(SecretRefs(refs))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "an-ordinary-secret-0123456789";
+
+    #[test]
+    fn what_editors_and_shells_add_to_a_secret_is_told_and_its_value_is_not() {
+        let utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            format!("\u{feff}{SECRET}")
+                .encode_utf16()
+                .flat_map(endian)
+                .collect()
+        };
+        let odd: [(Vec<u8>, &str); 12] = [
+            (format!("\u{feff}{SECRET}").into(), "byte order mark"),
+            (utf16(u16::to_le_bytes), "UTF-16"),
+            (utf16(u16::to_be_bytes), "UTF-16"),
+            // The last newline is dropped without its other half.
+            (
+                [utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
+                "UTF-16",
+            ),
+            (format!("{SECRET}\n").into(), "newline"),
+            (format!("{SECRET}\r").into(), "newline"),
+            (format!("{SECRET} ").into(), "white space"),
+            (format!("\t{SECRET}").into(), "white space"),
+            (format!("\"{SECRET}\"").into(), "quotes"),
+            (format!("'{SECRET}'").into(), "quotes"),
+            (format!("WEBHOOK_SECRET={SECRET}").into(), "NAME=value"),
+            (format!("export webhook={SECRET}").into(), "NAME=value"),
+        ];
+        for (value, expected) in odd {
+            let said = SecretValue::new(value.clone()).oddity().unwrap_or_default();
+            assert!(said.contains(expected), "{value:?}: {said}");
+            assert!(!said.contains("ordinary"));
+        }
+    }
+
+    #[test]
+    fn what_secrets_look_like_is_not_odd() {
+        let plain: [&[u8]; 9] = [
+            SECRET.as_bytes(),
+            b"",
+            b"\"",
+            b"QUJDREVGRw==",
+            b"ABCDEFGHIJ=",
+            b"key:va=lue",
+            b"a=b",
+            b"\xff\xfe\x01\x02\x03\x04 ",
+            b"-----BEGIN PUBLIC KEY-----\nMCow\n-----END PUBLIC KEY-----",
+        ];
+        for value in plain {
+            assert_eq!(SecretValue::new(value.to_vec()).oddity(), None, "{value:?}");
+        }
+    }
+}
