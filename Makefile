@@ -47,12 +47,14 @@ chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_
 	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
 
 bench: backends plugins ## Measure the speed ladder, latency at half of it, and beside a greedy tenant (release build; Markdown, and JSON in target/bench)
-	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-bench --bins
+	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
 	@$(TARGET)/release/ladder sandbox
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
 	@tests/bench/neighbour.sh
 	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000
+	@$(TARGET)/release/ladder worker $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
+	@$(TARGET)/release/ladder backlog $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker 100000
 
 model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \

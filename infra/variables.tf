@@ -147,7 +147,7 @@ variable "dead_letter_retention_seconds" {
 }
 
 variable "max_receive_count" {
-  description = "How often a message is handed out before it goes to the dead-letter queue. Default: 3; with the worker, which counts its attempts itself, 100: there each restart and each failure of the parking counts."
+  description = "How often a message is handed out before it goes to the dead-letter queue. Default: 3; with the worker, which counts its attempts itself, 100: there each restart counts, and every 12 hours of waiting."
   type        = number
   default     = null
 }

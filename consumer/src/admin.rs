@@ -1,10 +1,11 @@
-//! The listener for operators: health, readiness, metrics, and commands about parked keys. For the loopback interface: it
-//! authenticates nobody, but does nothing for a web page.
+//! The listener for operators: health, readiness, metrics, and commands about parked keys and destinations. For the
+//! loopback interface: it authenticates nobody, but does nothing for a web page.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hookgate_config::problem::nearest;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -12,12 +13,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
 
+use crate::destination::Deliver;
 use crate::parking::Parking;
 use crate::parking::command::Command;
-use crate::telemetry::Telemetry;
-use crate::work::wall_ms;
+use crate::work::{Work, wall_ms};
 
 /// Must be there for a command: a browser sends such a header to no listener that does not ask for it first.
 pub const COMMAND_HEADER: &str = "hookgate-command";
@@ -25,17 +25,13 @@ pub const COMMAND_HEADER: &str = "hookgate-command";
 /// The largest command.
 const MAX_COMMAND: usize = 64 << 10;
 
-/// What the listener tells of.
-pub struct Admin<P> {
-    /// Metrics and readiness.
-    pub telemetry: Arc<Telemetry>,
-    /// What is parked.
-    pub parking: Arc<P>,
-    /// Whether the worker stops.
-    pub stop: CancellationToken,
+/// The listener.
+pub struct Admin<D, P> {
+    /// The work that it tells of.
+    pub work: Arc<Work<D, P>>,
 }
 
-impl<P: Parking> Admin<P> {
+impl<D: Deliver, P: Parking> Admin<D, P> {
     /// Serves until it is dropped.
     pub async fn serve(self, listener: TcpListener) {
         let admin = Arc::new(self);
@@ -66,42 +62,75 @@ impl<P: Parking> Admin<P> {
                 "refused: this listener is not for web pages\n",
             );
         }
-        match (request.method(), request.uri().path()) {
+        let (head, body) = request.into_parts();
+        match (&head.method, head.uri.path()) {
             (&Method::GET, "/healthz") => text(StatusCode::OK, "ok\n"),
-            (&Method::GET, "/readyz") => {
-                let is_ready = self.telemetry.is_ready() && !self.stop.is_cancelled();
-                match is_ready {
-                    true => text(StatusCode::OK, "ready\n"),
-                    false => text(
-                        StatusCode::SERVICE_UNAVAILABLE,
-                        "the queue does not answer\n",
-                    ),
-                }
+            (&Method::GET, "/readyz") if self.work.stop.is_cancelled() => {
+                text(StatusCode::SERVICE_UNAVAILABLE, "stopping\n")
             }
+            (&Method::GET, "/readyz") => match self.work.telemetry.is_ready() {
+                true => text(StatusCode::OK, "ready\n"),
+                false => text(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "the queue does not answer\n",
+                ),
+            },
             (&Method::GET, "/metrics") => {
-                let mut answer = text(StatusCode::OK, self.telemetry.encode());
+                for (name, destination) in &self.work.destinations {
+                    self.work.telemetry.circuit(name, &destination.breaker);
+                }
+                let mut answer = text(StatusCode::OK, self.work.telemetry.encode());
                 let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
                 let kind = HeaderValue::from_static(kind);
                 answer.headers_mut().insert(header::CONTENT_TYPE, kind);
                 answer
             }
-            (&Method::POST, "/parked") if request.headers().contains_key(COMMAND_HEADER) => {
-                self.command(request.into_body()).await
+            (&Method::GET, "/destinations") => self.destinations(),
+            (&Method::POST, path @ ("/parked" | "/destinations/resume"))
+                if head.headers.contains_key(COMMAND_HEADER) =>
+            {
+                match Limited::new(body, MAX_COMMAND).collect().await {
+                    Ok(body) if path == "/parked" => self.command(&body.to_bytes()).await,
+                    Ok(body) => self.resume(&String::from_utf8_lossy(&body.to_bytes())),
+                    Err(_) => text(StatusCode::BAD_REQUEST, "the command did not arrive\n"),
+                }
             }
             _ => text(StatusCode::NOT_FOUND, "not found\n"),
         }
     }
 
-    async fn command(&self, body: Incoming) -> Response<Full<Bytes>> {
-        let read = Limited::new(body, MAX_COMMAND).collect().await;
-        let Ok(body) = read.map(http_body_util::Collected::to_bytes) else {
-            return text(StatusCode::BAD_REQUEST, "the command did not arrive\n");
+    fn destinations(&self) -> Response<Full<Bytes>> {
+        let lines = self.work.destinations.iter().map(|(name, destination)| {
+            let state = match &destination.breaker {
+                breaker if breaker.is_paused() => "paused",
+                breaker if breaker.is_open() => "circuit-open",
+                _ => "active",
+            };
+            format!("{name}  {state}\n")
+        });
+        text(StatusCode::OK, lines.collect::<String>())
+    }
+
+    fn resume(&self, name: &str) -> Response<Full<Bytes>> {
+        let all = &self.work.destinations;
+        let Some(destination) = all.get(name) else {
+            let hint = nearest(name, "destinations", all.keys().map(String::as_str));
+            return text(
+                StatusCode::NOT_FOUND,
+                format!("there is no destination {name:?}\nhint: {hint}\n"),
+            );
         };
-        let command: Command = match serde_json::from_slice(&body) {
+        destination.breaker.resume();
+        tracing::info!(destination = name, "a destination is resumed");
+        text(StatusCode::OK, format!("{name}  active\n"))
+    }
+
+    async fn command(&self, body: &[u8]) -> Response<Full<Bytes>> {
+        let command: Command = match serde_json::from_slice(body) {
             Ok(command) => command,
             Err(error) => return text(StatusCode::BAD_REQUEST, format!("{error}\n")),
         };
-        match command.run(&*self.parking, wall_ms()).await {
+        match command.run(&*self.work.parking, wall_ms()).await {
             Ok(told) => text(StatusCode::OK, told.to_string()),
             Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         }

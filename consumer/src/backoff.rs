@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use tokio_retry::strategy::{ExponentialBackoff, jitter};
+
 /// When to try again, and how often.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backoff {
@@ -17,14 +19,24 @@ pub struct Backoff {
 /// The longest that a destination's `Retry-After` is followed.
 pub const MOST_ASKED: Duration = Duration::from_mins(10);
 
+impl Default for Backoff {
+    fn default() -> Self {
+        Self {
+            attempts: 8,
+            first: Duration::from_millis(500),
+            most: Duration::from_mins(1),
+        }
+    }
+}
+
 impl Backoff {
-    /// Returns how long to wait after so many attempts, by a random number from 0 to 1. What the destination asked for is
-    /// the least.
-    pub fn wait(&self, attempts: u32, asked: Option<Duration>, random: f64) -> Duration {
-        let doubled = self
-            .first
-            .saturating_mul(1 << attempts.saturating_sub(1).min(20));
-        let jittered = doubled.min(self.most).mul_f64(random);
+    /// Returns how long to wait after so many attempts. What the destination asked for is the least.
+    pub fn wait(&self, attempts: u32, asked: Option<Duration>) -> Duration {
+        let first = u64::try_from(self.first.as_millis()).unwrap_or(u64::MAX);
+        let doubled = ExponentialBackoff::from_millis(2).factor(first);
+        let mut bounds = std::iter::once(self.first).chain(doubled);
+        let bound = bounds.nth(attempts.saturating_sub(1).min(u64::BITS) as usize);
+        let jittered = jitter(bound.unwrap_or(self.most).min(self.most));
         asked.map_or(jittered, |asked| {
             asked.min(MOST_ASKED) + jittered.min(Duration::from_secs(1))
         })
@@ -35,27 +47,28 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    const BACKOFF: Backoff = Backoff {
-        attempts: 5,
-        first: Duration::from_secs(1),
-        most: Duration::from_secs(10),
-    };
+    /// Returns the shortest and the longest of many waits, to the nearest second.
+    fn range(attempts: u32, asked: Option<u64>) -> (u128, u128) {
+        let backoff = Backoff {
+            attempts: 5,
+            first: Duration::from_secs(1),
+            most: Duration::from_secs(10),
+        };
+        let waits = (0..2_000).map(|_| backoff.wait(attempts, asked.map(Duration::from_secs)));
+        let waits = waits.map(|wait| (wait.as_millis() + 500) / 1_000);
+        (waits.clone().min().unwrap(), waits.max().unwrap())
+    }
 
     #[test]
     fn waits_double_up_to_the_bound_and_may_be_anything_below() {
-        for (attempts, most) in [(1, 1), (2, 2), (3, 4), (4, 8), (5, 10), (99, 10)] {
-            let most = Duration::from_secs(most);
-            assert_eq!(BACKOFF.wait(attempts, None, 1.0), most);
-            assert_eq!(BACKOFF.wait(attempts, None, 0.0), Duration::ZERO);
+        for (attempts, most) in [(1, 1), (2, 2), (3, 4), (4, 8), (5, 10), (u32::MAX, 10)] {
+            assert_eq!(range(attempts, None), (0, most));
         }
     }
 
     #[test]
     fn what_the_destination_asks_for_is_the_least_and_has_a_bound() {
-        let asked = Some(Duration::from_secs(30));
-        assert_eq!(BACKOFF.wait(1, asked, 0.0), Duration::from_secs(30));
-        assert_eq!(BACKOFF.wait(1, asked, 1.0), Duration::from_secs(31));
-        let asked = Some(Duration::from_hours(9));
-        assert_eq!(BACKOFF.wait(1, asked, 0.0), MOST_ASKED);
+        assert_eq!(range(4, Some(30)), (30, 31));
+        assert_eq!(range(1, Some(u64::MAX)), (600, 601));
     }
 }

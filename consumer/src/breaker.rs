@@ -1,7 +1,7 @@
 //! A destination's circuit breaker: after failures in a row it is left alone for a while, then asked once, and asked by
 //! everybody again only when that went well.
 //!
-//! While it is open events wait without using up their attempts, so that an outage parks nothing by itself.
+//! While it is open events wait without using up their attempts. A paused one is open until somebody resumes it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,6 +18,15 @@ pub struct Limits {
     pub rest: Duration,
 }
 
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            failures: 10,
+            rest: Duration::from_secs(30),
+        }
+    }
+}
+
 #[derive(Debug)]
 enum State {
     Closed {
@@ -28,6 +37,7 @@ enum State {
     },
     /// One attempt is on its way to find out.
     Probing,
+    Paused,
 }
 
 /// The breaker of one destination.
@@ -65,6 +75,17 @@ impl Breaker {
         !matches!(*self.state(), State::Closed { .. })
     }
 
+    /// Returns whether attempts wait for [`Self::resume`].
+    pub fn is_paused(&self) -> bool {
+        matches!(*self.state(), State::Paused)
+    }
+
+    /// Closes it, whether it was paused or open.
+    pub fn resume(&self) {
+        *self.state() = State::Closed { failures: 0 };
+        self.changed.notify_waiters();
+    }
+
     /// Waits until an attempt may be made.
     pub async fn leave(&self) -> Leave<'_> {
         loop {
@@ -84,7 +105,7 @@ impl Breaker {
                         return leave(true);
                     }
                     State::Open { until } => Some(until),
-                    State::Probing => None,
+                    State::Probing | State::Paused => None,
                 }
             };
             match opens {
@@ -99,7 +120,10 @@ impl Breaker {
 
     fn tell(&self, next: impl FnOnce(&State) -> State) {
         let mut state = self.state();
-        *state = next(&state);
+        // An attempt that began before the pause does not end it.
+        if !matches!(*state, State::Paused) {
+            *state = next(&state);
+        }
         drop(state);
         self.changed.notify_waiters();
     }
@@ -110,6 +134,12 @@ impl Leave<'_> {
     pub fn succeeded(mut self) {
         self.is_told = true;
         self.breaker.tell(|_| State::Closed { failures: 0 });
+    }
+
+    /// Pauses the destination.
+    pub fn pause(mut self) {
+        self.is_told = true;
+        self.breaker.tell(|_| State::Paused);
     }
 
     /// The destination failed.
@@ -127,7 +157,7 @@ impl Leave<'_> {
             // Of an attempt that began before it opened.
             State::Open { until } if !is_probe => State::Open { until: *until },
             State::Probing if !is_probe => State::Probing,
-            State::Closed { .. } | State::Open { .. } | State::Probing => open(),
+            _ => open(),
         });
     }
 }
@@ -180,6 +210,19 @@ mod tests {
         drop(breaker.leave().await);
         let next = tokio::time::timeout(Duration::from_secs(1), breaker.leave());
         next.await.expect("another probe").succeeded();
+        assert!(!breaker.is_open());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_outlasts_late_answers_and_ends_by_resume_alone() {
+        let breaker = breaker();
+        let (well, ill) = (breaker.leave().await, breaker.leave().await);
+        breaker.leave().await.pause();
+        well.succeeded();
+        ill.failed();
+        let next = tokio::time::timeout(Duration::from_hours(99), breaker.leave());
+        assert!(next.await.is_err() && breaker.is_open());
+        tokio::join!(biased; breaker.leave(), async { breaker.resume() });
         assert!(!breaker.is_open());
     }
 }

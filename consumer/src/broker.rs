@@ -1,5 +1,6 @@
 //! The seam to the queue: pull, extend, give back, delete. SQS stands behind it, on AWS or in the gateway.
 
+mod batch;
 pub mod sqs;
 
 use std::future::Future;
@@ -7,11 +8,20 @@ use std::time::Duration;
 
 use crate::event::Event;
 
+/// The most messages of one call (SQS quotas).
+pub(crate) const BATCH: usize = 10;
+
+/// The longest that one receive hides a message, however often that is extended (SQS quotas).
+pub(crate) const MOST_HIDDEN: Duration = Duration::from_hours(12);
+
+/// The pause after a call that failed.
+pub(crate) const REST: Duration = Duration::from_secs(2);
+
 /// What proves that a message may be deleted.
 pub type Receipt = String;
 
 /// Why the queue did not do what it was asked for.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum BrokerError {
     /// The receipt is over: the message belongs to somebody else, or to nobody.
     #[error("the receipt has expired: {0}")]
@@ -42,7 +52,8 @@ pub struct Pulled {
 /// It does not extend what is at work, or hold what waits: the engine does. It never moves a message to the dead
 /// letters: the queue's own redrive policy does.
 pub trait Broker: Send + Sync + 'static {
-    /// Waits for messages: at most `max`, in order, hidden from others for as long as the settings say.
+    /// Waits for messages: at most `max`, in order, hidden from others for as long as the settings say. Beside
+    /// another pull it need not wait.
     fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
 
     /// Hides a message for so long from now on; zero gives it back.

@@ -1,30 +1,21 @@
-//! The commands: `check`, `run`, `health`, `parked …`. Exit codes as the gateway's: 0 well, 1 failed, 78 bad configuration.
+//! The commands. Exit codes as the gateway's: 0 well, 1 failed, 78 bad configuration.
 
 mod ask;
+mod check;
 mod parked;
+mod source;
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::io::{IsTerminal as _, Write};
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use http::Method;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tracing_subscriber::EnvFilter;
 
-use crate::admin::Admin;
-use crate::broker::sqs::Sqs;
-use crate::config::{self, ParkingSettings, Settings};
-use crate::destination::Destinations;
-use crate::destination::http::Http;
-use crate::engine::{Engine, stopped};
-use crate::parking::Parking;
-use crate::parking::dynamodb::DynamoParking;
-use crate::parking::file::FileParking;
-use crate::telemetry::Telemetry;
-use crate::work::Work;
+use crate::signals::Signals;
 use ask::{SOON, ask};
 use parked::ParkedCommand;
+use source::{ConfigFile, Source};
 
 /// Well.
 pub const OK: u8 = 0;
@@ -33,54 +24,104 @@ pub const FAILED: u8 = 1;
 /// The configuration is wrong.
 pub const CONFIG: u8 = 78;
 
+const EXAMPLES: &str = "\
+Examples:
+  hookgate-worker run --to http://localhost:3000/hooks    the queue of ./hookgate.toml to your application
+  hookgate-worker check && hookgate-worker run            as ./worker.toml says
+
+HOOKGATE_LOG sets the log's level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
+
 /// Takes events from the queue to their destinations, in order per key
-#[derive(Debug, Parser)]
-#[command(name = "hookgate-worker", version)]
+#[derive(Parser)]
+#[command(name = "hookgate-worker", version, after_help = EXAMPLES)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// The form of the log, on standard error [default: json; text with --to]
+    #[arg(long, global = true, value_name = "FORMAT")]
+    log_format: Option<LogFormat>,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Clone, Copy, ValueEnum)]
+enum LogFormat {
+    Json,
+    Text,
+}
+
+#[derive(Subcommand)]
 enum Command {
-    /// Tell everything that is wrong with the configuration, and whether the queue answers
+    /// Tell everything that is wrong with the configuration and with the queue
     Check {
-        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
-        #[arg(long, default_value = "worker.toml")]
-        config: PathBuf,
+        #[command(flatten)]
+        source: Source,
         /// Do not ask the queue
         #[arg(long)]
         offline: bool,
     },
     /// Work until told to stop
-    Run {
-        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
-        #[arg(long, default_value = "worker.toml")]
-        config: PathBuf,
-    },
+    #[command(after_help = EXAMPLES)]
+    Run(Source),
     /// Ask whether the running worker lives, for health checks in images without a shell: not whether its queue answers,
     /// which no restart mends
-    Health {
-        /// The configuration, of which no more than `admin.listen` is used
-        #[arg(long, default_value = "worker.toml")]
-        config: PathBuf,
-    },
+    Health(ConfigFile),
+    /// See the running worker's destinations, or resume one
+    #[command(subcommand)]
+    Destinations(DestinationsCommand),
     /// What failed for good: look at it, try it again, or drop it
     #[command(subcommand)]
     Parked(ParkedCommand),
 }
 
+#[derive(Subcommand)]
+enum DestinationsCommand {
+    /// List the destinations: active, circuit-open or paused
+    List(ConfigFile),
+    /// Call a destination again that answered 410, or whose circuit is open
+    Resume {
+        /// The destination's name
+        name: String,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+}
+
 impl Cli {
+    /// Sends the log to standard error. With `--to` it has a line for each event.
+    pub fn start_log(&self) {
+        let (format, level) = match &self.command {
+            Command::Run(source) if source.to.is_some() => {
+                (LogFormat::Text, "info,hookgate_consumer::work=debug")
+            }
+            _ => (LogFormat::Json, "info"),
+        };
+        let filter = EnvFilter::try_from_env("HOOKGATE_LOG").unwrap_or_else(|_| level.into());
+        let log = tracing_subscriber::fmt()
+            .with_writer(std::io::stderr)
+            .with_env_filter(filter);
+        match self.log_format.unwrap_or(format) {
+            LogFormat::Json => log.json().init(),
+            LogFormat::Text => log
+                .with_target(false)
+                .with_ansi(std::io::stderr().is_terminal())
+                .init(),
+        }
+    }
+
     /// Runs the command: the exit code.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         let ran = match &self.command {
-            Command::Check { config, offline } => load(config).and_then(|settings| {
-                check(&settings, *offline)?;
-                let _ = writeln!(out, "ok");
-                Ok(())
-            }),
-            Command::Run { config } => load(config).and_then(|settings| run(settings, out)),
-            Command::Health { config } => health(config, out),
+            Command::Check { source, offline } => check::run(source, *offline, out, err),
+            Command::Run(source) => run(source, out),
+            // Container engines know no other codes than 0 and 1.
+            Command::Health(file) => {
+                relay(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
+            }
+            Command::Destinations(DestinationsCommand::List(file)) => {
+                relay(file, Method::GET, "/destinations", "", out)
+            }
+            Command::Destinations(DestinationsCommand::Resume { name, file }) => {
+                relay(file, Method::POST, "/destinations/resume", name, out)
+            }
             Command::Parked(command) => command.run(out),
         };
         match ran {
@@ -100,10 +141,6 @@ fn failed(error: impl std::fmt::Display) -> Refusal {
     (FAILED, format!("error: {error}"))
 }
 
-fn load(path: &Path) -> Result<Settings, Refusal> {
-    config::load(path).map_err(|problems| (CONFIG, problems.to_string()))
-}
-
 fn runtime() -> Result<tokio::runtime::Runtime, Refusal> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -111,114 +148,48 @@ fn runtime() -> Result<tokio::runtime::Runtime, Refusal> {
         .map_err(failed)
 }
 
-fn check(settings: &Settings, offline: bool) -> Result<(), Refusal> {
-    settings
-        .destinations()
-        .map_err(|problems| (CONFIG, problems.to_string()))?;
-    if offline {
-        return Ok(());
-    }
-    runtime()?.block_on(async {
-        let queues = [Some(&settings.queue), settings.dead_letters.as_ref()];
-        for queue in queues.into_iter().flatten() {
-            let sqs = Sqs::new(queue.clone(), settings.key.clone()).await;
-            sqs.check().await.map_err(|error| {
-                let what = format!(
-                    "error: {}: {error}\nhint: check the URL, the network and the access key",
-                    queue.url
-                );
-                (CONFIG, what)
-            })?;
-        }
-        if let ParkingSettings::Table(table) = &settings.parking {
-            let parking = DynamoParking::new(table.clone()).await;
-            let checked = parking.check().await;
-            checked.map_err(|error| (CONFIG, format!("error: {error}")))?;
-        }
-        Ok(())
-    })
-}
-
-fn health(config: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
-    // Container engines know no other codes than 0 and 1.
-    let admin = config::load_admin(config).map_err(failed)?;
-    let (status, says) = ask(admin, Method::GET, "/healthz", Vec::new(), SOON)?;
-    let says = String::from_utf8_lossy(&says);
-    let says = says.trim_end();
-    if status.is_success() {
-        return writeln!(out, "{says}").map_err(failed);
-    }
-    Err(failed(format!("the worker does not live: {says}")))
-}
-
-fn run(settings: Settings, out: &mut dyn Write) -> Result<(), Refusal> {
-    let destinations = settings
-        .destinations()
-        .map_err(|problems| (CONFIG, problems.to_string()))?;
-    let runtime = runtime()?;
-    match settings.parking.clone() {
-        ParkingSettings::File(directory) => {
-            let parking = FileParking::open(&directory).map_err(failed)?;
-            runtime.block_on(work(settings, destinations, parking, out))
-        }
-        ParkingSettings::Table(table) => runtime.block_on(async {
-            let parking = DynamoParking::new(table).await;
-            work(settings, destinations, parking, out).await
-        }),
-    }
-}
-
-/// Works until told to stop, whatever it parks in.
-async fn work(
-    settings: Settings,
-    destinations: Destinations<Http>,
-    parking: impl Parking,
+/// Asks the running worker, and prints its answer.
+fn relay(
+    file: &ConfigFile,
+    method: Method,
+    path: &str,
+    body: &str,
     out: &mut dyn Write,
 ) -> Result<(), Refusal> {
-    let parking = Arc::new(parking);
-    let listener = TcpListener::bind(settings.admin).await.map_err(|error| {
-        let at = settings.admin;
-        failed(format!(
-            "cannot listen on {at}: {error}\nhint: choose another `admin.listen`"
-        ))
-    })?;
-    let (stop, telemetry) = (CancellationToken::new(), Arc::<Telemetry>::default());
-    let admin = Admin {
-        telemetry: Arc::clone(&telemetry),
-        parking: Arc::clone(&parking),
-        stop: stop.clone(),
-    };
-    let at = listener.local_addr().map_err(failed)?;
-    let served = tokio::spawn(admin.serve(listener));
-    let key = settings.key;
-    let broker = Sqs::new(settings.queue, key.clone()).await;
-    let dead = match settings.dead_letters {
-        Some(queue) => Some(Sqs::new(queue, key).await),
-        None => None,
-    };
-    let work = Work {
-        destinations,
-        routes: settings.routes,
-        parking,
-        backoff: settings.backoff,
-        telemetry,
-        stop: stop.clone(),
-    };
-    let engine = Engine::new(broker, dead, work, settings.limits);
-    let _ = writeln!(out, "ready: admin http://{at}");
-    let _ = out.flush();
-    let signals = tokio::spawn({
-        let stop = stop.clone();
-        async move {
-            let told = stopped(stop.clone()).await;
+    let (status, says) = ask(&file.places()?, method, path, body.into(), SOON)?;
+    match status.is_success() {
+        true => out.write_all(&says).map_err(failed),
+        false => Err(failed(String::from_utf8_lossy(&says))),
+    }
+}
+
+/// Works until the first signal and drains. A second signal ends it at once.
+fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
+    let loaded = source.load()?;
+    for problem in loaded.problems.iter() {
+        tracing::warn!(%problem, hint = problem.hint, "the configuration has a problem");
+    }
+    let (worker, stop) = (loaded.settings, CancellationToken::new());
+    let queue = worker.queue.url.clone();
+    let runtime = runtime()?;
+    let ended = runtime.block_on(async {
+        let mut signals = Signals::new().map_err(failed)?;
+        let twice = async {
+            signals.next().await;
             tracing::info!("stopping: what is at work is finished or given back");
             stop.cancel();
-            told
+            signals.next().await;
+        };
+        let ready = |at| {
+            tracing::info!(queue, "taking events");
+            let _ = writeln!(out, "ready: admin http://{at}").and_then(|()| out.flush());
+        };
+        tokio::select! {
+            ended = worker.run(stop.clone(), ready) => ended.map_err(failed),
+            () = twice => Err(failed("ended by a second signal: what was at work comes again")),
         }
     });
-    engine.run().await;
-    served.abort();
-    signals.await.map_err(failed)?.map_err(failed)?;
-    tracing::info!("stopped");
-    Ok(())
+    // A name that is still being looked up must not hold up the end.
+    runtime.shutdown_timeout(std::time::Duration::from_secs(1));
+    ended.inspect(|()| tracing::info!("stopped"))
 }

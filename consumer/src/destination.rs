@@ -1,15 +1,21 @@
 //! Where effects happen. A destination is called with a whole event, and says whether it has its effect.
 
 pub mod address;
+pub mod handler;
 pub mod http;
+pub mod pace;
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 
+use futures_util::FutureExt as _;
 use hookgate_message::Received;
+use tokio::sync::SemaphorePermit;
 
-use crate::breaker::Breaker;
+use crate::breaker::{Breaker, Leave};
 use crate::outcome::Failure;
+use pace::Pace;
 
 /// What calls a destination.
 ///
@@ -23,6 +29,11 @@ use crate::outcome::Failure;
 pub trait Deliver: Send + Sync + 'static {
     /// Makes one attempt.
     fn deliver(&self, event: &Received<'_>) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Returns the limits that its attempts keep to.
+    fn pace(&self) -> Option<&Pace> {
+        None
+    }
 }
 
 /// A destination with its breaker.
@@ -31,6 +42,28 @@ pub struct Destination<D> {
     pub call: D,
     /// Whether it is left alone.
     pub breaker: Breaker,
+}
+
+impl<D: Deliver> Destination<D> {
+    /// Waits until limits and breaker allow an attempt.
+    pub(crate) async fn turn(&self) -> (Leave<'_>, Option<SemaphorePermit<'_>>) {
+        match self.call.pace() {
+            Some(pace) => pace.turn(&self.breaker).await,
+            None => (self.breaker.leave().await, None),
+        }
+    }
+
+    /// Makes one attempt. A panic is a permanent failure of this event.
+    pub(crate) async fn attempt(&self, event: &Received<'_>) -> Result<(), Failure> {
+        let attempt = AssertUnwindSafe(async { self.call.deliver(event).await });
+        attempt.catch_unwind().await.unwrap_or_else(|panic| {
+            let said = panic.downcast_ref::<String>().map(String::as_str);
+            let said = said
+                .or(panic.downcast_ref::<&str>().copied())
+                .unwrap_or("no message");
+            Err(Failure::Permanent(format!("the handler panicked: {said}")))
+        })
+    }
 }
 
 /// All destinations by their names.

@@ -2,8 +2,6 @@
 //!
 //! Owned, so that it can wait, be parked and be read again; [`hookgate_message::Received`] borrows from it.
 
-use std::borrow::Cow;
-
 use hookgate_message::{Message, ReadError, Received, attribute};
 use serde::{Deserialize, Serialize};
 
@@ -88,11 +86,6 @@ impl Event {
     pub fn read(message: &Message) -> Result<Received<'_>, ReadError> {
         Received::read(message)
     }
-}
-
-/// Returns an attribute's name as a message has it.
-pub fn named(name: &str) -> Cow<'static, str> {
-    Cow::Owned(name.to_owned())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! The consumer: takes events from the queue to their effect. In order per key, many keys at once, each acknowledged only
-//! once its effect or its parking is durable.
+//! once its effect or its parking is durable. To handle events in Rust, begin with [`Consumer`].
 //!
 //! ```text
 //!  queue ── SQS ──> broker      pull, bounded by count and bytes; heartbeats; acknowledge
@@ -8,17 +8,18 @@
 //!                     │
 //!                   work        the key is parked? store the event behind it. Else route, attempt, back off
 //!                     │
-//!            destination::http  signed POST; 2xx, transient or permanent
+//!                destination    a signed POST, or a Rust handler
 //!                     │
 //!                   parking     what failed for good, and all that follows it by key; retried in order
 //! ```
 //!
 //! | module | owns |
 //! |---|---|
+//! | [`worker`] | the parts put together |
 //! | [`broker`] | the seam to the queue, and SQS behind it |
 //! | [`event`] | a message that was pulled, and what is known of it |
 //! | [`engine`], [`work`] | order, bounds, attempts, acknowledgement |
-//! | [`destination`] | where effects happen: HTTP |
+//! | [`destination`] | where effects happen, and at what pace |
 //! | [`outcome`], [`backoff`], [`breaker`] | what a failure means, and how long to wait |
 //! | [`parking`] | the seam to what failed and what is done, in a file or in DynamoDB |
 //! | [`aws`] | how SQS and DynamoDB are called |
@@ -31,10 +32,12 @@
 pub mod admin;
 pub mod aws;
 pub mod backoff;
+mod bounds;
 pub mod breaker;
 pub mod broker;
 pub mod cli;
 pub mod config;
+mod consumer;
 pub mod destination;
 pub mod engine;
 pub mod event;
@@ -42,5 +45,11 @@ pub mod failpoint;
 pub mod outcome;
 pub mod parking;
 pub mod route;
+mod signals;
 pub mod telemetry;
 pub mod work;
+pub mod worker;
+
+pub use consumer::Consumer;
+pub use destination::handler::Webhook;
+pub use outcome::Failure;

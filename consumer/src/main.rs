@@ -9,13 +9,6 @@ use hookgate_consumer::failpoint;
 fn main() -> ExitCode {
     failpoint::setup();
     let cli = Cli::parse();
-    tracing_subscriber::fmt()
-        .json()
-        .with_writer(std::io::stderr)
-        .with_env_filter(
-            tracing_subscriber::EnvFilter::try_from_env("HOOKGATE_LOG")
-                .unwrap_or_else(|_| "info".into()),
-        )
-        .init();
+    cli.start_log();
     ExitCode::from(cli.run(&mut std::io::stdout(), &mut std::io::stderr()))
 }

@@ -1,4 +1,4 @@
-//! What became of an attempt, in the three words that decide what follows: try again, never again, not yet.
+//! The ways in which an attempt fails. Each decides what follows: try again, park, or wait for the destination.
 
 use std::time::Duration;
 
@@ -19,6 +19,18 @@ pub enum Failure {
     /// An event before it is missing. Tried again as a transient failure is, never skipped.
     #[error("an event before it has no effect yet: {0}")]
     OutOfOrder(String),
+    /// The destination takes no events now, so this one is not to blame. Transient, but it uses up no attempt while the
+    /// circuit is open.
+    #[error("{reason}")]
+    Unavailable {
+        /// The cause.
+        reason: String,
+        /// The time for which the destination asks to be left alone.
+        after: Option<Duration>,
+    },
+    /// The destination wants no more events. It is paused, and they wait until it is resumed.
+    #[error("{0}")]
+    Gone(String),
 }
 
 impl Failure {
@@ -38,8 +50,8 @@ impl Failure {
     /// Returns how long the destination asks to be left alone.
     pub fn after(&self) -> Option<Duration> {
         match self {
-            Self::Transient { after, .. } => *after,
-            Self::Permanent(_) | Self::OutOfOrder(_) => None,
+            Self::Transient { after, .. } | Self::Unavailable { after, .. } => *after,
+            Self::Permanent(_) | Self::OutOfOrder(_) | Self::Gone(_) => None,
         }
     }
 }

@@ -1,29 +1,29 @@
 //! Which destinations an event goes to: by tenant, source and type, each a text in which `*` is anything.
 
-use serde::Deserialize;
-
-/// Which events go where. An event goes to the destinations of all routes that fit; in a pattern `*` is any text.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// A rule for events. An event goes to the destinations of all routes that fit.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
-    /// A pattern of the tenant. Default `"*"`.
-    #[serde(default = "anything")]
+    /// A pattern of the tenant.
     pub tenant: String,
-    /// A pattern of the source. Default `"*"`.
-    #[serde(default = "anything")]
+    /// A pattern of the source.
     pub source: String,
-    /// A pattern of the type, such as `"github.push"` or `"stripe.*"`. Default `"*"`.
-    #[serde(default = "anything", rename = "type")]
+    /// A pattern of the type.
     pub kind: String,
-    /// The destinations' names. Needed. An empty list: such events are acknowledged and dropped.
+    /// The destinations' names. An empty list: such events are acknowledged and dropped.
     pub to: Vec<String>,
 }
 
-fn anything() -> String {
-    "*".into()
-}
-
 impl Route {
+    /// Makes a route of all events to one destination.
+    pub fn all_to(name: &str) -> Self {
+        Self {
+            tenant: "*".into(),
+            source: "*".into(),
+            kind: "*".into(),
+            to: vec![name.into()],
+        }
+    }
+
     fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
         fits(&self.tenant, tenant) && fits(&self.source, source) && fits(&self.kind, kind)
     }

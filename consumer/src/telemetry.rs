@@ -8,6 +8,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
+use crate::breaker::Breaker;
 use crate::parking::Amount;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -32,6 +33,7 @@ pub struct Telemetry {
     events: Family<OutcomeLabels, Counter>,
     attempts: Family<AttemptLabels, Counter>,
     circuits: Family<DestinationLabels, Gauge>,
+    paused: Family<DestinationLabels, Gauge>,
     pull_failures: Counter,
     lost: Counter,
     in_flight: Gauge,
@@ -49,6 +51,7 @@ impl Default for Telemetry {
             events: Family::default(),
             attempts: Family::default(),
             circuits: Family::default(),
+            paused: Family::default(),
             pull_failures: Counter::default(),
             lost: Counter::default(),
             in_flight: Gauge::default(),
@@ -78,8 +81,13 @@ impl Telemetry {
         );
         to.register(
             "circuit_open",
-            "1 where a destination is left alone after failures in a row",
+            "1 where a destination is left alone after failures in a row, or paused",
             self.circuits.clone(),
+        );
+        to.register(
+            "destination_paused",
+            "1 where a destination answered 410 and waits to be resumed",
+            self.paused.clone(),
         );
         to.register(
             "pull_failures",
@@ -134,16 +142,25 @@ impl Telemetry {
     }
 
     /// A destination was called.
-    pub fn attempt(&self, destination: &str, result: &'static str, is_open: bool) {
+    pub fn attempt(&self, destination: &str, result: &'static str) {
         let labels = AttemptLabels {
             destination: destination.to_owned(),
             result,
         };
         self.attempts.get_or_create(&labels).inc();
+    }
+
+    /// Sets the state of a destination's breaker.
+    pub fn circuit(&self, destination: &str, breaker: &Breaker) {
         let of = DestinationLabels {
             destination: destination.to_owned(),
         };
-        self.circuits.get_or_create(&of).set(i64::from(is_open));
+        self.circuits
+            .get_or_create(&of)
+            .set(breaker.is_open().into());
+        self.paused
+            .get_or_create(&of)
+            .set(breaker.is_paused().into());
     }
 
     /// The queue was asked for messages, and answered or not.

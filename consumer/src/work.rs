@@ -2,7 +2,8 @@
 //! acknowledged, or with one that must not be.
 //!
 //! An attempt that fails may be made again; while a destination's breaker is open its events wait without using up their
-//! attempts. What fails for good is parked with its key, durably, before anything is acknowledged.
+//! attempts. What fails for good is parked with its key, durably, before anything is acknowledged. While the
+//! parking fails the event is held: giving it back would count as a receive, and end with the next of its key overtaking it.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::backoff::Backoff;
+use crate::breaker::Leave;
 use crate::destination::{Deliver, Destination, Destinations};
 use crate::event::Event;
 use crate::failpoint;
@@ -19,6 +21,28 @@ use crate::outcome::Failure;
 use crate::parking::{FINISHED, Failed, Parked, Parking, ParkingError};
 use crate::route::{self, Route};
 use crate::telemetry::Telemetry;
+
+/// The pause after a failure of the parking.
+const PARKING_REST: Duration = Duration::from_secs(10);
+
+/// The right to work on an event. Its end stops waiting, not an attempt that has begun.
+pub(crate) trait Hold: Sync {
+    /// Returns a token that is cancelled soon after the end.
+    fn over(&self) -> &CancellationToken;
+
+    /// Returns whether it lasts at this very moment.
+    fn lasts(&self) -> bool;
+}
+
+impl Hold for CancellationToken {
+    fn over(&self) -> &CancellationToken {
+        self
+    }
+
+    fn lasts(&self) -> bool {
+        !self.is_cancelled()
+    }
+}
 
 /// What works on events.
 pub struct Work<D, P> {
@@ -39,8 +63,8 @@ pub struct Work<D, P> {
 /// Why an event is not to be acknowledged.
 #[derive(Debug, thiserror::Error)]
 pub enum Left {
-    /// The worker stops.
-    #[error("the worker stops")]
+    /// The worker stops, or the message is not its own any more.
+    #[error("the work on it was called off")]
     Stopping,
     /// Parking does not work.
     #[error(transparent)]
@@ -50,8 +74,13 @@ pub enum Left {
 /// What an event came to, after which its message may be deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It has its effect at these destinations; at none where no route wants it.
-    Done(Vec<String>),
+    /// It has its effects.
+    Done {
+        /// The destinations; empty where no route wants it.
+        at: Vec<String>,
+        /// Set where the parking has a note of its progress.
+        is_noted: bool,
+    },
     /// It is parked.
     Parked,
 }
@@ -64,23 +93,42 @@ enum Delivered {
 
 impl<D: Deliver, P: Parking> Work<D, P> {
     /// Takes an event to its effect, or into the parking. It may be acknowledged then.
-    pub async fn event(&self, event: &Event) -> Result<Ended, Left> {
-        if self.parking.follow(event, wall_ms()).await? {
+    pub(crate) async fn event(&self, event: &Event, hold: &impl Hold) -> Result<Ended, Left> {
+        if insist(event, hold, || self.parking.follow(event, wall_ms())).await? {
             failpoint::here(failpoint::AFTER_PARK);
             self.telemetry.event("followed");
             return Ok(Ended::Parked);
         }
-        let done = self.parking.done(event.known_by()).await?;
-        match self.deliver(event, done).await? {
-            Delivered::Done(done) => {
-                let outcome = if done.is_empty() { "dropped" } else { "done" };
+        let done = insist(event, hold, || self.parking.done(event.known_by())).await?;
+        let was_noted = !done.is_empty();
+        match self.deliver(event, done, hold).await? {
+            Delivered::Done(at) => {
+                let outcome = if at.is_empty() { "dropped" } else { "done" };
                 self.telemetry.event(outcome);
-                Ok(Ended::Done(done))
+                let is_noted = was_noted || at.len() > 1;
+                Ok(Ended::Done { at, is_noted })
             }
             Delivered::Dead(failed, done) => {
-                self.park(event, failed, done).await?;
+                insist(event, hold, || {
+                    self.park(event, failed.clone(), done.clone())
+                })
+                .await?;
                 Ok(Ended::Parked)
             }
+        }
+    }
+
+    /// Remembers what is done of an event for as long as its message may come again, and no longer.
+    pub(crate) async fn note(&self, event: &Event, ended: Ended, is_deleted: bool) {
+        let (parking, known_by) = (&self.parking, event.known_by());
+        let noted = match ended {
+            Ended::Parked if is_deleted => parking.acknowledged(event).await,
+            Ended::Done { at, .. } if !is_deleted => parking.progress(known_by, &at).await,
+            Ended::Done { is_noted: true, .. } => parking.forget(known_by).await,
+            Ended::Parked | Ended::Done { .. } => Ok(()),
+        };
+        if let Err(error) = noted {
+            tracing::warn!(%error, "what is done of an event could not be noted");
         }
     }
 
@@ -91,6 +139,15 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         failed: Failed,
         done: Vec<String>,
     ) -> Result<(), ParkingError> {
+        let now = wall_ms();
+        let parked = Parked {
+            event: event.clone(),
+            parked_at: now,
+            failed: Some(failed.clone()),
+            done,
+            acknowledged: false,
+        };
+        self.parking.park(&parked, now).await?;
         tracing::error!(
             id = event.id(),
             key = event.group(),
@@ -101,15 +158,6 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             error = failed.error,
             "an event failed for good: its key is parked (`hookgate-worker parked show`)"
         );
-        let now = wall_ms();
-        let parked = Parked {
-            event: event.clone(),
-            parked_at: now,
-            failed: Some(failed),
-            done,
-            acknowledged: false,
-        };
-        self.parking.park(&parked, now).await?;
         failpoint::here(failpoint::AFTER_PARK);
         self.telemetry.event("parked");
         Ok(())
@@ -120,7 +168,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         // A retry that was killed may have come further than what was parked.
         let mut done = self.parking.done(parked.event.known_by()).await?;
         done.extend(parked.done.iter().cloned());
-        match self.deliver(&parked.event, done).await? {
+        match self.deliver(&parked.event, done, &self.stop).await? {
             Delivered::Done(_) => {
                 failpoint::here(failpoint::AFTER_RETRY);
                 let (group, sequence) = (parked.event.group(), &parked.event.sequence);
@@ -157,7 +205,12 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     }
 
     /// Delivers an event to those of its destinations that are not done.
-    async fn deliver(&self, event: &Event, mut done: Vec<String>) -> Result<Delivered, Left> {
+    async fn deliver(
+        &self,
+        event: &Event,
+        mut done: Vec<String>,
+        hold: &impl Hold,
+    ) -> Result<Delivered, Left> {
         if done.iter().any(|done| done == FINISHED) {
             return Ok(Delivered::Done(done));
         }
@@ -186,13 +239,16 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 let error = format!("there is no destination `{name}` any more");
                 return Ok(Delivered::Dead(never(error), done));
             };
-            match self.attempts(name, destination, &received).await {
+            match self.attempts(name, destination, &received, hold).await {
                 Ok(()) => {
                     failpoint::here(failpoint::AFTER_EFFECT);
                     done.push((*name).to_owned());
                     // The last one is as good as acknowledged.
                     if n + 1 < names.len() {
-                        self.parking.progress(event.known_by(), &done).await?;
+                        insist(event, hold, || {
+                            self.parking.progress(event.known_by(), &done)
+                        })
+                        .await?;
                     }
                 }
                 Err(None) => return Err(Left::Stopping),
@@ -202,31 +258,45 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         Ok(Delivered::Done(done))
     }
 
-    /// Calls one destination until the event has its effect there, or fails for good. `None` where the worker stops.
+    /// Calls one destination until the event has its effect there, or fails for good. `None` where it is called off.
     async fn attempts(
         &self,
         name: &str,
         destination: &Destination<D>,
         event: &Received<'_>,
+        hold: &impl Hold,
     ) -> Result<(), Option<Failed>> {
         let first_at = wall_ms();
         let mut attempts = 0;
         loop {
-            let leave = tokio::select! {
-                leave = destination.breaker.leave() => leave,
-                () = self.stop.cancelled() => return Err(None),
-            };
-            attempts += 1;
+            let turn = hold.over().run_until_cancelled(destination.turn()).await;
+            // A process that was frozen may get its turn before the token is cancelled.
+            let (leave, place) = turn.filter(|_| hold.lasts()).ok_or(None)?;
             failpoint::here(failpoint::BEFORE_EFFECT);
-            let failure = match destination.call.deliver(event).await {
-                Ok(()) => {
-                    leave.succeeded();
-                    self.telemetry.attempt(name, "done", false);
-                    return Ok(());
-                }
-                Err(failure) => failure,
+            let outcome = destination.attempt(event).await;
+            let result = report(leave, &outcome);
+            drop(place);
+            self.telemetry.attempt(name, result);
+            let Err(failure) = outcome else {
+                tracing::debug!(
+                    id = event.id,
+                    kind = event.kind,
+                    destination = name,
+                    "delivered"
+                );
+                return Ok(());
             };
-            let result = self.failed(name, destination, leave, &failure);
+            if let Failure::Gone(error) = failure {
+                tracing::error!(
+                    destination = name,
+                    error,
+                    "a destination is paused: its events wait for `hookgate-worker destinations resume`"
+                );
+                continue;
+            }
+            let is_outage =
+                matches!(failure, Failure::Unavailable { .. }) && destination.breaker.is_open();
+            attempts += u32::from(!is_outage);
             tracing::warn!(
                 id = event.id, destination = name, attempts, error = %failure, result,
                 "an attempt failed"
@@ -240,42 +310,48 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                     last_at: wall_ms(),
                 }));
             }
-            let wait = self
-                .backoff
-                .wait(attempts, failure.after(), fastrand::f64());
-            tokio::select! {
-                () = sleep(wait) => {}
-                () = self.stop.cancelled() => return Err(None),
-            }
+            hold.over()
+                .run_until_cancelled(sleep(self.backoff.wait(attempts, failure.after())))
+                .await;
         }
     }
+}
 
-    /// Tells the breaker and metrics of a failure: its name in those.
-    fn failed(
-        &self,
-        name: &str,
-        destination: &Destination<D>,
-        leave: crate::breaker::Leave<'_>,
-        failure: &Failure,
-    ) -> &'static str {
-        let result = match failure {
-            // The destination is well: it is this event that it refuses.
-            Failure::Permanent(_) => {
-                leave.succeeded();
-                "permanent"
-            }
-            Failure::Transient { .. } => {
-                leave.failed();
-                "transient"
-            }
-            Failure::OutOfOrder(_) => {
-                leave.succeeded();
-                "out-of-order"
-            }
+/// Tells the breaker how an attempt went. Returns the result's name in metrics.
+fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'static str {
+    let (tell, result): (fn(_), _) = match outcome {
+        Ok(()) => (Leave::succeeded, "done"),
+        // The destination is well: it is this event that it refuses.
+        Err(Failure::Permanent(_)) => (Leave::succeeded, "permanent"),
+        Err(Failure::OutOfOrder(_)) => (Leave::succeeded, "out-of-order"),
+        Err(Failure::Transient { .. } | Failure::Unavailable { .. }) => {
+            (Leave::failed, "transient")
+        }
+        Err(Failure::Gone(_)) => (Leave::pause, "gone"),
+    };
+    tell(leave);
+    result
+}
+
+/// Calls the parking until it answers, or the work is called off.
+async fn insist<T, F>(
+    event: &Event,
+    hold: &impl Hold,
+    call: impl Fn() -> F,
+) -> Result<T, ParkingError>
+where
+    F: Future<Output = Result<T, ParkingError>>,
+{
+    loop {
+        let error = match call().await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
         };
-        self.telemetry
-            .attempt(name, result, destination.breaker.is_open());
-        result
+        tracing::error!(%error, key = event.group(), "nothing of this key is acknowledged");
+        hold.over()
+            .run_until_cancelled(sleep(PARKING_REST))
+            .await
+            .ok_or(error)?;
     }
 }
 

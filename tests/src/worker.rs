@@ -48,11 +48,21 @@ pub fn command(directory: &Path) -> Command {
 impl Worker {
     /// Starts the worker and waits until it has opened its listener. Its log goes to `worker.log` in the directory.
     pub async fn start(directory: &Path, environment: &[(&str, &str)]) -> io::Result<Self> {
+        Self::start_with(directory, &[], environment).await
+    }
+
+    /// Starts it with these arguments of `run`.
+    pub async fn start_with(
+        directory: &Path,
+        arguments: &[&str],
+        environment: &[(&str, &str)],
+    ) -> io::Result<Self> {
         let mut options = fs::OpenOptions::new();
         let log = options.create(true).append(true);
         let log = log.open(directory.join("worker.log"))?;
         let mut child = command(directory)
             .arg("run")
+            .args(arguments)
             .envs(environment.iter().copied())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -79,12 +89,18 @@ impl Worker {
         matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
-    /// Asks it to stop (SIGTERM) and waits.
-    pub async fn terminate(mut self) -> io::Result<ExitStatus> {
+    /// Sends it a signal.
+    pub fn signal(&self, signal: Signal) -> io::Result<()> {
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         if let Some(id) = id.and_then(Pid::from_raw) {
-            kill_process(id, Signal::TERM)?;
+            kill_process(id, signal)?;
         }
+        Ok(())
+    }
+
+    /// Asks it to stop (SIGTERM) and waits.
+    pub async fn terminate(mut self) -> io::Result<ExitStatus> {
+        self.signal(Signal::TERM)?;
         self.child.wait().await
     }
 }
@@ -171,6 +187,15 @@ impl Destination {
     /// Returns how often it was called with success, repeated calls included.
     pub fn calls(&self) -> usize {
         self.reached().calls.len()
+    }
+
+    /// Returns the event of each call with success, in order.
+    pub fn called(&self) -> Vec<String> {
+        self.reached()
+            .calls
+            .iter()
+            .map(|(_, event)| event.clone())
+            .collect()
     }
 
     /// Returns the events that had an effect, in order: each idempotency key counts once.

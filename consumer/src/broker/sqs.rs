@@ -1,25 +1,31 @@
 //! A FIFO queue of SQS: AWS's, or the gateway's own, which answers the same protocol.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use aws_config::retry::RetryConfig;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
-use aws_sdk_sqs::types::{Message as SqsMessage, MessageSystemAttributeName as System};
+use aws_sdk_sqs::types::{
+    BatchResultErrorEntry, ChangeMessageVisibilityBatchRequestEntry,
+    DeleteMessageBatchRequestEntry, Message as SqsMessage, MessageSystemAttributeName as System,
+    QueueAttributeName,
+};
 use bytes::Bytes;
+use data_encoding::BASE64;
 use hookgate_message::Message;
+use tokio::sync::Semaphore;
 
-use super::{Broker, BrokerError, Pulled};
+use super::batch::{Answer, Batches};
+use super::{BATCH, Broker, BrokerError, Pulled, Receipt};
 use crate::aws::{AccessKey, Calls};
-use crate::event::{Event, named};
+use crate::event::Event;
 use crate::outcome::chain;
 
 /// The longest wait of a receive (SQS API reference, ReceiveMessage).
 const WAIT: i32 = 20;
 /// How long an answer may take beyond that.
 const SILENCE: Duration = Duration::from_secs(10);
-/// The most messages of a receive (SQS API reference, ReceiveMessage).
-const MOST: usize = 10;
 
 /// Where the queue is, and who asks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +40,61 @@ pub struct QueueSettings {
     pub visibility: Duration,
 }
 
+impl QueueSettings {
+    /// Takes region and endpoint from the URL. A queue that is not AWS's is in `us-east-1`.
+    pub fn at(url: &str, visibility: Duration) -> Self {
+        let endpoint = url.parse::<http::Uri>().ok().and_then(|uri| {
+            let (host, scheme, authority) = (uri.host()?, uri.scheme()?, uri.authority()?);
+            let is_aws = host.ends_with(".amazonaws.com") || host.ends_with(".amazonaws.com.cn");
+            (!is_aws).then(|| format!("{scheme}://{authority}"))
+        });
+        let region = match url.strip_prefix("https://sqs.") {
+            Some(rest) => rest.split('.').next(),
+            None => endpoint.as_ref().map(|_| "us-east-1"),
+        };
+        Self {
+            url: url.to_owned(),
+            region: region.map(str::to_owned),
+            endpoint,
+            visibility,
+        }
+    }
+
+    /// Replaces region and endpoint by those that are given.
+    #[must_use]
+    pub fn with(self, region: Option<String>, endpoint: Option<String>) -> Self {
+        Self {
+            region: region.or(self.region),
+            endpoint: endpoint.or(self.endpoint),
+            ..self
+        }
+    }
+
+    /// Returns `AWS_REGION`, for a URL that names no region.
+    pub(crate) fn ambient_region(url: &str) -> Option<String> {
+        std::env::var("AWS_REGION")
+            .ok()
+            .filter(|_| !url.starts_with("https://sqs."))
+    }
+}
+
+/// A queue's rule for dead letters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Redrive {
+    /// The receives after which a message is dead.
+    pub max_receives: u64,
+    /// The time for which the queue keeps a message.
+    pub retention: Duration,
+}
+
 /// The queue.
 pub struct Sqs {
+    deletions: Batches<Receipt>,
+    hidings: Batches<(Receipt, Duration)>,
+    /// Set while pulls are answered. Until then none waits for messages, so that readiness is known at once.
+    answers: AtomicBool,
+    /// Held by the one pull that may wait. A long poll outlives its worker at SQS, and uses up a receive of what it gets.
+    long_poll: Semaphore,
     client: Client,
     settings: QueueSettings,
 }
@@ -52,21 +111,114 @@ impl Sqs {
             retry: RetryConfig::disabled(),
         };
         let client = Client::new(&calls.config().await);
-        Self { client, settings }
+        let (sqs, url) = (client.clone(), settings.url.clone());
+        let deletions = Batches::start(move |entries| delete(sqs.clone(), url.clone(), entries));
+        let (sqs, url) = (client.clone(), settings.url.clone());
+        let hidings = Batches::start(move |entries| hide(sqs.clone(), url.clone(), entries));
+        Self {
+            deletions,
+            hidings,
+            answers: AtomicBool::new(false),
+            long_poll: Semaphore::new(1),
+            client,
+            settings,
+        }
     }
 
-    /// Asks the queue for its attributes, to know whether it can be used.
-    pub async fn check(&self) -> Result<(), BrokerError> {
-        let asked = self.client.get_queue_attributes();
-        let asked = asked.queue_url(&self.settings.url);
-        let name = aws_sdk_sqs::types::QueueAttributeName::FifoQueue;
-        let answer = asked.attribute_names(name).send().await;
-        answer.map(drop).map_err(|error| failed(&error))
+    /// Asks the queue whether it can be used. Returns its rule for dead letters, where it has one.
+    pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
+        let asked = self
+            .client
+            .get_queue_attributes()
+            .queue_url(&self.settings.url);
+        let answer = asked.attribute_names(QueueAttributeName::All).send().await;
+        let attributes = answer.map_err(|error| failed(&error))?.attributes;
+        Ok(attributes.and_then(|attributes| {
+            let policy: serde_json::Value = attributes
+                .get(&QueueAttributeName::RedrivePolicy)?
+                .parse()
+                .ok()?;
+            let count = &policy["maxReceiveCount"];
+            let retention = attributes.get(&QueueAttributeName::MessageRetentionPeriod)?;
+            Some(Redrive {
+                max_receives: count.as_u64().or_else(|| count.as_str()?.parse().ok())?,
+                retention: Duration::from_secs(retention.parse().ok()?),
+            })
+        }))
     }
+}
 
-    fn seconds(hidden: Duration) -> i32 {
-        i32::try_from(hidden.as_secs()).unwrap_or(i32::MAX)
+/// Rounds up, so that a message is hidden for no less than the engine counts on.
+fn seconds(hidden: Duration) -> i32 {
+    i32::try_from(hidden.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
+}
+
+async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<Answer> {
+    let count = receipts.len();
+    let entries = receipts.into_iter().enumerate().flat_map(|(n, receipt)| {
+        DeleteMessageBatchRequestEntry::builder()
+            .id(n.to_string())
+            .receipt_handle(receipt)
+            .build()
+    });
+    let asked = sqs.delete_message_batch().queue_url(url);
+    match asked.set_entries(Some(entries.collect())).send().await {
+        Ok(told) => answers(
+            count,
+            told.successful.iter().map(|entry| &entry.id),
+            &told.failed,
+        ),
+        Err(error) => vec![Err(failed(&error)); count],
     }
+}
+
+async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> Vec<Answer> {
+    let count = receipts.len();
+    let entries = receipts
+        .into_iter()
+        .enumerate()
+        .flat_map(|(n, (receipt, hidden))| {
+            let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(n.to_string());
+            entry
+                .receipt_handle(receipt)
+                .visibility_timeout(seconds(hidden))
+                .build()
+        });
+    let asked = sqs.change_message_visibility_batch().queue_url(url);
+    match asked.set_entries(Some(entries.collect())).send().await {
+        Ok(told) => answers(
+            count,
+            told.successful.iter().map(|entry| &entry.id),
+            &told.failed,
+        ),
+        Err(error) => vec![Err(failed(&error)); count],
+    }
+}
+
+/// Returns the answer to each entry of a batch. Of a refusal only the code is told: its message may hold the receipt.
+fn answers<'a>(
+    count: usize,
+    done: impl Iterator<Item = &'a String>,
+    refused: &[BatchResultErrorEntry],
+) -> Vec<Answer> {
+    let done: Vec<usize> = done.flat_map(|id| id.parse()).collect();
+    let answer = |n: usize| {
+        if done.contains(&n) {
+            return Ok(());
+        }
+        let refusal = refused.iter().find(|entry| entry.id.parse() == Ok(n));
+        let code = refusal.map_or("no answer", |entry| &entry.code).to_owned();
+        let lost = [
+            "ReceiptHandleIsInvalid",
+            "InvalidParameterValue",
+            "MessageNotInflight",
+        ];
+        Err(match lost.iter().any(|lost| code.ends_with(lost)) {
+            true => BrokerError::Lost(code),
+            false => BrokerError::Unavailable(code),
+        })
+    };
+    (0..count).map(answer).collect()
 }
 
 /// Returns what a failed call means. Nothing of the request is told: a receipt is as good as a key.
@@ -76,12 +228,6 @@ where
     R: std::fmt::Debug,
 {
     let code = error.code().unwrap_or_default();
-    let is_lost = error.as_service_error().is_some()
-        && ["ReceiptHandleIsInvalid", "InvalidParameterValue"].contains(&code)
-        || code.ends_with("MessageNotInflight");
-    if is_lost {
-        return BrokerError::Lost(code.to_owned());
-    }
     BrokerError::Unavailable(match error.as_service_error() {
         Some(_) => format!("{code}: {}", error.message().unwrap_or("no more was said")),
         None => chain(error),
@@ -93,9 +239,13 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     let system = message.attributes.unwrap_or_default();
     let text = |name: System| system.get(&name).cloned().unwrap_or_default();
     let attributes = message.message_attributes.unwrap_or_default();
-    let attributes = attributes
-        .into_iter()
-        .filter_map(|(name, value)| Some((named(&name), value.string_value?)));
+    let attributes = attributes.into_iter().filter_map(|(name, value)| {
+        // The gateway writes no binary attribute, but a foreign message is parked whole.
+        let binary = value
+            .binary_value
+            .map(|bytes| BASE64.encode(bytes.as_ref()));
+        Some((name.into(), value.string_value.or(binary)?))
+    });
     let body = message.body.unwrap_or_default();
     let group = text(System::MessageGroupId);
     let of = Message {
@@ -114,36 +264,59 @@ fn read(message: SqsMessage) -> Option<Pulled> {
 
 impl Broker for Sqs {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
+        let long_poll = self.long_poll.try_acquire();
+        let may_wait = long_poll.is_ok() && self.answers.load(Ordering::Relaxed);
         let asked = self
             .client
             .receive_message()
             .queue_url(&self.settings.url)
-            .max_number_of_messages(i32::try_from(max.clamp(1, MOST)).unwrap_or(1))
-            .visibility_timeout(Self::seconds(self.settings.visibility))
-            .wait_time_seconds(WAIT)
+            .max_number_of_messages(i32::try_from(max.clamp(1, BATCH)).unwrap_or(1))
+            .visibility_timeout(seconds(self.settings.visibility))
+            .wait_time_seconds(if may_wait { WAIT } else { 0 })
             .message_attribute_names("All")
             .message_system_attribute_names(System::All);
-        let answer = asked.send().await.map_err(|error| failed(&error))?;
+        let answer = asked.send().await;
+        self.answers.store(answer.is_ok(), Ordering::Relaxed);
+        let answer = answer.map_err(|error| failed(&error))?;
         let messages = answer.messages.unwrap_or_default();
         Ok(messages.into_iter().filter_map(read).collect())
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
-        let asked = self
-            .client
-            .change_message_visibility()
-            .queue_url(&self.settings.url)
-            .receipt_handle(receipt)
-            .visibility_timeout(Self::seconds(hidden));
-        asked.send().await.map(drop).map_err(|error| failed(&error))
+        self.hidings.call((receipt.to_owned(), hidden)).await
     }
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
-        let asked = self
-            .client
-            .delete_message()
-            .queue_url(&self.settings.url)
-            .receipt_handle(receipt);
-        asked.send().await.map(drop).map_err(|error| failed(&error))
+        self.deletions.call(receipt.to_owned()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_entry_that_the_queue_confirms_is_done() {
+        let refused = [
+            ("3", "InternalError"),
+            ("0", "AWS.SimpleQueueService.MessageNotInflight"),
+        ];
+        let refused = refused.map(|(id, code)| {
+            BatchResultErrorEntry::builder()
+                .id(id)
+                .code(code)
+                .build()
+                .unwrap()
+        });
+        let told = answers(4, ["2".to_owned()].iter(), &refused);
+        assert!(matches!(
+            told[..],
+            [
+                Err(BrokerError::Lost(_)),
+                Err(BrokerError::Unavailable(_)),
+                Ok(()),
+                Err(BrokerError::Unavailable(_))
+            ]
+        ));
     }
 }

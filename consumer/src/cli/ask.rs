@@ -1,7 +1,7 @@
 //! Requests to the admin listener of a worker that runs.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,9 @@ use tokio::time::timeout;
 
 use super::{Refusal, failed, runtime};
 use crate::admin::COMMAND_HEADER;
+use crate::config::Places;
+use crate::destination::address::reached;
+use crate::worker::{ADMIN_FILE, ParkingSettings};
 
 /// How long the worker may take to say how it is: less than health checks wait by default (5 s).
 pub(super) const SOON: Duration = Duration::from_secs(3);
@@ -23,13 +26,13 @@ pub(super) const LATER: Duration = Duration::from_mins(5);
 
 /// Asks the worker whose admin listener is there.
 pub(super) fn ask(
-    admin: SocketAddr,
+    places: &Places,
     method: Method,
     path: &str,
     body: Vec<u8>,
     within: Duration,
 ) -> Result<(StatusCode, Bytes), Refusal> {
-    let at = reached(admin);
+    let at = reached(admin(places)?);
     let asked = async {
         let stream = TcpStream::connect(at).await?;
         let handshake = http1::handshake(TokioIo::new(stream)).await;
@@ -56,14 +59,21 @@ pub(super) fn ask(
     })
 }
 
-/// Returns where a listener on all addresses is reached from this machine.
-fn reached(admin: SocketAddr) -> SocketAddr {
-    let address = match admin {
-        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+/// Returns the admin listener's address: as the worker that has the parking noted it, else as it is configured.
+fn admin(places: &Places) -> Result<SocketAddr, Refusal> {
+    let noted = match &places.parking {
+        ParkingSettings::File(directory) => {
+            std::fs::read_to_string(directory.join(ADMIN_FILE)).ok()
+        }
+        ParkingSettings::Table(_) => None,
     };
-    match admin.ip().is_unspecified() {
-        true => SocketAddr::new(address, admin.port()),
-        false => admin,
+    let at = noted
+        .and_then(|noted| noted.parse().ok())
+        .unwrap_or(places.admin);
+    if at.port() == 0 {
+        return Err(failed(
+            "no worker with an admin listener runs here\nhint: start one; a Rust handler needs `Consumer::admin`",
+        ));
     }
+    Ok(at)
 }

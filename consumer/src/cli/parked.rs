@@ -2,20 +2,21 @@
 //! of the one that runs.
 
 use std::io::Write;
-use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::Value;
 
 use super::ask::{LATER, ask};
-use super::{FAILED, Refusal, failed, load, runtime};
-use crate::config::{ParkingSettings, Settings};
+use super::source::ConfigFile;
+use super::{FAILED, Refusal, failed, runtime};
+use crate::config::Places;
 use crate::parking::ParkingError;
 use crate::parking::command::{Command, What, Which};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::file::FileParking;
 use crate::work::wall_ms;
+use crate::worker::ParkingSettings;
 
 /// The commands on parked keys.
 #[derive(Debug, Subcommand)]
@@ -36,9 +37,8 @@ pub(super) enum ParkedCommand {
 pub(super) struct Look {
     #[command(flatten)]
     which: Which,
-    /// The configuration
-    #[arg(long, default_value = "worker.toml")]
-    config: PathBuf,
+    #[command(flatten)]
+    config: ConfigFile,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -48,9 +48,8 @@ pub(super) struct Look {
 pub(super) struct Change {
     #[command(flatten)]
     which: Which,
-    /// The configuration
-    #[arg(long, default_value = "worker.toml")]
-    config: PathBuf,
+    #[command(flatten)]
+    config: ConfigFile,
     /// Do it with every parked key
     #[arg(long)]
     all: bool,
@@ -92,11 +91,11 @@ impl ParkedCommand {
             Self::Skip(args) => (&args.config, change(What::Skip, args)?, false),
             Self::Drop(args) => (&args.config, change(What::Drop, args)?, false),
         };
-        let settings = load(config)?;
-        let told = match &settings.parking {
+        let places = config.places()?;
+        let told = match &places.parking {
             ParkingSettings::File(directory) => match FileParking::open(directory) {
                 Ok(parking) => runtime()?.block_on(command.run(&parking, wall_ms())),
-                Err(ParkingError::InUse(_)) => Ok(tell(&settings, &command)?),
+                Err(ParkingError::InUse(_)) => Ok(tell(&places, &command)?),
                 Err(error) => return Err(failed(error)),
             },
             ParkingSettings::Table(table) => runtime()?.block_on(async {
@@ -115,9 +114,9 @@ impl ParkedCommand {
 }
 
 /// Has the worker that runs do it.
-fn tell(settings: &Settings, command: &Command) -> Result<Value, Refusal> {
+fn tell(places: &Places, command: &Command) -> Result<Value, Refusal> {
     let body = serde_json::to_vec(command).map_err(failed)?;
-    let (status, body) = ask(settings.admin, Method::POST, "/parked", body, LATER)?;
+    let (status, body) = ask(places, Method::POST, "/parked", body, LATER)?;
     if !status.is_success() {
         return Err(failed(format!(
             "the worker says: {}",

@@ -5,56 +5,68 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytesize::ByteSize;
+use hookgate_config::document::Shape;
+use hookgate_config::secret::SecretRef;
+use hookgate_config::units::{Size, Time};
+use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 
-use crate::route::Route;
+use crate::backoff::Backoff;
+use crate::breaker;
+use crate::engine::Limits;
 
-/// A duration with its unit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Time(pub(super) Duration);
-
-impl<'de> Deserialize<'de> for Time {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(from)?;
-        let time = humantime::parse_duration(&text);
-        time.map(Self).map_err(serde::de::Error::custom)
+/// Reads a quantity, after giving `unit` to a text that may go without one.
+fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
+    from: D,
+    is_bare: fn(&str) -> bool,
+    unit: char,
+) -> Result<Q, D::Error> {
+    let mut value = toml::Value::deserialize(from)?;
+    if let toml::Value::String(text) = &mut value
+        && is_bare(text)
+    {
+        text.push(unit);
     }
+    Q::deserialize(value).map_err(|error| D::Error::custom(error.message()))
 }
 
-/// A size with its unit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Size(pub(super) u64);
+/// Reads a duration. `"0"` needs no unit.
+fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+    quantity(from, |text| text == "0", 's').map(|Time(time)| time)
+}
 
-impl<'de> Deserialize<'de> for Size {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(from)?;
-        let size = text.parse::<ByteSize>().map_err(serde::de::Error::custom)?;
-        Ok(Self(size.as_u64()))
-    }
+/// Reads a size. Digits alone are bytes.
+fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Size, D::Error> {
+    quantity(from, |text| text.parse::<u64>().is_ok(), 'B')
 }
 
 /// The whole file.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct File {
     pub queue: Queue,
-    #[serde(default)]
     pub parking: Parking,
-    #[serde(default)]
     pub admin: Admin,
-    #[serde(default)]
     pub retry: Retry,
     pub destinations: BTreeMap<String, HttpDestination>,
     pub routes: Vec<Route>,
 }
 
+impl Shape for File {
+    fn is_table(keys: &[&str]) -> bool {
+        matches!(
+            keys,
+            ["queue" | "parking" | "admin" | "retry" | "destinations"] | ["destinations", _]
+        )
+    }
+}
+
 /// The queue that events are taken from.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Queue {
     /// The queue's URL. Needed. It ends with `.fifo`: another queue would lose the order.
-    pub url: String,
+    pub url: Option<String>,
     /// The URL of its dead-letter queue, whose messages are brought into the parking. Default: they stay there.
     pub dead_letters: Option<String>,
     /// The region. Default: the one in the URL.
@@ -64,40 +76,42 @@ pub(super) struct Queue {
     /// The id of an access key. Default: credentials come from where every program that uses AWS has them.
     pub access_key: Option<String>,
     /// Where the access key's secret is, as `"env:NAME"` or `"file:PATH"`. Needed with `access_key`.
-    pub secret: Option<String>,
+    pub secret: Option<SecretRef>,
     /// How long a message is hidden from others at a time, 3 seconds to 12 hours; extended at a third of it while the
     /// event is at work. Default `"1m"`.
-    #[serde(default = "visibility")]
-    pub visibility: Time,
+    #[serde(deserialize_with = "time")]
+    pub visibility: Duration,
     /// The most events held at once. Default 100.
-    #[serde(default = "max_in_flight")]
     pub max_in_flight: usize,
-    /// The most bytes of bodies held at once. Default `"64MiB"`.
-    #[serde(default = "max_bytes")]
+    /// The most bytes of messages held at once; one message may go beyond it. Default `"64MiB"`. A message counts as
+    /// 1 MiB until it is here, so below `"10MiB"` pulls get smaller.
+    #[serde(deserialize_with = "size")]
     pub max_bytes: Size,
     /// How long what is at work may go on after SIGTERM, before it is given back. Default `"25s"`.
-    #[serde(default = "drain")]
-    pub drain: Time,
+    #[serde(deserialize_with = "time")]
+    pub drain: Duration,
 }
 
-fn visibility() -> Time {
-    Time(Duration::from_mins(1))
-}
-
-fn max_in_flight() -> usize {
-    100
-}
-
-fn max_bytes() -> Size {
-    Size(64 << 20)
-}
-
-fn drain() -> Time {
-    Time(Duration::from_secs(25))
+impl Default for Queue {
+    fn default() -> Self {
+        let limits = Limits::default();
+        Self {
+            url: None,
+            dead_letters: None,
+            region: None,
+            endpoint: None,
+            access_key: None,
+            secret: None,
+            visibility: limits.visibility,
+            max_in_flight: limits.max_in_flight,
+            max_bytes: Size(limits.max_bytes),
+            drain: limits.drain,
+        }
+    }
 }
 
 /// Where events are kept that have no effect yet and wait for somebody.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Parking {
     /// The directory of the parking database, for one worker alone. Default `"parking"`.
@@ -111,8 +125,8 @@ pub(super) struct Parking {
     pub endpoint: Option<String>,
 }
 
-/// The listener for health, metrics and the commands `parked`.
-#[derive(Debug, Deserialize)]
+/// The listener for health, metrics and the commands `parked` and `destinations`.
+#[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Admin {
     /// The address and port. Default `"127.0.0.1:8090"`. It authenticates nobody: keep it from the public.
@@ -128,78 +142,92 @@ impl Default for Admin {
 }
 
 /// What happens after an attempt that failed and may succeed later.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Retry {
     /// How often an event is tried at a destination before its key is parked. Default 8.
     pub attempts: u32,
     /// The longest wait before the second attempt; it doubles from attempt to attempt, and each wait is any time up
     /// to it. Default `"500ms"`.
-    pub first: Time,
+    #[serde(deserialize_with = "time")]
+    pub first: Duration,
     /// The longest wait of all. Default `"1m"`. A destination's own `Retry-After` is followed instead, up to 10
     /// minutes.
-    pub most: Time,
+    #[serde(deserialize_with = "time")]
+    pub most: Duration,
 }
 
 impl Default for Retry {
     fn default() -> Self {
+        let Backoff {
+            attempts,
+            first,
+            most,
+        } = Backoff::default();
         Self {
-            attempts: 8,
-            first: Time(Duration::from_millis(500)),
-            most: Time(Duration::from_mins(1)),
+            attempts,
+            first,
+            most,
         }
     }
 }
 
 /// An HTTP endpoint that has effects.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct HttpDestination {
     /// Where events are posted to, by `http` or `https`. Needed. Redirects are not followed.
-    pub url: String,
+    pub url: Option<String>,
     /// Where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
     /// Default: none, and requests are not signed.
-    #[serde(default)]
-    pub secrets: Vec<String>,
-    /// How long a request may take in all, at most 12 hours. Default `"30s"`.
-    #[serde(default = "timeout")]
-    pub timeout: Time,
+    pub secrets: Vec<SecretRef>,
+    /// How long a request may take until its status is here, at most 12 hours. Default `"30s"`.
+    #[serde(deserialize_with = "time")]
+    pub timeout: Duration,
     /// How long connecting may take. Default `"5s"`.
-    #[serde(default = "connect_timeout")]
-    pub connect_timeout: Time,
+    #[serde(deserialize_with = "time")]
+    pub connect_timeout: Duration,
     /// The most requests at once. Default 32.
-    #[serde(default = "max_concurrent")]
     pub max_concurrent: usize,
     /// The most requests a second. Default 0: as many as there are.
-    #[serde(default)]
     pub max_per_second: u32,
     /// Whether the address may be one of this machine or of a private network. Default `false`.
-    #[serde(default)]
     pub allow_private: bool,
     /// The failures in a row after which it is left alone. Default 10.
-    #[serde(default = "breaker_failures")]
     pub breaker_failures: u32,
     /// How long it is left alone before one event tries it again. Default `"30s"`.
-    #[serde(default = "breaker_rest")]
-    pub breaker_rest: Time,
+    #[serde(deserialize_with = "time")]
+    pub breaker_rest: Duration,
 }
 
-fn timeout() -> Time {
-    Time(Duration::from_secs(30))
+impl Default for HttpDestination {
+    fn default() -> Self {
+        let breaker = breaker::Limits::default();
+        Self {
+            url: None,
+            secrets: Vec::new(),
+            timeout: Duration::from_secs(30),
+            connect_timeout: Duration::from_secs(5),
+            max_concurrent: 32,
+            max_per_second: 0,
+            allow_private: false,
+            breaker_failures: breaker.failures,
+            breaker_rest: breaker.rest,
+        }
+    }
 }
 
-fn connect_timeout() -> Time {
-    Time(Duration::from_secs(5))
-}
-
-fn max_concurrent() -> usize {
-    32
-}
-
-fn breaker_failures() -> u32 {
-    10
-}
-
-fn breaker_rest() -> Time {
-    Time(Duration::from_secs(30))
+/// Which events go where. An event goes to the destinations of all routes that fit; in a pattern `*` is any text.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Route {
+    /// A pattern of the tenant. Default `"*"`.
+    pub tenant: Option<String>,
+    /// A pattern of the source. Default `"*"`.
+    pub source: Option<String>,
+    /// A pattern of the type, such as `"github.push"` or `"stripe.*"`. Default `"*"`.
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    /// The destinations' names. Needed. An empty list: such events are acknowledged and dropped.
+    pub to: Option<Vec<String>>,
 }

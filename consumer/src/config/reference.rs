@@ -1,10 +1,10 @@
-//! `docs/worker.md`, made from the fields' documentation in `config/file.rs` and `route.rs`, and the test that it is.
+//! `docs/worker.md`, made from the fields' documentation in `config/file.rs`, and the test that it is.
 //! `UPDATE=1` writes the page anew.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
-const SOURCES: [&str; 2] = [include_str!("file.rs"), include_str!("../route.rs")];
+const SOURCE: &str = include_str!("file.rs");
 
 /// The tables of the file, each with the struct that it is read into.
 const TABLES: [(&str, &str); 6] = [
@@ -19,14 +19,14 @@ const TABLES: [(&str, &str); 6] = [
 const INTRO: &str = "\
 # Configuration of the worker
 
-<!-- Made from the comments in consumer/src/config/file.rs and consumer/src/route.rs. After changing those:
+<!-- Made from the comments in consumer/src/config/file.rs. After changing those:
      UPDATE=1 cargo test --workspace -p hookgate-consumer config::reference -->
 
 `hookgate-worker` reads one TOML file, `worker.toml` unless `--config` names another; `--config env:NAME` reads the same
 text from an environment variable, and paths then start at the working directory. Unknown keys are refused. Durations
 and sizes are text with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`. Paths that are not absolute start at the
 file's directory. A secret never stands in the file, only where it is. `hookgate-worker check` tells what is wrong.
-[Consuming events](consuming.md) says what the worker does with it.
+[Delivering events](delivering.md) says what the worker does with it.
 
 ```toml
 [queue]
@@ -49,10 +49,7 @@ struct Field {
 
 /// Returns what a struct is documented with, and its fields.
 fn described(name: &str) -> (String, Vec<Field>) {
-    let mut lines = SOURCES
-        .iter()
-        .flat_map(|source| source.lines())
-        .map(str::trim);
+    let mut lines = SOURCE.lines().map(str::trim);
     let mut words = Vec::new();
     let is_it = |line: &str| {
         let line = line
@@ -89,12 +86,12 @@ fn described(name: &str) -> (String, Vec<Field>) {
 
 fn kind(of: &str) -> &'static str {
     match of {
-        "Time" => "duration",
+        "Duration" => "duration",
         "Size" => "size",
-        "String" | "Option<String>" => "text",
+        "Option<SecretRef>" | "Option<String>" => "text",
         "SocketAddr" => "address and port",
         "PathBuf" | "Option<PathBuf>" => "path",
-        "Vec<String>" => "list of text",
+        "Option<Vec<String>>" | "Vec<SecretRef>" => "list of text",
         "usize" | "u32" => "number",
         "bool" => "`true` or `false`",
         other => panic!("{other} has no name in the reference"),
@@ -166,7 +163,10 @@ fn every_key_is_in_the_reference_with_its_default() {
             ),
             false => format!("{example}\n{table}\nx = 1\n"),
         };
-        let told = toml::from_str::<super::File>(&odd).unwrap_err().to_string();
+        let told = toml::from_str::<super::File>(&odd)
+            .err()
+            .unwrap()
+            .to_string();
         let expected = told.split("expected").nth(1).unwrap();
         let keys: Vec<_> = expected.split('`').skip(1).step_by(2).collect();
         let documented: Vec<_> = fields.iter().map(|field| field.name.as_str()).collect();
@@ -181,5 +181,5 @@ fn the_introductions_example_is_a_configuration() {
         .nth(1)
         .unwrap()
         .trim_start_matches("toml");
-    super::parse(example, Path::new("")).unwrap();
+    super::tests::loaded(example, &[]).unwrap();
 }

@@ -13,60 +13,190 @@ source = "orders"
 to = ["orders"]
 "#;
 
-fn problems(text: &str) -> String {
-    parse(text, Path::new("/d")).unwrap_err().to_string()
+/// Loads a configuration that has these files beside it.
+pub(super) fn loaded(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, text) in files.iter().chain([&("worker.toml", text)]) {
+        std::fs::write(directory.path().join(name), text).unwrap();
+    }
+    load(&directory.path().join("worker.toml"))
+}
+
+fn report(loaded: Result<Loaded, Problems>) -> String {
+    loaded
+        .map_or_else(|problems| problems, |loaded| loaded.problems)
+        .to_string()
 }
 
 #[test]
-fn a_short_file_is_enough() {
-    let settings = parse(GOOD, Path::new("/d")).unwrap();
-    assert_eq!(
-        settings.queue.endpoint.as_deref(),
-        Some("http://127.0.0.1:9324")
-    );
-    assert_eq!(settings.queue.region.as_deref(), Some("us-east-1"));
-    let ParkingSettings::File(parking) = &settings.parking else {
-        panic!("the parking store is a file by default");
-    };
-    assert_eq!(parking, Path::new("/d/parking"));
-    assert_eq!(settings.limits.max_in_flight, 100);
-    assert!(settings.destinations().unwrap().contains_key("orders"));
+fn a_short_file_is_enough_however_it_is_saved() {
+    for text in [
+        GOOD.to_owned(),
+        format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
+    ] {
+        let Loaded {
+            settings, problems, ..
+        } = loaded(&text, &[]).unwrap();
+        assert_eq!(problems.iter().count(), 0, "{problems}");
+        assert_eq!(settings.queue.endpoint.unwrap(), "http://127.0.0.1:9324");
+        assert_eq!(settings.queue.region.unwrap(), "us-east-1");
+        assert!(
+            matches!(settings.parking, ParkingSettings::File(at) if at.is_absolute() && at.ends_with("parking"))
+        );
+        assert_eq!(settings.limits.max_in_flight, 100);
+        assert!(settings.destinations.contains_key("orders"));
+    }
 }
 
 #[test]
 fn a_queue_at_aws_has_its_region_in_its_url() {
     let url = "https://sqs.eu-west-1.amazonaws.com/123/hookgate.fifo";
     let text = GOOD.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
-    let settings = parse(&text, Path::new("")).unwrap();
-    assert_eq!(settings.queue.region.as_deref(), Some("eu-west-1"));
-    assert_eq!(settings.queue.endpoint, None);
+    let queue = loaded(&text, &[]).unwrap().settings.queue;
+    assert_eq!(
+        (queue.region.as_deref(), queue.endpoint),
+        (Some("eu-west-1"), None)
+    );
 }
 
 #[test]
-fn every_mistake_is_told_and_no_secret_is() {
-    let text = GOOD
-        .replace("events.fifo", "events")
-        .replace("to = [\"orders\"]", "to = [\"other\"]")
-        .replace(
-            "allow_private = true",
-            "secrets = [\"hunter2-hunter2-hunter2\"]",
-        );
-    let found = problems(&text);
+fn bytes_and_no_time_at_all_need_no_unit() {
+    let text = GOOD.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
+    let limits = loaded(&text, &[]).unwrap().settings.limits;
+    assert_eq!((limits.max_bytes, limits.drain.as_nanos()), (4096, 0));
+}
+
+#[test]
+fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
+    let text = "[queue]\nurl = 'http://127.0.0.1:1/events'\nvisiblity = '1m'\ndrain = 25\nmax_in_flight = 0\n\
+        [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
+        [destinations.mail]\nsecrets = ['hunter2']\n\
+        [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
+    let found = report(loaded(text, &[]));
     for expected in [
-        "queue.url: it is no FIFO queue's",
-        "routes[0].to: there is no destination `other`",
-        "destinations.orders: no route leads to it",
-        "destinations.orders.secrets: it is neither `env:NAME` nor `file:PATH`",
+        ":2: error: queue.url: it is no FIFO queue's",
+        ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
+        ":4: error: queue.drain: 25 has no unit\n  hint: write \"25s\"",
+        ":5: error: queue.max_in_flight: it is zero",
+        ":7: error: destinations.orders.url: 10.0.0.1 is no public address",
+        ":8: error: destinations.orders.secrets: it is text, but must be a list",
+        ":9: error: destinations.orders.timeout: no message stays hidden for more than 12 hours",
+        ":10: error: destinations.mail.url: it is missing",
+        ":11: error: destinations.mail.secrets: it is neither `env:NAME` nor `file:PATH`",
+        ":13: error: routes[0].to: there is no destination `order`\n  hint: did you mean `orders`?",
+        ":14: error: routes[1].to: it is missing",
+        ":15: error: routes[1].sorce: unknown key",
+        "12 problems",
     ] {
         assert!(found.contains(expected), "{expected}: {found}");
     }
     assert!(!found.contains("hunter2"), "{found}");
-    assert!(problems(&format!("{GOOD}\nodd = 1\n")).contains("unknown field"));
-    let private = problems(&GOOD.replace("allow_private = true", ""));
-    assert!(
-        private.contains("127.0.0.1 is no public address"),
-        "{private}"
-    );
-    let long = problems(&GOOD.replace("allow_private = true", "timeout = \"13h\""));
-    assert!(long.contains("more than 12 hours"), "{long}");
+}
+
+#[test]
+fn what_cannot_work_as_it_is_meant_is_told() {
+    for (from, to, expected) in [
+        (
+            ":1/",
+            ":99999/",
+            "error: destinations.orders.url: its port is no number",
+        ),
+        (
+            "http://127.0.0.1:1/",
+            "localhost:1",
+            "error: destinations.orders.url: it is no URL",
+        ),
+        (
+            "[\"orders\"]",
+            "[]",
+            "error: destinations.orders: no route leads to it",
+        ),
+        (
+            "[queue]",
+            "[queue]\nvisibility = '2s'",
+            "error: queue.visibility: it is not within 3 seconds",
+        ),
+        (
+            "127.0.0.1:1/",
+            "a:b@127.0.0.1/",
+            "warning: destinations.orders.url: its user name",
+        ),
+        (
+            "127.0.0.1:1/\"\nallow_private = true",
+            "LocalHost:1\"",
+            "warning: destinations.orders.url: it names this machine",
+        ),
+        (
+            "true",
+            "true\ntimeout = '2h'",
+            "warning: destinations.orders.timeout: an event's attempts",
+        ),
+    ] {
+        let found = report(loaded(&GOOD.replace(from, to), &[]));
+        assert!(
+            found.contains(expected) && found.contains("1 problem in"),
+            "{expected}: {found}"
+        );
+    }
+}
+
+#[test]
+fn a_secrets_file_is_read_as_the_gateway_reads_it() {
+    let text = GOOD.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
+    let key = loaded(&text, &[("key", "secret\r\n")])
+        .unwrap()
+        .settings
+        .key;
+    assert_eq!(*key.unwrap().secret, "secret");
+    let marked = report(loaded(&text, &[("key", "\u{feff}secret")]));
+    assert!(marked.contains("byte order mark"), "{marked}");
+}
+
+fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("hookgate.toml");
+    std::fs::write(&path, text).unwrap();
+    std::fs::write(path.with_file_name("b.key"), "secret").unwrap();
+    gateway::load(
+        &path,
+        &gateway::To {
+            url,
+            secrets: &[],
+            allow_private: false,
+        },
+    )
+}
+
+const LISTEN: &str = "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
+
+#[test]
+fn the_gateways_file_says_where_its_queue_is() {
+    for (more, at) in [
+        ("", "http://127.0.0.1:9324"),
+        (
+            "address = '[::]:7'\ntls_certificate = 'c'",
+            "https://[::1]:7",
+        ),
+    ] {
+        let worker = beside_gateway(&format!("{LISTEN}{more}"), "http://[::1]:1")
+            .unwrap()
+            .settings;
+        assert_eq!(worker.queue.url, format!("{at}/000000000000/events.fifo"));
+        assert_eq!(worker.key.unwrap().id, "b");
+    }
+}
+
+#[test]
+fn what_the_gateways_file_lacks_is_named() {
+    for (text, expected) in [
+        ("[server]", "the section [queue.listen] is missing"),
+        ("[queue.listen]", "`hookgate queue keys new` makes one"),
+        ("queue.listen.address = '127.0.0.1:0'", "name a port"),
+        ("queue.kind = 'memory'", "cannot be consumed"),
+        ("queue.kind = 'sqs'", "queue.sqs.url: it is missing"),
+        (LISTEN, "add `--allow-private`"),
+    ] {
+        let found = report(beside_gateway(text, "http://10.0.0.1/"));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
 }

@@ -18,6 +18,30 @@ pub fn is_public(address: IpAddr) -> bool {
     }
 }
 
+/// Returns whether a URL names this machine, without looking anything up (RFC 6761).
+pub fn is_local(url: &http::Uri) -> bool {
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']', '.']);
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.is_loopback() || address.is_unspecified(),
+        Err(_) => host
+            .rsplit('.')
+            .next()
+            .is_some_and(|last| last.eq_ignore_ascii_case("localhost")),
+    }
+}
+
+/// Returns where a listener on all addresses is reached from this machine.
+pub(crate) fn reached(listener: SocketAddr) -> SocketAddr {
+    let address = match listener {
+        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    match listener.ip().is_unspecified() {
+        true => SocketAddr::new(address, listener.port()),
+        false => listener,
+    }
+}
+
 fn is_public_v4(address: Ipv4Addr) -> bool {
     let [a, b, c, _] = address.octets();
     !(address.is_private()

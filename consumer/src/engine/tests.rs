@@ -1,15 +1,22 @@
+mod troubles;
+
 use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
 
 use hookgate_message::Received;
+use tokio::sync::Notify;
 
 use super::*;
 use crate::backoff::Backoff;
 use crate::breaker::{self, Breaker};
+use crate::broker::BrokerError;
 use crate::destination::Destination;
-use crate::event::sample;
+use crate::destination::pace::Pace;
+use crate::event::{Event, sample};
 use crate::outcome::Failure;
 use crate::parking::command::{Command, What, Which};
 use crate::parking::file::FileParking;
+use crate::parking::{self, Amount};
 use crate::route::Route;
 use crate::telemetry::Telemetry;
 
@@ -27,6 +34,8 @@ struct QueueState {
     receipts: u32,
     hidden: Vec<Duration>,
     loses_receipts: bool,
+    /// The time that hiding takes.
+    latency: Duration,
     most_in_flight: usize,
 }
 
@@ -85,6 +94,8 @@ impl Broker for Memory {
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
+        let latency = self.state().latency;
+        sleep(latency).await;
         let mut state = self.state();
         state.hidden.push(hidden);
         if state.loses_receipts {
@@ -121,6 +132,7 @@ struct Effects {
     /// How the events of these ids fail, and how often.
     failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
     slow: Duration,
+    pace: Option<Arc<Pace>>,
 }
 
 impl Effects {
@@ -139,12 +151,17 @@ impl Effects {
 }
 
 impl Deliver for Effects {
+    fn pace(&self) -> Option<&Pace> {
+        self.pace.as_deref()
+    }
+
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         {
             let mut at_work = self.at_work.lock().unwrap();
             at_work.0 += 1;
             at_work.1 = at_work.1.max(at_work.0);
         }
+        assert!(event.id != "panic", "a bug");
         sleep(self.slow).await;
         self.at_work.lock().unwrap().0 -= 1;
         if let Some((failure, left)) = self.failures.lock().unwrap().get_mut(event.id)
@@ -181,7 +198,7 @@ impl Rig {
             stop: CancellationToken::new(),
             limits: Limits {
                 max_in_flight: 50,
-                max_bytes: 1 << 20,
+                max_bytes: 64 << 20,
                 visibility: Duration::from_secs(60),
                 drain: Duration::from_secs(30),
             },
@@ -347,13 +364,10 @@ async fn what_is_here_is_bounded_by_count_and_bytes() {
             .send(sample(&format!("k{n}"), &format!("k{n}"), n));
     }
     rig.until(async || rig.queue.is_empty()).await;
-    assert!(
-        rig.queue.state().most_in_flight <= 10,
-        "one pull beyond the bound"
-    );
+    assert_eq!(rig.queue.state().most_in_flight, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn receipts_are_extended_while_an_event_is_at_work() {
     let mut rig = Rig::new();
     rig.limits.visibility = Duration::from_millis(90);
@@ -394,7 +408,7 @@ async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
     rig.queue.send(sample("a", "a0", 1));
     rig.until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a0", "a0"], "once at each");
-    assert!(rig.parking.done("acme.orders.a0").await.unwrap().is_empty());
+    assert!(rig.parking.done("effect of a0").await.unwrap().is_empty());
 }
 
 #[tokio::test]

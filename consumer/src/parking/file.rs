@@ -96,10 +96,9 @@ impl Parking for FileParking {
     }
 
     async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
-        // Most keys are not parked, and looking costs no commit.
-        let group = event.group().to_owned();
-        let key = self.run(move |records| records.key(&group)).await?;
-        if key.is_none() {
+        // Most keys are not parked. This lookup and that of `done` are made for every event: they wait for no writer, and
+        // cost less than the way to another thread.
+        if self.0.key(event.group())?.is_none() {
             return Ok(false);
         }
         let event = event.clone();
@@ -139,8 +138,7 @@ impl Parking for FileParking {
     }
 
     async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        let known_by = known_by.to_owned();
-        self.run(move |records| records.done(&known_by)).await
+        self.0.done(known_by)
     }
 
     async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {

@@ -78,6 +78,34 @@ pub struct Plugin<'a> {
 }
 
 impl Context<'_> {
+    /// Returns it without borrowing from its message.
+    pub fn into_owned(self) -> Context<'static> {
+        let own = |text: Cow<'_, str>| Cow::Owned(text.into_owned());
+        let headers = self.headers.into_iter();
+        Context {
+            v: self.v,
+            encoding: self.encoding,
+            received_at: self.received_at,
+            delivery: self.delivery,
+            plugin: Plugin {
+                name: own(self.plugin.name),
+                version: own(self.plugin.version),
+            },
+            generation: self.generation,
+            effect: own(self.effect),
+            sequence: self.sequence.map(own),
+            id: self.id.map(own),
+            unsigned: self.unsigned.into_iter().map(own).collect(),
+            method: self.method.map(own),
+            path: own(self.path),
+            query: self.query.map(own),
+            headers: headers
+                .map(|(name, value)| (own(name), own(value)))
+                .collect(),
+            flags: self.flags.into_iter().map(own).collect(),
+        }
+    }
+
     /// Returns whether the message carries this flag.
     pub fn has_flag(&self, flag: &str) -> bool {
         self.flags.iter().any(|found| found == flag)

@@ -4,13 +4,15 @@
 //! are the gateway itself. `ladder sandbox`: one thread, both by turns, medians. `ladder load` delivers at a fixed
 //! rate (see [`open_loop`]); `ladder redis MS` and `ladder aws MS` are backends whose calls are held up so long
 //! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
-//! [`queue`]). The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
+//! [`queue`]), and `ladder worker` does so by the worker (see [`worker`]).
+//! The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
 
 mod crowd;
 mod decision;
 mod open_loop;
 mod queue;
 mod stand_in;
+mod worker;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -63,6 +65,12 @@ fn main() {
             crowd::busy(number(thousandths), lasts);
         }
         ["queue", gateway, depth] => queue::measure(gateway, number(depth)).expect("a measurement"),
+        ["worker", gateway, ref workers @ ..] => {
+            worker::speed(gateway, workers).expect("a measurement");
+        }
+        ["backlog", gateway, worker, depth] => {
+            worker::backlog(gateway, worker, number(depth)).expect("a measurement");
+        }
         ["silent"] => crowd::silent().expect("a port"),
         ["endless-plugin", file] => {
             crowd::endless_plugin(file).expect("a file that can be written");
@@ -74,7 +82,8 @@ fn main() {
             "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
              ladder load ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
              ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
-             ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH"
+             ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
+             ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH"
         ),
     }
 }

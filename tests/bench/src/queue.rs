@@ -25,20 +25,21 @@ use hookgate::queue::EventQueue as _;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 const TURN: u32 = 1_000;
 const TURNS: u32 = 15;
 const SENDERS: u32 = 256;
-const SECRET: &str = "a secret for the ladder only";
+pub const SECRET: &str = "a secret for the ladder only";
 const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
     queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
 
 /// A gateway whose queue was filled before its start.
-struct Queue {
+pub struct Queue {
     gateway: Child,
     sqs: Client,
-    directory: TempDir,
+    pub url: String,
+    pub directory: TempDir,
     start: Duration,
 }
 
@@ -48,7 +49,37 @@ impl Drop for Queue {
     }
 }
 
-async fn filled(depth: u32) -> Result<TempDir> {
+fn message(number: u32, keys: u32) -> Message {
+    let context = serde_json::json!({
+        "v": 1, "encoding": "identity", "received_at": 1, "delivery": uuid::Uuid::nil(), "generation": 0,
+        "plugin": { "name": "github", "version": "0.1.0" }, "headers": [["x-fill", "a".repeat(350)]],
+    });
+    let attributes = [
+        ("ce-id", number.to_string()),
+        ("ce-source", "/t/gh".into()),
+        ("ce-type", "github.push".into()),
+        ("ce-time", "2026-01-01T00:00:00Z".into()),
+        ("hookgate", context.to_string()),
+    ];
+    Message {
+        deduplication_id: format!("t.gh.{number}"),
+        group_id: format!("t.gh.{}", number % keys),
+        attributes: attributes.map(|(name, value)| (name.into(), value)).into(),
+        body: vec![b'b'; 2048].into(),
+    }
+}
+
+/// Returns the memory of a process that no file backs, in MiB.
+pub fn memory(process: &Child) -> Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id()))?;
+    let mut words = status
+        .split_whitespace()
+        .skip_while(|word| *word != "RssAnon:");
+    let memory: u64 = words.nth(1).ok_or("no RssAnon")?.parse()?;
+    Ok(memory >> 10)
+}
+
+async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
     let lease = Span::start(&clock, Duration::from_hours(1));
     let queue = Arc::new(Embedded::open(
@@ -61,13 +92,7 @@ async fn filled(depth: u32) -> Result<TempDir> {
         let (queue, lease) = (Arc::clone(&queue), lease.clone());
         senders.spawn(async move {
             for number in (first..depth).step_by(SENDERS as usize) {
-                let message = Message {
-                    deduplication_id: format!("t.gh.{number}"),
-                    group_id: format!("t.gh.{number}"),
-                    attributes: vec![("hookgate".into(), "a".repeat(600))],
-                    body: vec![b'b'; 2048].into(),
-                };
-                queue.send(&message, &lease).await?;
+                queue.send(&message(number, keys), &lease).await?;
             }
             Ok(())
         });
@@ -81,8 +106,8 @@ async fn filled(depth: u32) -> Result<TempDir> {
 }
 
 impl Queue {
-    async fn start(program: &str, depth: u32) -> Result<Self> {
-        let directory = filled(depth).await?;
+    pub async fn start(program: &str, depth: u32, keys: u32) -> Result<Self> {
+        let directory = filled(depth, keys).await?;
         let config = directory.path().join("hookgate.toml");
         std::fs::write(&config, CONFIG)?;
         let began = Instant::now();
@@ -109,13 +134,14 @@ impl Queue {
         Ok(Self {
             gateway,
             sqs,
+            url: format!("{endpoint}/000000000000/events.fifo"),
             directory,
             start,
         })
     }
 
     /// Receives and deletes so many messages, and returns the time that took.
-    async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
+    pub async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
         let (mut all, began) = (JoinSet::new(), Instant::now());
         for first in 0..clients {
             let sqs = self.sqs.clone();
@@ -130,6 +156,23 @@ impl Queue {
         Ok(began.elapsed())
     }
 
+    /// Fails unless every message is deleted.
+    pub async fn expect_empty(&self) -> Result<()> {
+        let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
+        let names = [
+            "ApproximateNumberOfMessages",
+            "ApproximateNumberOfMessagesNotVisible",
+        ];
+        let told = asked
+            .set_attribute_names(Some(names.map(Into::into).into()))
+            .send()
+            .await?;
+        match told.attributes.ok_or("no attributes")? {
+            counts if counts.values().all(|count| count == "0") => Ok(()),
+            counts => Err(format!("messages are left: {counts:?}").into()),
+        }
+    }
+
     /// Returns the database's size on the disk and the gateway's memory.
     fn sizes(&self) -> Result<String> {
         let file = self
@@ -137,15 +180,10 @@ impl Queue {
             .path()
             .join("data/hookgate.redb")
             .metadata()?;
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.gateway.id()))?;
-        let mut words = status
-            .split_whitespace()
-            .skip_while(|word| *word != "RssAnon:");
-        let memory: u64 = words.nth(1).ok_or("no RssAnon")?.parse()?;
         Ok(format!(
             "{} MiB on disk, {} MiB in memory",
             file.blocks() >> 11,
-            memory >> 10
+            memory(&self.gateway)?
         ))
     }
 }
@@ -170,7 +208,7 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
     eprintln!("filling a queue with {depth} messages: 4 GiB and a minute for each million");
-    let deep = Queue::start(program, depth + 2 * TURNS * TURN).await?;
+    let deep = Queue::start(program, depth + 2 * TURNS * TURN, u32::MAX).await?;
     println!(
         "{depth} messages: a start of {:.1?}, {}\n",
         deep.start,
@@ -181,7 +219,7 @@ pub async fn measure(program: &str, depth: u32) -> Result<()> {
         let (mut of_shallow, mut of_deep) = (Vec::new(), Vec::new());
         for _ in 0..TURNS {
             of_shallow.push(
-                Queue::start(program, TURN)
+                Queue::start(program, TURN, TURN)
                     .await?
                     .consume(TURN, clients)
                     .await?,

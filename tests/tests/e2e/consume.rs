@@ -25,7 +25,7 @@ pub const ACCESS_SECRET: &str = "an-access-secret-of-the-tests";
 const LISTEN: &str =
     "\n[queue.listen]\naddress = \"127.0.0.1:0\"\naccess_keys.worker = \"env:ACCESS\"\n";
 
-const ENVIRONMENT: [(&str, &str); 4] = [
+pub const ENVIRONMENT: [(&str, &str); 4] = [
     ("SECRET", SECRET),
     ("ACCESS", ACCESS_SECRET),
     ("AWS_ACCESS_KEY_ID", "worker"),
@@ -71,7 +71,7 @@ impl Consumed {
     }
 
     /// Starts one whose queue is at the stand-in for AWS. A message is received three times there before it is dead.
-    async fn at_stand_in(more: &str) -> Self {
+    pub async fn at_stand_in(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
         let at = aws.endpoint();
         let directory = configured(&format!(
@@ -124,7 +124,7 @@ impl Consumed {
     }
 
     /// Delivers events, each in the group of its id's first letter, and expects 202.
-    async fn accept(&self, ids: &[&str]) {
+    pub async fn accept(&self, ids: &[&str]) {
         for id in ids {
             assert_eq!(self.deliver(id, &id[..1]).await, 202, "{id}");
         }

@@ -1,9 +1,13 @@
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use http::Response;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
@@ -11,8 +15,8 @@ use crate::event::{Event, sample};
 
 type Seen = Arc<Mutex<Vec<(http::HeaderMap, Bytes)>>>;
 
-/// Returns a server that answers every request so, and what it has seen.
-async fn server(answer: fn() -> Response<Full<Bytes>>) -> (Uri, Seen) {
+/// Returns a server that answers every request with 200, and what it has seen.
+async fn server() -> (Uri, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook?token=t", listener.local_addr().unwrap());
     let seen = Seen::default();
@@ -26,7 +30,7 @@ async fn server(answer: fn() -> Response<Full<Bytes>>) -> (Uri, Seen) {
                     let (head, body) = request.into_parts();
                     let body = body.collect().await.unwrap().to_bytes();
                     log.lock().unwrap().push((head.headers, body));
-                    Ok::<_, Infallible>(answer())
+                    Ok::<_, Infallible>(Response::new(Full::<Bytes>::default()))
                 }
             });
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
@@ -46,22 +50,41 @@ fn settings(url: Uri) -> HttpSettings {
     }
 }
 
-fn status(status: u16, body: &'static str) -> Response<Full<Bytes>> {
-    let mut answer = Response::new(Full::new(Bytes::from_static(body.as_bytes())));
-    *answer.status_mut() = StatusCode::from_u16(status).unwrap();
-    answer
+/// Answers one connection. To each request it writes the head, then so many times the piece, a millisecond apart.
+async fn scripted(head: &str, piece: &str, times: usize) -> Http {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let (head, piece) = (format!("HTTP/1.1 {head}\r\n\r\n"), piece.to_owned());
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await?;
+        drop(listener);
+        let mut request = Vec::new();
+        while stream.read_buf(&mut request).await? > 0 {
+            if request.ends_with(b"body of e1") {
+                stream.write_all(head.as_bytes()).await?;
+                for _ in 0..times {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                    stream.write_all(piece.as_bytes()).await?;
+                }
+            }
+        }
+        std::io::Result::Ok(())
+    });
+    Http::new(settings(url.parse().unwrap()), vec![]).unwrap()
 }
 
-async fn delivered(answer: fn() -> Response<Full<Bytes>>) -> Result<(), Failure> {
-    let (url, _) = server(answer).await;
-    let http = Http::new(settings(url), vec![]).unwrap();
-    let whole = sample("a", "e1", 1).whole();
-    http.deliver(&Event::read(&whole).unwrap()).await
+async fn deliver(http: &Http) -> Result<(), Failure> {
+    http.deliver(&Event::read(&sample("a", "e1", 1).whole()).unwrap())
+        .await
+}
+
+async fn answered(head: &str) -> Result<(), Failure> {
+    deliver(&scripted(&format!("{head}\r\ncontent-length: 0"), "", 0).await).await
 }
 
 #[tokio::test]
 async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
-    let (url, seen) = server(|| status(204, "")).await;
+    let (url, seen) = server().await;
     let secrets = [
         &b"whsec_MDEyMzQ1Njc4OWFiY2RlZg=="[..],
         b"another-secret-of-some-length",
@@ -69,10 +92,18 @@ async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
     let secrets: Vec<Secret> = secrets.map(|text| Secret::new(text).unwrap()).into();
     let http = Http::new(settings(url), secrets).unwrap();
     let whole = sample("a", "é 1", 1).whole();
-    http.deliver(&Event::read(&whole).unwrap()).await.unwrap();
+    let mut event = Event::read(&whole).unwrap();
+    event.content_type = Some("text/xml; charset=latin1");
+    event
+        .context
+        .headers
+        .push(("content-encoding".into(), "gzip".into()));
+    http.deliver(&event).await.unwrap();
     let (headers, body) = seen.lock().unwrap().remove(0);
     assert_eq!(body, "body of é 1");
     for (name, expected) in [
+        ("content-type", "text/xml; charset=latin1"),
+        ("content-encoding", "gzip"),
         ("ce-id", "%C3%A9%201"),
         ("ce-source", "/acme/orders"),
         ("ce-type", "hmac.paid"),
@@ -94,53 +125,89 @@ async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
 }
 
 #[tokio::test]
-async fn what_an_answer_means_is_one_of_three_things() {
-    assert_eq!(delivered(|| status(200, "ok")).await, Ok(()));
-    for passing in [
-        || status(408, ""),
-        || status(425, ""),
-        || status(429, ""),
-        || status(500, ""),
-        || status(503, ""),
+async fn each_status_has_its_class() {
+    for (class, statuses) in [
+        ("Ok", &[200, 202, 299][..]),
+        ("Err(Transient", &[408, 425, 500, 502, 504]),
+        ("Err(Unavailable", &[429, 503]),
+        ("Err(Gone", &[410]),
+        ("Err(Permanent", &[301, 400, 401, 404, 422]),
     ] {
-        let failure = delivered(passing).await.unwrap_err();
-        assert!(failure.may_pass(), "{failure}");
+        for status in statuses {
+            let meant = format!("{:?}", answered(&format!("{status} X")).await);
+            assert!(meant.starts_with(class), "{status}: {meant}");
+        }
     }
-    for lasting in [
-        || status(400, "no such order"),
-        || status(404, ""),
-        || status(302, ""),
-    ] {
-        let failure = delivered(lasting).await.unwrap_err();
-        assert!(!failure.may_pass(), "{failure}");
-    }
-    let asked = delivered(|| {
-        let mut answer = status(503, "");
-        let seconds = HeaderValue::from_static("7");
-        answer.headers_mut().insert(RETRY_AFTER, seconds);
-        answer
-    });
-    let asked = asked.await.unwrap_err();
-    assert_eq!(asked.after(), Some(Duration::from_secs(7)));
 }
 
 #[tokio::test]
-async fn a_destination_that_is_gone_is_not_called_again() {
-    let (url, seen) = server(|| status(410, "")).await;
-    let http = Http::new(settings(url), vec![]).unwrap();
-    let whole = sample("a", "e1", 1).whole();
-    for _ in 0..2 {
-        let failure = http.deliver(&Event::read(&whole).unwrap()).await;
-        assert!(matches!(failure, Err(Failure::Permanent(_))), "{failure:?}");
+async fn retry_after_is_seconds_or_a_date() {
+    for (value, seconds) in [
+        ("7", Some(7)),
+        (
+            "Sun, 06 Nov 1994 08:50:07 GMT\r\ndate: Sun, 06 Nov 1994 08:49:37 GMT",
+            Some(30),
+        ),
+        ("Sun, 06 Nov 1994 08:50:07 GMT", None),
+        ("soon", None),
+    ] {
+        let failure = answered(&format!("429 X\r\nretry-after: {value}"))
+            .await
+            .unwrap_err();
+        assert_eq!(failure.after(), seconds.map(Duration::from_secs), "{value}");
     }
-    assert_eq!(seen.lock().unwrap().len(), 1);
 }
 
 #[tokio::test]
-async fn an_endless_answer_is_cut_and_a_private_address_is_refused() {
-    let failure = delivered(|| status(400, Box::leak("x".repeat(1 << 20).into_boxed_str())));
-    let said = failure.await.unwrap_err().to_string();
-    assert!(said.len() <= KEPT + 40, "{}", said.len());
+async fn a_redirect_is_recorded_and_not_followed() {
+    let (url, seen) = server().await;
+    let said = answered(&format!("307 X\r\nlocation: {url}"))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(said.contains("/hook: redirects are not followed"), "{said}");
+    assert!(seen.lock().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn an_endless_body_is_cut_and_its_status_counts() {
+    for piece in ["x".to_owned(), "x\u{1b}".repeat(9_000)] {
+        let ended = async |head| {
+            let http = scripted(head, &piece, usize::MAX).await;
+            timeout(Duration::from_secs(4), deliver(&http))
+                .await
+                .unwrap()
+        };
+        assert_eq!(ended("200 X").await, Ok(()));
+        let Err(Failure::Permanent(said)) = ended("400 X").await else {
+            panic!("400 is permanent");
+        };
+        let kept = said.strip_prefix("400 Bad Request: ").unwrap();
+        assert!(kept.len() <= 4096 && !kept.contains('\u{1b}'));
+    }
+}
+
+#[tokio::test]
+async fn a_connection_is_used_again_after_a_body_that_came_late() {
+    let http = scripted("200 X\r\ncontent-length: 5", "x", 5).await;
+    for _ in 0..3 {
+        assert_eq!(deliver(&http).await, Ok(()));
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn silence_ends_at_the_time_limit() {
+    let mut http = scripted("102 Processing", "", 0).await;
+    http.settings.timeout = Duration::from_millis(50);
+    assert_eq!(
+        deliver(&http).await,
+        Err(Failure::transient("no answer within 50ms"))
+    );
+}
+
+#[tokio::test]
+async fn a_private_address_is_refused_as_a_number_and_by_name() {
     let url: Uri = "http://127.0.0.1:1/".parse().unwrap();
     let private = HttpSettings {
         allow_private: false,

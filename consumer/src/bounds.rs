@@ -1,0 +1,42 @@
+//! The bounds of settings, for `worker.toml` and for [`Consumer`](crate::Consumer) alike. Each function returns what is wrong.
+
+use std::time::Duration;
+
+use crate::broker::MOST_HIDDEN;
+use crate::engine::Limits;
+
+pub fn queue_url(url: &str) -> Option<&'static str> {
+    let uri = url.parse::<http::Uri>();
+    if !uri.is_ok_and(|uri| uri.host().is_some() && uri.scheme().is_some()) {
+        return Some(
+            "it is no URL\nhint: write it as \"http://127.0.0.1:9324/000000000000/events.fifo\"",
+        );
+    }
+    (url.rsplit('.').next() != Some("fifo")).then_some(
+        "it is no FIFO queue's: order would be lost\nhint: its name must end with `.fifo`",
+    )
+}
+
+pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
+    let is_within = (Duration::from_secs(3)..=MOST_HIDDEN).contains(&limits.visibility);
+    [
+        (
+            "visibility",
+            (!is_within).then_some("it is not within 3 seconds and 12 hours"),
+        ),
+        ("max_in_flight", not_zero(&limits.max_in_flight)),
+        ("max_bytes", not_zero(&limits.max_bytes)),
+    ]
+}
+
+pub fn timeout(timeout: Duration) -> Option<&'static str> {
+    let long = "no message stays hidden for more than 12 hours\n\
+        hint: let the destination store the event and answer, and do the long work after that";
+    not_zero(&timeout).or((timeout > MOST_HIDDEN).then_some(long))
+}
+
+pub fn not_zero<T: Default + PartialEq>(value: &T) -> Option<&'static str> {
+    (*value == T::default()).then_some(
+        "it is zero, which would let nothing through\nhint: leave it out for its default",
+    )
+}

@@ -1,0 +1,81 @@
+//! The arguments that say where a command's configuration is.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use super::{CONFIG, Refusal};
+use crate::config::gateway::{self, To};
+use crate::config::{self, Loaded, Places};
+use crate::worker::{PARKING, ParkingSettings};
+
+const WORKER: &str = "worker.toml";
+const GATEWAY: &str = "hookgate.toml";
+
+/// The configuration of a worker that is started or checked.
+#[derive(Args)]
+pub(super) struct Source {
+    /// The configuration: a file, or an environment variable that holds its text, as env:NAME. Default: worker.toml;
+    /// with --to the gateway's, hookgate.toml
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Take every event out of the gateway's queue and post it to this URL; needs no worker.toml
+    #[arg(long, value_name = "URL")]
+    pub to: Option<String>,
+    /// With --to: sign with this secret (Standard Webhooks), as env:NAME or file:PATH
+    #[arg(long, requires = "to")]
+    secret: Vec<String>,
+    /// With --to: allow an address of a private network; this machine is always allowed
+    #[arg(long, requires = "to")]
+    allow_private: bool,
+}
+
+impl Source {
+    pub fn load(&self) -> Result<Loaded, Refusal> {
+        let (default, hint) = match self.to {
+            Some(_) => (GATEWAY, "run this beside the one that has [queue.listen]"),
+            None => (WORKER, "beside a hookgate.toml, `--to URL` needs none"),
+        };
+        let path = self.config.as_deref().unwrap_or(Path::new(default));
+        if self.config.is_none() && !path.exists() {
+            let what = format!(
+                "error: there is no {default} here\nhint: {hint}; `--config` names another"
+            );
+            return Err((CONFIG, what));
+        }
+        let loaded = match &self.to {
+            Some(url) => gateway::load(
+                path,
+                &To {
+                    url,
+                    secrets: &self.secret,
+                    allow_private: self.allow_private,
+                },
+            ),
+            None => config::load(path),
+        };
+        loaded.map_err(|problems| (CONFIG, problems.to_string()))
+    }
+}
+
+/// The configuration of the worker that a command is about.
+#[derive(Debug, Args)]
+pub(super) struct ConfigFile {
+    /// The configuration, of which `[admin]` and `[parking]` are used. Default: worker.toml; without one, the worker whose
+    /// parking is in this directory
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl ConfigFile {
+    pub fn places(&self) -> Result<Places, Refusal> {
+        let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
+        if self.config.is_none() && !path.exists() && Path::new(PARKING).is_dir() {
+            return Ok(Places {
+                parking: ParkingSettings::File(PARKING.into()),
+                admin: gateway::ADMIN,
+            });
+        }
+        config::load_places(path).map_err(|problems| (CONFIG, problems.to_string()))
+    }
+}

@@ -1,0 +1,106 @@
+//! From a destination as it is written to one that can be called. Its URL is never repeated: it may hold a token.
+
+use hookgate_config::problem::KeyPath;
+use http::Uri;
+
+use super::file::{HttpDestination, Retry};
+use super::reading::Reading;
+use crate::bounds;
+use crate::breaker::{self, Breaker};
+use crate::broker::MOST_HIDDEN;
+use crate::destination::Destination;
+use crate::destination::address::is_local;
+use crate::destination::http::{Http, HttpSettings, Secret};
+
+/// Makes a destination. `at` tells where each key was written.
+pub(super) fn read(
+    written: &HttpDestination,
+    at: impl Fn(&str) -> KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<Destination<Http>> {
+    for (key, wrong) in [
+        ("timeout", bounds::timeout(written.timeout)),
+        (
+            "connect_timeout",
+            bounds::not_zero(&written.connect_timeout),
+        ),
+        ("max_concurrent", bounds::not_zero(&written.max_concurrent)),
+        (
+            "breaker_failures",
+            bounds::not_zero(&written.breaker_failures),
+        ),
+    ] {
+        reading.refuse(at(key), wrong);
+    }
+    let secrets = written.secrets.iter().filter_map(|place| {
+        let value = reading.secret(&at("secrets"), place)?;
+        reading.take(&at("secrets"), Secret::new(value.expose()))
+    });
+    let secrets = secrets.collect();
+    let url = written
+        .url
+        .as_deref()
+        .ok_or("it is missing\nhint: name the URL that events are posted to");
+    let url = reading.take(&at("url"), url.and_then(parse_url))?;
+    if url
+        .authority()
+        .is_some_and(|authority| authority.as_str().contains('@'))
+    {
+        reading.warn(at("url"), "its user name and password are not sent\nhint: let the destination verify the signature");
+    }
+    let is_barred = is_local(&url) && !written.allow_private;
+    let settings = HttpSettings {
+        url,
+        timeout: written.timeout,
+        connect_timeout: written.connect_timeout,
+        max_concurrent: written.max_concurrent,
+        max_per_second: written.max_per_second,
+        allow_private: written.allow_private,
+    };
+    let call = reading.take(&at("url"), Http::new(settings, secrets))?;
+    if is_barred {
+        reading.warn(
+            at("url"),
+            "it names this machine, where no event is sent\nhint: set `allow_private = true`",
+        );
+    }
+    let breaker = Breaker::new(breaker::Limits {
+        failures: written.breaker_failures,
+        rest: written.breaker_rest,
+    });
+    Some(Destination { call, breaker })
+}
+
+pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
+    let url = text.trim().parse::<Uri>().ok();
+    let url = url
+        .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some(""));
+    let url = url.ok_or("it is no URL that begins with http:// or https://\nhint: write it as http://localhost:3000/hooks")?;
+    // A port that cannot be read would be taken for the scheme's own.
+    let authority = url
+        .authority()
+        .map_or("", |authority| authority.as_str().trim_end_matches(':'));
+    if url.port().is_none() && !authority.ends_with(url.host().unwrap_or_default()) {
+        return Err("its port is no number up to 65535");
+    }
+    Ok(url)
+}
+
+/// Warns where the attempts of an event may outlast its receipt, after which they are counted from the start.
+pub(super) fn warn_of_endless_attempts(
+    written: &HttpDestination,
+    retry: &Retry,
+    at: &KeyPath,
+    reading: &mut Reading<'_>,
+) {
+    let waits = retry.most.saturating_mul(retry.attempts.saturating_sub(1));
+    let longest = written
+        .timeout
+        .saturating_mul(retry.attempts)
+        .saturating_add(waits);
+    if longest > MOST_HIDDEN && written.timeout <= MOST_HIDDEN {
+        let what = "an event's attempts may take more than 12 hours: it is received anew then, and they begin again\n\
+            hint: lower `timeout`, `retry.attempts` or `retry.most`";
+        reading.warn(at.then("timeout"), what);
+    }
+}

@@ -1,0 +1,191 @@
+//! A worker without a file of its own: every event of a gateway's queue to one URL.
+//!
+//! Of `hookgate.toml` only the keys that say where the queue is are read. The others are the gateway's to check.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hookgate_config::document::Shape;
+use hookgate_config::problem::{KeyPath, Problems};
+use hookgate_config::secret::{Process, SecretRef};
+use serde::Deserialize;
+
+use super::file::HttpDestination;
+use super::reading::Reading;
+use super::{Loaded, destination};
+use crate::aws::AccessKey;
+use crate::backoff::Backoff;
+use crate::bounds;
+use crate::broker::sqs::QueueSettings;
+use crate::destination::address::{is_local, reached};
+use crate::engine::Limits;
+use crate::route::Route;
+use crate::worker::{PARKING, ParkingSettings, Worker};
+
+/// The destination's name.
+const NAME: &str = "app";
+
+/// The admin listener takes a free port, so that it is in nobody's way.
+pub(crate) const ADMIN: SocketAddr =
+    SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
+
+const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and start the gateway anew:\n\
+    [queue.listen]\naccess_keys.worker = \"file:worker.key\"";
+
+/// The destination as the command line names it.
+pub struct To<'a> {
+    /// The URL.
+    pub url: &'a str,
+    /// The places of the secrets that sign.
+    pub secrets: &'a [String],
+    /// Set to allow private networks. This machine is always allowed.
+    pub allow_private: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Gateway {
+    queue: Queue,
+    aws: Aws,
+}
+
+impl Shape for Gateway {
+    fn is_table(keys: &[&str]) -> bool {
+        matches!(keys, ["queue" | "aws"] | ["queue", "sqs" | "listen"])
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Queue {
+    kind: Kind,
+    sqs: Sqs,
+    listen: Option<Listen>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Kind {
+    #[default]
+    Embedded,
+    Sqs,
+    Memory,
+}
+
+#[derive(Default, Deserialize)]
+struct Sqs {
+    url: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+struct Aws {
+    region: Option<String>,
+    endpoint: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Listen {
+    address: Option<SocketAddr>,
+    tls_certificate: Option<PathBuf>,
+    access_keys: BTreeMap<String, SecretRef>,
+}
+
+/// Reads the gateway's configuration, and makes a worker for its queue.
+pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
+    Reading::load(path, |Gateway { queue, aws }, reading| {
+        let flag = |key: &str| KeyPath::new(&[if key == "secrets" { "--secret" } else { "--to" }]);
+        let written = written(to, &flag("secrets"), reading);
+        let destination = destination::read(&written, flag, reading);
+        let limits = Limits::default();
+        let at = |url: &str| QueueSettings::at(url, limits.visibility);
+        let (queue, dead_letters, key) = match queue.kind {
+            Kind::Embedded => {
+                let (account, key) = listener(queue.listen, reading)?;
+                let [events, dead] =
+                    ["events", "events-dead"].map(|name| at(&format!("{account}/{name}.fifo")));
+                (events, Some(dead), Some(key))
+            }
+            Kind::Sqs => {
+                let key = KeyPath::new(&["queue", "sqs", "url"]);
+                let url = reading.take(
+                    &key,
+                    queue
+                        .sqs
+                        .url
+                        .ok_or("it is missing\nhint: name the queue's URL"),
+                )?;
+                reading.refuse(key, bounds::queue_url(&url));
+                let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
+                (at(&url).with(region, aws.endpoint), None, None)
+            }
+            Kind::Memory => {
+                let what = "a queue in memory cannot be consumed\nhint: leave it out for the embedded queue";
+                reading.error(KeyPath::new(&["queue", "kind"]), what);
+                return None;
+            }
+        };
+        Some(Worker {
+            queue,
+            dead_letters,
+            key,
+            limits,
+            backoff: Backoff::default(),
+            parking: ParkingSettings::File(reading.directory.join(PARKING)),
+            admin: Some(ADMIN),
+            routes: vec![Route::all_to(NAME)],
+            destinations: [(NAME.to_owned(), destination?)].into(),
+        })
+    })
+}
+
+/// Returns the destination as `worker.toml` would have it.
+fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> HttpDestination {
+    let here = std::env::current_dir().unwrap_or_default();
+    let secrets = to.secrets.iter().filter_map(|text| {
+        let place = SecretRef::parse(text).ok_or("it is neither `env:NAME` nor `file:PATH`");
+        Some(reading.take(secret_flag, place)?.below(&here))
+    });
+    HttpDestination {
+        url: Some(to.url.to_owned()),
+        secrets: secrets.collect(),
+        allow_private: to.allow_private
+            || destination::parse_url(to.url).is_ok_and(|url| is_local(&url)),
+        // An application in development is often stopped: its events wait, and come soon after its start.
+        breaker_failures: 2,
+        breaker_rest: Duration::from_secs(2),
+        ..HttpDestination::default()
+    }
+}
+
+/// Returns the URL that the embedded queues' names follow, and the first access key whose secret can be read.
+fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<(String, AccessKey)> {
+    let at = KeyPath::new(&["queue", "listen"]);
+    let missing = format!(
+        "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
+    );
+    let listen = reading.take(&at, listen.ok_or(missing))?;
+    let address = listen.address.unwrap_or(([127, 0, 0, 1], 9324).into());
+    if address.port() == 0 {
+        reading.error(
+            at.then("address"),
+            "with port 0 only the gateway knows where it listens\nhint: name a port, such as 9324",
+        );
+    }
+    let (at, keys) = (at.then("access_keys"), &listen.access_keys);
+    let readable = keys
+        .iter()
+        .find(|(_, place)| place.below(reading.directory).read(&Process).is_ok());
+    let none = "no key's secret can be read\n\
+        hint: `hookgate queue keys new` makes one; that of `env:NAME` must be set for the worker too";
+    let (id, place) = reading.take(&at, readable.ok_or(none))?;
+    let key = reading.access_key(&at.then(id), id, place)?;
+    let scheme = if listen.tls_certificate.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    Some((format!("{scheme}://{}/000000000000", reached(address)), key))
+}

@@ -1,0 +1,165 @@
+//! The library's entry: a queue and one handler.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::aws::AccessKey;
+use crate::backoff::Backoff;
+use crate::bounds;
+use crate::breaker::{self, Breaker};
+use crate::broker::sqs::QueueSettings;
+use crate::destination::Destination;
+use crate::destination::handler::{Handler, Webhook};
+use crate::engine::Limits;
+use crate::outcome::Failure;
+use crate::route::Route;
+use crate::signals::Signals;
+use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
+
+/// The handler's name in metrics and parking records.
+const HANDLER: &str = "handler";
+
+/// A consumer of one queue. Change its fields before it runs.
+///
+/// ```no_run
+/// # use std::sync::{Arc, atomic::{AtomicUsize, Ordering}};
+/// # async fn example(queue_url: &str) -> anyhow::Result<()> {
+/// let mut consumer = hookgate_consumer::Consumer::new(queue_url);
+/// consumer.limits.max_in_flight = 500;
+/// let bytes = Arc::new(AtomicUsize::new(0));
+/// let running = tokio::spawn(consumer.run(move |event| {
+///     let bytes = Arc::clone(&bytes);
+///     async move {
+///         bytes.fetch_add(event.body.len(), Ordering::Relaxed);
+///         Ok(())
+///     }
+/// }));
+/// # Ok(running.await??) }
+/// ```
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Consumer {
+    /// The queue's URL.
+    pub url: String,
+    /// The URL of its dead-letter queue, whose messages are brought into the parking. Default: they stay there.
+    pub dead_letters: Option<String>,
+    /// The region. Default: the one in the URL, else `AWS_REGION`, else `us-east-1`.
+    pub region: Option<String>,
+    /// The access key. Default: the environment's credentials.
+    pub key: Option<AccessKey>,
+    /// The time after which a handler is dropped, as a transient failure. Default 15 minutes, at most 12 hours.
+    pub timeout: Duration,
+    /// The bounds on what is held at once.
+    pub limits: Limits,
+    /// The attempts and the waits between them.
+    pub backoff: Backoff,
+    /// The failures in a row after which the handler is left alone.
+    pub breaker: breaker::Limits,
+    /// The place where what failed is kept. Default: the directory `parking`.
+    pub parking: ParkingSettings,
+    /// The address for health, metrics and the commands of `hookgate-worker`. Default: no listener.
+    pub admin: Option<SocketAddr>,
+}
+
+impl Consumer {
+    /// Makes a consumer of the queue at this URL, with the defaults of `worker.toml`.
+    pub fn new(url: &str) -> Self {
+        Self {
+            url: url.to_owned(),
+            dead_letters: None,
+            region: QueueSettings::ambient_region(url),
+            key: None,
+            timeout: Duration::from_mins(15),
+            limits: Limits::default(),
+            backoff: Backoff::default(),
+            breaker: breaker::Limits::default(),
+            parking: ParkingSettings::File(PARKING.into()),
+            admin: None,
+        }
+    }
+
+    /// Handles events until SIGTERM or SIGINT, then finishes or gives back what is at work.
+    pub async fn run<H, F>(self, handler: H) -> Result<(), StartError>
+    where
+        H: Fn(Webhook) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), Failure>> + Send,
+    {
+        let mut signals = Signals::new().map_err(StartError::Signals)?;
+        self.run_until(handler, signals.next()).await
+    }
+
+    /// Handles events until `shutdown` ends, then finishes or gives back what is at work.
+    pub async fn run_until<H, F>(
+        self,
+        handler: H,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), StartError>
+    where
+        H: Fn(Webhook) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), Failure>> + Send,
+    {
+        self.check()?;
+        let queue = |url: &str| {
+            QueueSettings::at(url, self.limits.visibility).with(self.region.clone(), None)
+        };
+        let destination = Destination {
+            call: Handler {
+                handle: handler,
+                within: self.timeout,
+            },
+            breaker: Breaker::new(self.breaker),
+        };
+        let worker = Worker {
+            queue: queue(&self.url),
+            dead_letters: self.dead_letters.as_deref().map(queue),
+            key: self.key,
+            limits: self.limits,
+            backoff: self.backoff,
+            parking: self.parking,
+            admin: self.admin,
+            routes: vec![Route::all_to(HANDLER)],
+            destinations: [(HANDLER.to_owned(), destination)].into(),
+        };
+        let stop = CancellationToken::new();
+        let mut running = Box::pin(worker.run(stop.clone(), drop));
+        tokio::select! {
+            ended = &mut running => return ended,
+            () = shutdown => stop.cancel(),
+        }
+        running.await
+    }
+
+    fn check(&self) -> Result<(), StartError> {
+        let own = [
+            ("url", bounds::queue_url(&self.url)),
+            (
+                "dead_letters",
+                self.dead_letters.as_deref().and_then(bounds::queue_url),
+            ),
+            ("timeout", bounds::timeout(self.timeout)),
+            ("attempts", bounds::not_zero(&self.backoff.attempts)),
+        ];
+        let mut all = own.into_iter().chain(bounds::limits(&self.limits));
+        all.find_map(|(key, wrong)| Some(StartError::Setting(key, wrong?)))
+            .map_or(Ok(()), Err)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_handler_of_more_than_12_hours_is_refused() {
+        let mut consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
+        consumer.timeout = Duration::from_hours(13);
+        let refused = consumer.run_until(|_| async { Ok(()) }, async {}).await;
+        let said = refused.unwrap_err().to_string();
+        assert!(
+            said.starts_with("timeout: no message stays hidden for more than 12 hours"),
+            "{said}"
+        );
+    }
+}

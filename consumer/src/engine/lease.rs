@@ -1,0 +1,163 @@
+//! The hold on the messages of one key from one pull: extended by heartbeats, ended by deleting or giving back.
+//!
+//! It is lost when the queue refuses a receipt, and also when the visibility runs out with no word from the queue.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::broker::{Broker, BrokerError, MOST_HIDDEN, REST, Receipt};
+use crate::event::Event;
+use crate::work::Hold;
+
+/// The distance kept from [`MOST_HIDDEN`], which the queue counts by its own clock.
+const MARGIN: Duration = Duration::from_secs(10);
+
+/// The time after which a heartbeat without an answer is sent again.
+const SILENCE: Duration = Duration::from_secs(10);
+
+struct State {
+    /// The end of the visibility.
+    until: Instant,
+    /// The number of messages whose deletion was asked for.
+    finished: usize,
+    /// The number of those that are certainly deleted.
+    deleted: usize,
+}
+
+/// The receipts of a key's messages, in their order.
+pub(super) struct Lease<B> {
+    broker: Arc<B>,
+    receipts: Vec<Receipt>,
+    visibility: Duration,
+    state: Mutex<State>,
+    /// Cancelled when the lease is lost or the worker stops.
+    over: CancellationToken,
+}
+
+impl<B: Broker> Lease<B> {
+    pub fn new(
+        broker: Arc<B>,
+        receipts: Vec<Receipt>,
+        since: Instant,
+        visibility: Duration,
+        stop: &CancellationToken,
+    ) -> Arc<Self> {
+        let state = State {
+            until: since + visibility,
+            finished: 0,
+            deleted: 0,
+        };
+        Arc::new(Self {
+            broker,
+            receipts,
+            visibility,
+            state: Mutex::new(state),
+            over: stop.child_token(),
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn is_held(&self) -> bool {
+        Instant::now() < self.state().until
+    }
+
+    fn lose(&self) {
+        self.state().until = Instant::now();
+        self.over.cancel();
+    }
+
+    /// Extends the visibility at each third of it, until the lease is lost.
+    pub async fn keep(self: Arc<Self>) {
+        let mut until = self.state().until;
+        let last = until - self.visibility + MOST_HIDDEN - MARGIN;
+        while until < last {
+            sleep_until(until - self.visibility * 2 / 3).await;
+            if !self.is_held() {
+                return self.lose();
+            }
+            let now = Instant::now();
+            let hidden = self.visibility.min(last - now);
+            let extended = timeout_at(until.min(now + SILENCE), self.extend(hidden)).await;
+            match extended.unwrap_or_else(|_| Err(BrokerError::Unavailable("no answer".into()))) {
+                Ok(()) if self.is_held() => {
+                    until = now + hidden;
+                    self.state().until = until;
+                }
+                Ok(()) | Err(BrokerError::Lost(_)) => return self.lose(),
+                Err(BrokerError::Unavailable(error)) => {
+                    tracing::warn!(error, "a receipt could not be extended yet");
+                    sleep_until(until.min(now + self.rest())).await;
+                }
+            }
+        }
+        sleep_until(until).await;
+        self.lose();
+    }
+
+    fn rest(&self) -> Duration {
+        REST.min(self.visibility / 10)
+    }
+
+    async fn extend(&self, hidden: Duration) -> Result<(), BrokerError> {
+        let deleted = self.state().deleted;
+        let each = (deleted..self.receipts.len()).map(|n| async move {
+            match self.broker.hide(&self.receipts[n], hidden).await {
+                // Its deletion overtook the heartbeat.
+                Err(BrokerError::Lost(_)) if n < self.state().finished => Ok(()),
+                extended => extended,
+            }
+        });
+        try_join_all(each).await.map(drop)
+    }
+
+    /// Deletes the first message that is left, which is this event's. Returns `false` where the lease is lost before that.
+    pub async fn acknowledge(&self, event: &Event) -> bool {
+        let receipt = &self.receipts[self.state().deleted];
+        self.state().finished += 1;
+        while self.is_held() {
+            match self.broker.delete(receipt).await {
+                Ok(()) => {
+                    self.state().deleted += 1;
+                    return true;
+                }
+                Err(BrokerError::Lost(_)) => self.lose(),
+                Err(error) => {
+                    tracing::warn!(%error, id = event.id(), "a message could not be deleted yet");
+                    sleep(self.rest()).await;
+                }
+            }
+        }
+        false
+    }
+
+    /// Makes the messages that are left visible at once, in order.
+    pub async fn give_back(&self) {
+        if !self.is_held() {
+            return;
+        }
+        let deleted = self.state().deleted;
+        for receipt in &self.receipts[deleted..] {
+            if let Err(error) = self.broker.hide(receipt, Duration::ZERO).await {
+                tracing::debug!(%error, "a message could not be given back: it comes when its time is over");
+                return;
+            }
+        }
+    }
+}
+
+impl<B: Broker> Hold for Lease<B> {
+    fn over(&self) -> &CancellationToken {
+        &self.over
+    }
+
+    fn lasts(&self) -> bool {
+        self.is_held() && !self.over.is_cancelled()
+    }
+}

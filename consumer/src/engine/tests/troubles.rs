@@ -1,0 +1,173 @@
+//! Slow and silent queues, lost receipts, outages and stops, on a clock that the tests own.
+
+use super::*;
+
+const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+impl Rig {
+    /// Makes one with so many keys of so many events each.
+    fn filled(keys: u64, each: u64) -> Self {
+        let rig = Self::new();
+        for n in 0..keys * each {
+            let key = n / each;
+            rig.queue
+                .send(sample(&key.to_string(), &format!("{key}.{}", n % each), n));
+        }
+        rig
+    }
+
+    /// Runs while the story goes on, then stops. Returns how long stopping took.
+    async fn during(&self, story: impl AsyncFnOnce(&Work<Effects, FileParking>)) -> Duration {
+        let engine = self.engine();
+        let ((), stopped) = tokio::join!(engine.run(), async {
+            story(&engine.work).await;
+            self.stop.cancel();
+            Instant::now()
+        });
+        stopped.elapsed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
+    let rig = Rig::filled(1, 3);
+    rig.queue.state().loses_receipts = true;
+    rig.during(async |_| sleep(seconds(5)).await).await;
+    assert_eq!(rig.effects.seen(), ["0.0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibility() {
+    let rig = Rig::filled(1, 2);
+    rig.queue.state().latency = seconds(999);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(70)),
+    };
+    rig.effects.fail("0.0", later, 1);
+    rig.during(async |work| {
+        sleep(seconds(90)).await;
+        assert!(work.telemetry.encode().contains("receipts_lost_total 1"));
+    })
+    .await;
+    assert!(
+        rig.effects.seen().is_empty(),
+        "another worker may have them"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
+    let mut rig = Rig::filled(1, 2);
+    rig.effects.slow = seconds(10);
+    rig.during(async |_| {
+        sleep(seconds(1)).await;
+        let expired = std::mem::take(&mut rig.queue.state().in_flight);
+        for event in expired.into_values() {
+            rig.queue.send(event);
+        }
+        sleep(seconds(40)).await;
+    })
+    .await;
+    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+    assert!(rig.queue.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
+    let mut rig = Rig::filled(5, 10);
+    (rig.queue.state().latency, rig.effects.slow) = (seconds(8), seconds(15));
+    rig.during(async |_| sleep(seconds(151)).await).await;
+    assert!(rig.queue.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
+    let (queue, began) = (Memory::default(), Instant::now());
+    let visibility = Duration::from_hours(9);
+    let lease = Lease::new(
+        Arc::new(queue.clone()),
+        vec!["r".into()],
+        began,
+        visibility,
+        &CancellationToken::new(),
+    );
+    Arc::clone(&lease).keep().await;
+    assert_eq!(queue.state().hidden, [seconds(9 * 3600 - 10)]);
+    assert_eq!(began.elapsed(), seconds(12 * 3600 - 10));
+    assert!(!lease.is_held() && lease.over().is_cancelled());
+}
+
+#[tokio::test]
+async fn a_panic_parks_its_key_and_others_go_on() {
+    let rig = Rig::filled(1, 1);
+    rig.queue.send(sample("p", "panic", 7));
+    rig.until(async || rig.queue.is_empty()).await;
+    let parked = parking::first(&*rig.parking, "p").await.unwrap().unwrap();
+    assert_eq!(parked.failed.unwrap().error, "the handler panicked: a bug");
+    assert_eq!(rig.effects.seen(), ["0.0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
+    let rig = Rig::filled(1, 2);
+    rig.effects.fail(
+        "0.0",
+        Failure::Unavailable {
+            reason: "503".into(),
+            after: None,
+        },
+        20,
+    );
+    rig.during(async |_| sleep(seconds(100)).await).await;
+    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
+    let mut rig = Rig::filled(30, 1);
+    rig.effects.pace = Some(Arc::new(Pace::new(1, 0)));
+    for key in 0..30 {
+        rig.effects
+            .fail(&format!("{key}.0"), Failure::transient("500"), 9);
+    }
+    rig.during(async |work| {
+        sleep(seconds(4)).await;
+        assert!(
+            work.telemetry
+                .encode()
+                .contains("result=\"transient\"} 3\n")
+        );
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
+    for (pace, at_once, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
+        let mut rig = Rig::filled(50, 1);
+        (rig.effects.pace, rig.effects.slow) = (Some(Arc::new(pace)), Duration::from_millis(800));
+        let stopping = rig
+            .during(async |_| sleep(Duration::from_millis(3_500)).await)
+            .await;
+        assert!(stopping < seconds(1), "{stopping:?}");
+        assert_eq!(rig.effects.at_work.lock().unwrap().1, at_once);
+        assert_eq!(
+            (rig.effects.seen().len(), rig.queue.state().waiting.len()),
+            (done, 50 - done)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_ends_in_time_and_gives_back_what_it_cut_off() {
+    for (latency, given_back) in [(0, 3), (999, 0)] {
+        let mut rig = Rig::filled(1, 3);
+        (rig.queue.state().latency, rig.effects.slow) = (seconds(latency), seconds(999));
+        let stopping = rig.during(async |_| sleep(seconds(1)).await).await;
+        assert!((30..=32).contains(&stopping.as_secs()), "{stopping:?}");
+        assert_eq!(rig.queue.state().waiting.len(), given_back);
+    }
+}

@@ -1,0 +1,144 @@
+//! A worker put together: queue, parking, admin listener and engine. The program and the library both start here.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::admin::Admin;
+use crate::aws::AccessKey;
+use crate::backoff::Backoff;
+use crate::broker::sqs::{QueueSettings, Sqs};
+use crate::destination::{Deliver, Destinations};
+use crate::engine::{Engine, Limits};
+use crate::parking::dynamodb::{DynamoParking, TableSettings};
+use crate::parking::file::FileParking;
+use crate::parking::{Parking, ParkingError};
+use crate::route::Route;
+use crate::work::Work;
+
+/// The file in the parking's directory by which commands find the admin listener of the worker that has it open.
+pub(crate) const ADMIN_FILE: &str = "admin-address";
+
+/// The place where what failed is kept.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ParkingSettings {
+    /// In a file of this directory.
+    File(PathBuf),
+    /// In a table.
+    Table(TableSettings),
+}
+
+/// The default directory of the parking.
+pub(crate) const PARKING: &str = "parking";
+
+/// The reason why a worker cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A setting is out of its bounds.
+    #[error("{0}: {1}")]
+    Setting(&'static str, &'static str),
+    /// The parking cannot be opened.
+    #[error(transparent)]
+    Parking(#[from] ParkingError),
+    /// The admin listener cannot be opened.
+    #[error("cannot listen on {0}: {1}\nhint: choose another `admin.listen`")]
+    Listen(SocketAddr, io::Error),
+    /// Signals cannot be received.
+    #[error("cannot wait for signals: {0}")]
+    Signals(io::Error),
+}
+
+/// All that a worker is made of.
+pub struct Worker<D> {
+    /// The queue.
+    pub queue: QueueSettings,
+    /// Its dead-letter queue.
+    pub dead_letters: Option<QueueSettings>,
+    /// The access key for both; `None` takes the environment's credentials.
+    pub key: Option<AccessKey>,
+    /// The bounds on what is held at once.
+    pub limits: Limits,
+    /// The attempts and the waits between them.
+    pub backoff: Backoff,
+    /// The place where what failed is kept.
+    pub parking: ParkingSettings,
+    /// The address for health, metrics and commands.
+    pub admin: Option<SocketAddr>,
+    /// The routes.
+    pub routes: Vec<Route>,
+    /// The destinations.
+    pub destinations: Destinations<D>,
+}
+
+impl<D: Deliver> Worker<D> {
+    /// Works until `stop` is cancelled, then drains. `listens` is told the admin listener's address.
+    pub async fn run(
+        self,
+        stop: CancellationToken,
+        listens: impl FnOnce(SocketAddr),
+    ) -> Result<(), StartError> {
+        match self.parking.clone() {
+            ParkingSettings::File(directory) => {
+                let parking = FileParking::open(&directory)?;
+                let listens = |at: SocketAddr| {
+                    if let Err(error) = std::fs::write(directory.join(ADMIN_FILE), at.to_string()) {
+                        tracing::warn!(%error, "the admin listener's address cannot be noted");
+                    }
+                    listens(at);
+                };
+                // The parking stays locked until the note is removed, or that could be the next worker's.
+                let ran = Box::pin(self.run_with(parking.clone(), stop, listens)).await;
+                let _ = std::fs::remove_file(directory.join(ADMIN_FILE));
+                ran
+            }
+            ParkingSettings::Table(table) => {
+                let parking = Box::pin(DynamoParking::new(table)).await;
+                Box::pin(self.run_with(parking, stop, listens)).await
+            }
+        }
+    }
+
+    async fn run_with(
+        self,
+        parking: impl Parking,
+        stop: CancellationToken,
+        listens: impl FnOnce(SocketAddr),
+    ) -> Result<(), StartError> {
+        let broker = Sqs::new(self.queue, self.key.clone()).await;
+        let dead = match self.dead_letters {
+            Some(queue) => Some(Sqs::new(queue, self.key).await),
+            None => None,
+        };
+        let work = Work {
+            destinations: self.destinations,
+            routes: self.routes,
+            parking: Arc::new(parking),
+            backoff: self.backoff,
+            telemetry: Arc::default(),
+            stop,
+        };
+        let engine = Engine::new(broker, dead, work, self.limits);
+        let mut served = None;
+        if let Some(at) = self.admin {
+            let refused = |error| StartError::Listen(at, error);
+            let listener = TcpListener::bind(at).await.map_err(refused)?;
+            listens(listener.local_addr().map_err(refused)?);
+            let admin = Admin {
+                work: engine.work(),
+            };
+            served = Some(AbortOnDropHandle::new(tokio::spawn(admin.serve(listener))));
+        }
+        engine.run().await;
+        if let Some(served) = served {
+            // It shares the parking, which is free for the next worker only after this.
+            served.abort();
+            let _ = served.await;
+        }
+        Ok(())
+    }
+}

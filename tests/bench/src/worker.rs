@@ -1,0 +1,228 @@
+//! The worker on the embedded queue: its speed beside a plain loop of the SDK, and its memory before a slow destination.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+use std::convert::Infallible;
+use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use hookgate_consumer::Consumer;
+use hookgate_consumer::aws::AccessKey;
+use hookgate_consumer::worker::ParkingSettings;
+use http_body_util::BodyExt as _;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use crate::queue::{Queue, Result, SECRET, memory};
+
+const TURN: u32 = 10_000;
+const TURNS: u32 = 7;
+
+/// The program, and a destination in this process.
+struct Worker {
+    process: Child,
+    admin: SocketAddr,
+    /// A permit for each call of the destination.
+    calls: Arc<Semaphore>,
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+async fn destination(listener: TcpListener, calls: Arc<Semaphore>, takes: Duration) {
+    while let Ok((stream, _)) = listener.accept().await {
+        let calls = Arc::clone(&calls);
+        let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
+            let calls = Arc::clone(&calls);
+            async move {
+                let _ = request.collect().await;
+                if !takes.is_zero() {
+                    sleep(takes).await;
+                }
+                calls.add_permits(1);
+                Ok::<_, Infallible>(http::Response::new(String::new()))
+            }
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+    }
+}
+
+impl Worker {
+    async fn start(program: &str, queue: &Queue, takes: Duration, more: &str) -> Result<Self> {
+        let (listener, calls) = (
+            TcpListener::bind("127.0.0.1:0").await?,
+            Arc::new(Semaphore::new(0)),
+        );
+        let (url, to) = (&queue.url, listener.local_addr()?);
+        tokio::spawn(destination(listener, Arc::clone(&calls), takes));
+        let config = queue.directory.path().join("worker.toml");
+        let text = format!(
+            "queue.url = '{url}'\nqueue.access_key = 'ladder'\nqueue.secret = 'env:SECRET'\n\
+             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\ndestinations.a.url = 'http://{to}'\n\
+             destinations.a.allow_private = true\ndestinations.a.secrets = ['env:SECRET']\n{more}"
+        );
+        std::fs::write(&config, text)?;
+        let mut command = Command::new(program);
+        command
+            .args(["run", "--config"])
+            .arg(config)
+            .envs([("SECRET", SECRET), ("HOOKGATE_LOG", "error")]);
+        let (mut process, mut ready) = (command.stdout(Stdio::piped()).spawn()?, String::new());
+        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
+        let admin = ready
+            .trim()
+            .trim_start_matches("ready: admin http://")
+            .parse()?;
+        Ok(Self {
+            process,
+            admin,
+            calls,
+        })
+    }
+
+    async fn called(&self, times: u32) -> Result<()> {
+        timeout(Duration::from_mins(10), self.calls.acquire_many(times))
+            .await??
+            .forget();
+        Ok(())
+    }
+
+    async fn metric(&self, name: &str) -> Result<u32> {
+        let (_, page) = hookgate::http::client::get(self.admin, "/metrics").await?;
+        let name = format!("hookgate_worker_{name} ");
+        let value = str::from_utf8(&page)?
+            .lines()
+            .find_map(|line| line.strip_prefix(&name));
+        Ok(value.ok_or("no such metric")?.parse()?)
+    }
+
+    async fn idle(&self) -> Result<()> {
+        while self.metric("in_flight").await? > 0 {
+            sleep(Duration::from_millis(2)).await;
+        }
+        Ok(())
+    }
+}
+
+/// A way to empty a queue.
+#[derive(Debug, Clone, Copy)]
+enum Way<'a> {
+    /// So many clients that receive 10 and delete them in one call.
+    Loop(u32),
+    /// A handler that does nothing.
+    Library,
+    /// This program, posting signed requests.
+    Program(&'a str),
+}
+
+impl Way<'_> {
+    async fn empty(self, queue: &Queue) -> Result<Duration> {
+        match self {
+            Self::Loop(clients) => queue.consume(TURN, clients).await,
+            Self::Library => {
+                let mut consumer = Consumer::new(&queue.url);
+                consumer.key = Some(AccessKey {
+                    id: "ladder".into(),
+                    secret: SECRET.to_owned().into(),
+                });
+                consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
+                let (calls, began) = (Arc::new(Semaphore::new(0)), Instant::now());
+                let all = Arc::clone(&calls).acquire_many_owned(TURN);
+                let handler = move |_| {
+                    calls.add_permits(1);
+                    async { Ok(()) }
+                };
+                consumer
+                    .run_until(handler, async { drop(all.await) })
+                    .await?;
+                Ok(began.elapsed())
+            }
+            Self::Program(program) => {
+                let (worker, began) = (
+                    Worker::start(program, queue, Duration::ZERO, "").await?,
+                    Instant::now(),
+                );
+                worker.called(TURN).await?;
+                worker.idle().await?;
+                Ok(began.elapsed())
+            }
+        }
+    }
+}
+
+/// Lets each way empty a fresh queue, by turns, and prints the medians.
+#[tokio::main]
+pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
+    let mut ways = vec![Way::Loop(1), Way::Loop(8), Way::Library];
+    ways.extend(workers.iter().copied().map(Way::Program));
+    println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
+    for keys in [TURN, 100] {
+        let mut times = vec![Vec::new(); ways.len()];
+        for turn in 1..=TURNS {
+            eprintln!("turn {turn} of {TURNS}");
+            for (way, times) in ways.iter().zip(&mut times) {
+                let queue = Queue::start(gateway, TURN, keys).await?;
+                times.push(way.empty(&queue).await?);
+                queue.expect_empty().await?;
+            }
+        }
+        let rates = times
+            .into_iter()
+            .map(|times| f64::from(TURN) / crate::median(times).as_secs_f64());
+        let rates: Vec<_> = rates.collect();
+        for (way, rate) in ways.iter().zip(&rates) {
+            println!(
+                "| {keys} | {way:?} | {rate:.0} | {:.2} | {:.2} |",
+                rate / rates[0],
+                rate / rates[1]
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Empties a deep queue into a destination of 1 s. An event waits 4 s for its turn, so its 3 s of visibility need heartbeats.
+#[tokio::main]
+pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
+    let queue = Queue::start(gateway, depth / 10 * 10, u32::MAX).await?;
+    let more = "queue.visibility = '3s'\nqueue.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
+    let worker = Worker::start(program, &queue, Duration::from_secs(1), more).await?;
+    println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
+    for tenth in 1..=10 {
+        worker.called(depth / 10).await?;
+        let (held, lost) = (
+            worker.metric("in_flight").await?,
+            worker.metric("receipts_lost_total").await?,
+        );
+        println!(
+            "| {} | {} | {held} | {lost} |",
+            depth / 10 * tenth,
+            memory(&worker.process)?
+        );
+    }
+    worker.idle().await?;
+    queue.expect_empty().await?;
+    match (
+        worker.metric("receipts_lost_total").await?,
+        worker.calls.available_permits(),
+    ) {
+        (0, 0) => Ok(()),
+        (lost, repeated) => {
+            Err(format!("{lost} receipts were lost, {repeated} calls repeated").into())
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! `check`, `health`, `run --to`, signals, and exit codes.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use super::*;
+use crate::consume::ENVIRONMENT;
+
+#[tokio::test]
+async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() {
+    let site = Site::new("").await;
+    let checked = worker::run(site.path(), &["check"]).await.expect("it runs");
+    assert!(checked.status.success(), "{checked:?}");
+    std::fs::write(
+        site.path().join("access.key"),
+        "another-secret-of-the-tests",
+    )
+    .expect("a file");
+    let refused = worker::run(site.path(), &["check"]).await.expect("it runs");
+    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert_eq!(refused.status.code(), Some(78));
+    assert!(
+        said.contains("SignatureDoesNotMatch") && said.contains("hint:"),
+        "{said}"
+    );
+    std::fs::write(site.path().join("worker.toml"), "[queue]\nurl = 1\n").expect("a file");
+    let refused = worker::run(site.path(), &["run"]).await.expect("it runs");
+    assert_eq!(refused.status.code(), Some(78));
+    let none = worker::run(site.path(), &["parked", "drop"])
+        .await
+        .expect("it runs");
+    assert_eq!(none.status.code(), Some(1), "no key is named");
+}
+
+#[tokio::test]
+async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
+    let site = Site::new("").await;
+    let asked = || worker::run(site.path(), &["health"]);
+    let none = asked().await.expect("it runs");
+    assert_eq!(none.status.code(), Some(1));
+    let said = String::from_utf8_lossy(&none.stderr).into_owned();
+    assert!(
+        said.contains("does not answer") && said.contains("hint:"),
+        "{said}"
+    );
+    let worker = site.worker("").await;
+    until("it lives", || async {
+        let told = asked().await.expect("it runs");
+        told.status.success() && told.stdout == b"ok\n"
+    })
+    .await;
+    std::fs::remove_file(site.path().join("access.key")).expect("a file");
+    let config = std::fs::read_to_string(site.path().join("worker.toml")).expect("a file");
+    let mut command = worker::command(site.path());
+    command.args(["health", "--config", "env:WORKER_CONFIG"]);
+    let told = command.env("WORKER_CONFIG", config).output().await;
+    assert_eq!(told.expect("it runs").stdout, b"ok\n");
+    assert!(worker.terminate().await.expect("it ends").success());
+}
+
+#[tokio::test]
+async fn check_compares_the_queues_count_of_receives() {
+    for (consumed, count) in [
+        (Consumed::start("").await, 5),
+        (Consumed::at_stand_in("").await, 3),
+    ] {
+        let site = Site::beside(consumed, Parking::File).await;
+        let told = said(site.path(), "check", 0).await;
+        let expected =
+            format!("worker.toml:2: warning: queue: a message is dead after {count} receives");
+        assert!(told.contains(&expected), "{told}");
+    }
+    let site = Site::new("[queue.embedded]\nmax_receives = 100\n").await;
+    assert_eq!(said(site.path(), "check", 0).await, "ok\n");
+    site.configure("dead_letters", "#");
+    assert!(
+        said(site.path(), "check", 0)
+            .await
+            .contains("its dead letters are not brought into the parking")
+    );
+}
+
+#[tokio::test]
+async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_json() {
+    let site = Site::new("").await;
+    let (worker, began) = (site.worker("").await, Instant::now());
+    until("it is ready", || async {
+        page(&worker, "/readyz").await == "ready\n"
+    })
+    .await;
+    assert!(began.elapsed() < Duration::from_secs(15));
+    assert!(
+        page(&worker, "/metrics")
+            .await
+            .contains("circuit_open{destination=\"effects\"} 0")
+    );
+    assert!(worker.terminate().await.unwrap().success());
+    let lines: Vec<Value> = site
+        .log()
+        .lines()
+        .map(|line| line.parse().unwrap())
+        .collect();
+    assert_eq!(lines.last().unwrap()["fields"]["message"], "stopped");
+}
+
+#[tokio::test]
+async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
+    let embedded = Consumed::start("").await;
+    let address = format!("address = \"{}", embedded.queue());
+    replace(
+        &embedded.directory.path().join("hookgate.toml"),
+        "address = \"127.0.0.1:0",
+        &address,
+    );
+    for consumed in [embedded, Consumed::at_stand_in("").await] {
+        let site = Site::beside(consumed, Parking::File).await;
+        let (here, url) = (
+            site.consumed.directory.path(),
+            site.url.replace("127.0.0.1", "localhost"),
+        );
+        site.destination.refuse(&format!("{SOURCE}a1"), 404);
+        site.consumed.accept(&["a0", "a1", "a2"]).await;
+        let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
+            .await
+            .unwrap();
+        site.emptied().await;
+        assert!(
+            said(here, "parked list", 0)
+                .await
+                .contains("a1  app  404 Not Found")
+        );
+        site.destination.heal();
+        said(here, "parked retry --all", 0).await;
+        until("all have their effect", || async {
+            site.effects_of("a") == numbered("a", 3)
+        })
+        .await;
+        assert!(worker.terminate().await.unwrap().success());
+        let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
+        assert!(log.contains("delivered id=\"a0\""), "{log}");
+        assert!(
+            said(here, "destinations list", 1)
+                .await
+                .contains("no worker")
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_missing_file_or_section_is_named() {
+    let (directory, run) = (world::directory(), "run --to http://localhost:1/");
+    let here = directory.path();
+    assert!(
+        said(here, "run", 78)
+            .await
+            .contains("`--to URL` needs none")
+    );
+    assert!(
+        said(here, run, 78)
+            .await
+            .contains("there is no hookgate.toml here")
+    );
+    std::fs::write(here.join("hookgate.toml"), world::head()).unwrap();
+    assert!(
+        said(here, run, 78)
+            .await
+            .contains("[queue.listen] is missing")
+    );
+}
+
+#[tokio::test]
+async fn a_second_signal_ends_a_drain_and_the_event_stays_in_the_queue() {
+    let site = Site::new("").await;
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    site.configure(
+        &site.url,
+        &format!("http://{}", silent.local_addr().unwrap()),
+    );
+    site.consumed.accept(&["a0"]).await;
+    let worker = site.worker("").await;
+    let _call = tokio::time::timeout(world::DEADLINE, silent.accept())
+        .await
+        .unwrap();
+    worker.signal(Signal::INT).unwrap();
+    site.logs("stopping").await;
+    assert_eq!(worker.terminate().await.unwrap().code(), Some(1));
+    assert_eq!(site.consumed.gateway.events().await.unwrap().len(), 1);
+}

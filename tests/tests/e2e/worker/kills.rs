@@ -1,0 +1,117 @@
+//! SIGKILL at each fail point of a delivery, amid 1,000 events, on both queues; and a worker that stalls beside another.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use hookgate_consumer::failpoint;
+use rustix::process::Signal;
+use tokio::task::JoinSet;
+
+use super::*;
+
+const KEYS: usize = 20;
+const OF_EACH: usize = 50;
+
+/// Each place, and how often the worker passes it alive.
+const PLACES: [(&str, usize); 5] = [
+    (failpoint::AFTER_RECEIVE, 30),
+    (failpoint::BEFORE_EFFECT, 300),
+    (failpoint::AFTER_EFFECT, 300),
+    (failpoint::BEFORE_ACKNOWLEDGE, 300),
+    (failpoint::AFTER_ACKNOWLEDGE, 300),
+];
+
+/// Expects every event of a key in order, and at most one of them twice in a row. Returns the number of repeats.
+fn repeats(site: &Site, key: &str, count: usize) -> usize {
+    let (mut called, key) = (site.destination.called(), format!("{SOURCE}{key}"));
+    called.retain(|event| event.starts_with(&key));
+    let calls = called.len();
+    called.dedup();
+    assert_eq!(called, numbered(&key, count), "{}", site.log());
+    assert!(calls <= count + 1, "{key}: {calls} calls");
+    calls - count
+}
+
+async fn killed_everywhere(consumed: Consumed) {
+    let site = Arc::new(Site::beside(consumed, Parking::File).await);
+    site.configure("\"3s\"", "\"6s\"");
+    for (place, passes) in PLACES {
+        let keys = (0..KEYS).map(|n| format!("{place}-{n}-"));
+        let senders = keys.clone().map(|key| {
+            let site = Arc::clone(&site);
+            async move {
+                for id in numbered(&key, OF_EACH) {
+                    while site.consumed.deliver(&id, &key).await >= 409 {}
+                }
+            }
+        });
+        let sent = senders.collect::<JoinSet<_>>().join_all();
+        tokio::time::timeout(4 * world::DEADLINE, sent)
+            .await
+            .expect("all are accepted");
+        let before = site.destination.calls();
+        let doomed = RefCell::new(site.worker(&format!("{place}={passes}*off->return")).await);
+        until(place, || async { doomed.borrow_mut().has_ended() }).await;
+        assert!(
+            (1..KEYS * OF_EACH).contains(&(site.destination.calls() - before)),
+            "{place}"
+        );
+        let worker = site.worker("").await;
+        for calls in (0..=KEYS * OF_EACH).step_by(100) {
+            until("more effects", || async {
+                site.destination.calls() >= before + calls
+            })
+            .await;
+        }
+        site.emptied().await;
+        worker.terminate().await.expect("it ends");
+        let repeated: usize = keys.map(|key| repeats(&site, &key, OF_EACH)).sum();
+        let must_repeat = [failpoint::AFTER_EFFECT, failpoint::BEFORE_ACKNOWLEDGE].contains(&place);
+        assert!(repeated > 0 || !must_repeat, "{place}");
+    }
+}
+
+#[tokio::test]
+async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_the_embedded_queue() {
+    killed_everywhere(Consumed::start("").await).await;
+}
+
+#[tokio::test]
+async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_sqs() {
+    let consumed = Consumed::at_stand_in("").await;
+    // The count that infra/ sets for a worker.
+    let queue = consumed.consumer();
+    let policy = serde_json::json!({ "deadLetterTargetArn": queue.dead().arn().await, "maxReceiveCount": 100 });
+    let set = queue.sqs.set_queue_attributes().queue_url(queue.url);
+    set.attributes("RedrivePolicy".into(), policy.to_string())
+        .send()
+        .await
+        .unwrap();
+    killed_everywhere(consumed).await;
+}
+
+#[tokio::test]
+async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhile() {
+    let site = Site::new("").await;
+    site.configure("allow_private", "max_per_second = 1\nallow_private");
+    site.consumed.accept(&["a0", "a1", "a2", "a3"]).await;
+    let stalled = site.worker("").await;
+    until("the first effect", || async {
+        site.destination.calls() > 0
+    })
+    .await;
+    stalled.signal(Signal::STOP).unwrap();
+    site.configure(&stalled.admin.to_string(), "127.0.0.1:0");
+    site.configure("[retry]", "[parking]\npath = 'second'\n[retry]");
+    let _second = site.worker("").await;
+    site.emptied().await;
+    stalled.signal(Signal::CONT).unwrap();
+    site.logs("it comes again").await;
+    // Time for one more attempt at its rate.
+    tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
+    until("it holds nothing", || async {
+        page(&stalled, "/metrics").await.contains("in_flight 0")
+    })
+    .await;
+    repeats(&site, "a", 4);
+}
