@@ -74,6 +74,7 @@ lint: setup ## Check format, lints, licences, bans and sources
 	@tests/budget.sh
 	@tests/words.sh
 	@tests/messages.sh
+	@python3 infra/tests/names.py
 	@. tests/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
 	cargo deny --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/Cargo.toml --config deny.toml --workspace check licenses bans sources

@@ -152,7 +152,7 @@ worker_keys = {
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
     "destinations": keys_of("HttpDestination", shapes),
-    "routes": keys_of("Route", "consumer/src/route.rs"),
+    "routes": keys_of("Route", shapes),
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)
 worker_variables = text("infra/modules/worker/variables.tf")
@@ -169,7 +169,10 @@ for field in ["destinations", "routes", "queue", "retry", "thresholds"]:
     if fields(field, worker_variables) != within("worker", field, text("infra/variables.tf")):
         problems.append(f"infra/variables.tf: `worker.{field}` has other fields than in modules/worker")
 # The variable that says what is logged.
-if f'name = "{re.search(r"""try_from_env[(]"(.*?)"[)]""", text("consumer/src/main.rs")).group(1)}"' not in text("infra/modules/worker/main.tf"):
+sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
+worker_code = "".join(file.read_text() for file in sources_of_worker)
+log_variable = re.search(r'try_from_env[(]"(.*?)"[)]', worker_code)
+if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
 
 # Actions: each has its call in the code.
@@ -190,19 +193,17 @@ for service, names in calls.items():
     if allowed != names:
         problems.append(f"{service}: the actions allowed and those called differ: {sorted(allowed ^ names)}")
 
-# The worker's. A transaction is allowed by what is in it.
+# The worker's. A transaction or a batch is allowed by what is in it.
 worker_calls = {
     "dynamodb": {"DeleteItem", "GetItem", "PutItem", "Query", "UpdateItem"},
     "sqs": {"ChangeMessageVisibility", "DeleteMessage", "GetQueueAttributes", "ReceiveMessage"},
 }
-sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
-code = "".join(file.read_text() for file in sources_of_worker)
-made = set(re.findall(r"\bclient\s*\.(\w+)\(\)", code))
+made = {call.removesuffix("_batch") for call in re.findall(r"\b(?:client|sqs)\s*\.(\w+)\(\)", worker_code)}
 # The client that calls destinations.
 made -= {"clone"}
 if "transact_write_items" in made:
     made -= {"transact_write_items"}
-    made |= {f"{part}_item" if part != "condition_check" else "condition_check_item" for part in re.findall(r"\bitem\.(put|update|delete|condition_check)\(", code)}
+    made |= {f"{part}_item" if part != "condition_check" else "condition_check_item" for part in re.findall(r"\bitem\.(put|update|delete|condition_check)\(", worker_code)}
 known = {re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower() for names in worker_calls.values() for name in names}
 if made != known:
     problems.append(f"the calls in the worker's code and the actions allowed differ: {sorted(made ^ known)}")
