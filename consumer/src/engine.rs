@@ -12,13 +12,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::broker::{Broker, BrokerError, Pulled, REST, Receipt};
+use crate::broker::{Broker, Pulled, REST, Receipt};
 use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::Parking;
@@ -142,23 +141,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Returns messages, and a moment from which on they are certainly hidden for one visibility.
     async fn pull(&self, max: usize) -> (Vec<Pulled>, Instant) {
-        let (mut since, visibility) = (Instant::now(), self.limits.visibility);
-        let confirmed = async {
-            let pulled = self.broker.pull(max).await?;
-            // A late answer may be fresh from a long poll, or may have lain in the socket while its messages went to
-            // another worker. Only the queue knows.
-            if since.elapsed() > visibility / 2 {
-                since = Instant::now();
-                try_join_all(
-                    pulled
-                        .iter()
-                        .map(|one| self.broker.hide(&one.receipt, visibility)),
-                )
-                .await?;
-            }
-            Ok::<_, BrokerError>(pulled)
-        };
-        let pulled = confirmed.await;
+        let since = Instant::now();
+        let pulled = self.broker.pull(max).await;
         self.work.telemetry.pulled(pulled.is_ok());
         if let Err(error) = &pulled {
             tracing::warn!(%error, "no messages could be pulled");
@@ -190,15 +174,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let before = keys.latest.insert(key.clone(), end.clone());
             keys.tasks.spawn(async move {
                 let _end = end.drop_guard();
+                engine.cut.run_until_cancelled(lease.confirm()).await;
                 // A task of its own, so that a handler that blocks its thread does not stop them.
                 let heartbeats = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&lease).keep()));
                 if let Some(before) = before {
                     before.cancelled().await;
                 }
-                engine
-                    .cut
-                    .run_until_cancelled(Box::pin(engine.in_order(events, &lease)))
-                    .await;
+                Box::pin(engine.in_order(events, &lease)).await;
                 drop(heartbeats);
                 lease.give_back().await;
                 key
@@ -211,13 +193,15 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         for held in events {
             let (work, event) = (&self.work, &held.event);
             let ended = match lease.lasts() {
-                true => work.event(event, lease).await.ok(),
+                true => self.cut.run_until_cancelled(work.event(event, lease)).await,
                 false => None,
             };
-            if let Some(ended) = ended {
+            if let Some(Ok(ended)) = ended {
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
-                let is_deleted = lease.acknowledge(event).await;
+                let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
+                let is_deleted = deletion.await == Some(true);
                 failpoint::here(failpoint::AFTER_ACKNOWLEDGE);
+                // Also after the cut: without the note, an event that is not deleted has its effect again.
                 work.note(event, ended, is_deleted).await;
                 if is_deleted {
                     continue;

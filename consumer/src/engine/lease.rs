@@ -73,6 +73,26 @@ impl<B: Broker> Lease<B> {
         self.over.cancel();
     }
 
+    /// Renews the lease where its pull was answered late, trying for one visibility. Such an answer may be fresh from a
+    /// long poll, or may have lain in the socket while its messages went to another worker. Only the queue knows.
+    pub async fn confirm(&self) {
+        let now = Instant::now();
+        if self.state().until >= now + self.visibility / 2 {
+            return;
+        }
+        let deadline = now + self.visibility;
+        loop {
+            match self.heartbeat(self.visibility, deadline).await {
+                Ok(until) => {
+                    self.state().until = until;
+                    return;
+                }
+                Err(BrokerError::Unavailable(_)) if Instant::now() < deadline => {}
+                Err(_) => return self.lose(),
+            }
+        }
+    }
+
     /// Extends the visibility at each third of it, until the lease is lost.
     pub async fn keep(self: Arc<Self>) {
         let mut until = self.state().until;
@@ -82,23 +102,30 @@ impl<B: Broker> Lease<B> {
             if !self.is_held() {
                 return self.lose();
             }
-            let now = Instant::now();
-            let hidden = self.visibility.min(last - now);
-            let extended = timeout_at(until.min(now + SILENCE), self.extend(hidden)).await;
-            match extended.unwrap_or_else(|_| Err(BrokerError::Unavailable("no answer".into()))) {
-                Ok(()) if self.is_held() => {
-                    until = now + hidden;
+            let hidden = self.visibility.min(last - Instant::now());
+            match self.heartbeat(hidden, until).await {
+                Ok(extended) if self.is_held() => {
+                    until = extended;
                     self.state().until = until;
                 }
-                Ok(()) | Err(BrokerError::Lost(_)) => return self.lose(),
-                Err(BrokerError::Unavailable(error)) => {
-                    tracing::warn!(error, "a receipt could not be extended yet");
-                    sleep_until(until.min(now + self.rest())).await;
-                }
+                Ok(_) | Err(BrokerError::Lost(_)) => return self.lose(),
+                Err(BrokerError::Unavailable(_)) => {}
             }
         }
         sleep_until(until).await;
         self.lose();
+    }
+
+    /// Asks once for more time, and returns the visibility's new end. Rests after a failure that may pass.
+    async fn heartbeat(&self, hidden: Duration, deadline: Instant) -> Result<Instant, BrokerError> {
+        let now = Instant::now();
+        let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
+        let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no answer".into())));
+        if let Err(BrokerError::Unavailable(error)) = &answer {
+            tracing::warn!(error, "a receipt could not be extended yet");
+            sleep_until(deadline.min(now + self.rest())).await;
+        }
+        answer.map(|()| now + hidden)
     }
 
     fn rest(&self) -> Duration {

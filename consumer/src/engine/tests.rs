@@ -36,7 +36,19 @@ struct QueueState {
     loses_receipts: bool,
     /// The time that hiding takes.
     latency: Duration,
+    /// The answers to the next calls that hide or delete, by receipt.
+    refusals: BTreeMap<&'static str, Vec<BrokerError>>,
     most_in_flight: usize,
+}
+
+impl QueueState {
+    fn accept(&mut self, receipt: &str) -> Result<(), BrokerError> {
+        if self.loses_receipts {
+            return Err(BrokerError::Lost("over".into()));
+        }
+        let refusal = self.refusals.get_mut(receipt).and_then(Vec::pop);
+        refusal.map_or(Ok(()), Err)
+    }
 }
 
 #[derive(Clone, Default)]
@@ -98,9 +110,7 @@ impl Broker for Memory {
         sleep(latency).await;
         let mut state = self.state();
         state.hidden.push(hidden);
-        if state.loses_receipts {
-            return Err(BrokerError::Lost("over".into()));
-        }
+        state.accept(receipt)?;
         if hidden.is_zero()
             && let Some(event) = state.in_flight.remove(receipt)
         {
@@ -114,9 +124,7 @@ impl Broker for Memory {
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
         let mut state = self.state();
-        if state.loses_receipts {
-            return Err(BrokerError::Lost("over".into()));
-        }
+        state.accept(receipt)?;
         let deleted = state.in_flight.remove(receipt);
         drop(state);
         self.0.changed.notify_waiters();

@@ -6,6 +6,20 @@ const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
+fn throttled(times: usize) -> Vec<BrokerError> {
+    vec![BrokerError::Unavailable("throttled".into()); times]
+}
+
+impl Memory {
+    /// Lets the visibility of all messages run out.
+    fn expire(&self) {
+        let expired = std::mem::take(&mut self.state().in_flight);
+        for event in expired.into_values() {
+            self.send(event);
+        }
+    }
+}
+
 impl Rig {
     /// Makes one with so many keys of so many events each.
     fn filled(keys: u64, each: u64) -> Self {
@@ -64,10 +78,7 @@ async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
     rig.effects.slow = seconds(10);
     rig.during(async |_| {
         sleep(seconds(1)).await;
-        let expired = std::mem::take(&mut rig.queue.state().in_flight);
-        for event in expired.into_values() {
-            rig.queue.send(event);
-        }
+        rig.queue.expire();
         sleep(seconds(40)).await;
     })
     .await;
@@ -170,4 +181,36 @@ async fn a_drain_ends_in_time_and_gives_back_what_it_cut_off() {
         assert!((30..=32).contains(&stopping.as_secs()), "{stopping:?}");
         assert_eq!(rig.queue.state().waiting.len(), given_back);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_whose_deletion_a_drain_cut_off_is_not_delivered_again() {
+    let mut rig = Rig::filled(1, 2);
+    rig.queue.state().refusals.insert("1", throttled(999));
+    rig.during(async |_| sleep(seconds(1)).await).await;
+    rig.queue.expire();
+    rig.stop = CancellationToken::new();
+    rig.during(async |_| sleep(seconds(1)).await).await;
+    assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
+    assert!(rig.queue.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_pull_gives_up_only_the_keys_that_the_queue_does_not_confirm() {
+    let rig = Rig::new();
+    rig.queue.state().refusals = BTreeMap::from([
+        ("2", vec![BrokerError::Lost("over".into())]),
+        ("3", throttled(2)),
+        ("4", throttled(999)),
+    ]);
+    rig.during(async |work| {
+        sleep(seconds(70)).await;
+        for (n, key) in (1..).zip(["fresh", "lost", "throttled", "unanswered"]) {
+            rig.queue.send(sample(key, key, n));
+        }
+        sleep(seconds(70)).await;
+        assert_eq!(rig.effects.seen(), ["fresh", "throttled"]);
+        assert!(work.telemetry.encode().contains("receipts_lost_total 2"));
+    })
+    .await;
 }
