@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, Response, StatusCode};
+use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -115,6 +115,8 @@ pub async fn run(directory: &Path, arguments: &[&str]) -> io::Result<Output> {
 struct Reached {
     /// Calls that it answered with 2xx, in order: idempotency key, and event as `SOURCE ID`.
     calls: Vec<(String, String)>,
+    /// The latest request that came whole.
+    latest: Option<(HeaderMap, Bytes)>,
     /// What it refuses, and how.
     refuses: BTreeMap<String, u16>,
 }
@@ -157,7 +159,12 @@ impl Destination {
         let event = format!("{} {}", header("ce-source"), header("ce-id"));
         let key = header("idempotency-key");
         // A call that is cut before it is whole has no effect.
-        let is_whole = request.into_body().collect().await.is_ok();
+        let (head, body) = request.into_parts();
+        let body = body.collect().await;
+        let is_whole = body.is_ok();
+        if let Ok(body) = body {
+            self.reached().latest = Some((head.headers, body.to_bytes()));
+        }
         let status = self.judge(key, event, is_whole);
         let mut answer = Response::new(Full::default());
         *answer.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
@@ -182,6 +189,11 @@ impl Destination {
     /// Refuses nothing any more.
     pub fn heal(&self) {
         self.reached().refuses.clear();
+    }
+
+    /// Returns headers and body of the latest request.
+    pub fn latest(&self) -> Option<(HeaderMap, Bytes)> {
+        self.reached().latest.clone()
     }
 
     /// Returns how often it was called with success, repeated calls included.

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use data_encoding::BASE64;
+use ring::hmac;
 use rustix::process::Signal;
 
 use super::*;
@@ -104,8 +106,8 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
     assert_eq!(lines.last().unwrap()["fields"]["message"], "stopped");
 }
 
-#[tokio::test]
-async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
+/// Starts a gateway whose `hookgate.toml` says where its embedded queue listens.
+async fn with_its_port_written() -> Consumed {
     let embedded = Consumed::start("").await;
     let address = format!("address = \"{}", embedded.queue());
     replace(
@@ -113,7 +115,15 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
         "address = \"127.0.0.1:0",
         &address,
     );
-    for consumed in [embedded, Consumed::at_stand_in("").await] {
+    embedded
+}
+
+#[tokio::test]
+async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
+    for consumed in [
+        with_its_port_written().await,
+        Consumed::at_stand_in("").await,
+    ] {
         let site = Site::beside(consumed, Parking::File).await;
         let (here, url) = (
             site.consumed.directory.path(),
@@ -145,6 +155,45 @@ async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_wo
                 .contains("no worker")
         );
     }
+}
+
+#[tokio::test]
+async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_unquoted() {
+    let (new, old) = (
+        "the-new-secret-of-the-tests",
+        "\u{feff}the-old-secret-of-the-tests",
+    );
+    let site = Site::beside(with_its_port_written().await, Parking::File).await;
+    let here = site.consumed.directory.path();
+    let told = said(here, &format!("run --to {} --secret {new}", site.url), 78).await;
+    assert!(told.contains("`env:NAME`") && !told.contains(new), "{told}");
+
+    std::fs::write(here.join("old.key"), format!("{old}\r\n")).unwrap();
+    site.consumed.accept(&["a0"]).await;
+    let arguments = [
+        "--to",
+        &site.url,
+        "--secret=env:NEW",
+        "--secret=file:old.key",
+    ];
+    let environment = [ENVIRONMENT.as_slice(), &[("NEW", new)]].concat();
+    let worker = Worker::start_with(here, &arguments, &environment).await;
+    let _worker = worker.unwrap();
+    site.emptied().await;
+
+    let (headers, body) = site.destination.latest().unwrap();
+    let [id, at] = ["webhook-id", "webhook-timestamp"].map(|name| headers[name].as_bytes());
+    let signed = [id, at, &body].join(&b'.');
+    let expected = [new, old].map(|secret| {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+        format!("v1,{}", BASE64.encode(hmac::sign(&key, &signed).as_ref()))
+    });
+    assert_eq!(headers["webhook-signature"], expected.join(" "));
+    let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
+    assert!(
+        log.contains("old.key is odd: it begins with a byte order mark"),
+        "{log}"
+    );
 }
 
 #[tokio::test]
