@@ -32,6 +32,7 @@ fn report(loaded: Result<Loaded, Problems>) -> String {
 fn a_short_file_is_enough_however_it_is_saved() {
     for text in [
         GOOD.to_owned(),
+        GOOD.replace('\n', "\r"),
         format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
     ] {
         let Loaded {
@@ -45,6 +46,26 @@ fn a_short_file_is_enough_however_it_is_saved() {
         );
         assert_eq!(settings.limits.max_in_flight, 100);
         assert!(settings.destinations.contains_key("orders"));
+    }
+}
+
+#[test]
+fn a_pasted_character_that_breaks_a_line_is_named() {
+    for (line, cause) in [
+        ("source =\u{a0}\"orders\"", "special space (U+00A0)"),
+        ("source\u{a0}= \"orders\"", "special space (U+00A0)"),
+        ("source = \"orders\"\u{202f}", "special space (U+202F)"),
+        (
+            "\u{200b}source = \"orders\"",
+            "invisible character (U+200B)",
+        ),
+        ("source = “orders”", "typographic quote (U+201C)"),
+    ] {
+        let told = report(loaded(&GOOD.replace("source = \"orders\"", line), &[]));
+        assert!(
+            told.contains(":10: error") && told.contains(cause),
+            "{line}: {told}"
+        );
     }
 }
 

@@ -16,6 +16,9 @@ use crate::secret::Surroundings;
 /// The most mistakes that are told of one file: each costs one more reading.
 const MAX_MISTAKES: usize = 50;
 
+/// The characters after a syntax error among which its cause is looked for.
+const NEAR: usize = 200;
+
 /// A file's shape. Every key has a default, which stands in for a value that is wrong.
 pub trait Shape: DeserializeOwned + Default {
     /// Returns whether a list in this place is refused because a table belongs there.
@@ -38,8 +41,12 @@ impl Document {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
             Some(name) => problem::set(name, surroundings.variable(name), problems),
             None => problem::readable(surroundings.file(file), problems),
-        };
-        Self::parse(&text?, problems)
+        }?;
+        match text.contains('\n') {
+            true => Self::parse(&text, problems),
+            // TOML knows no lines that end in a carriage return alone.
+            false => Self::parse(&text.replace('\r', "\n"), problems),
+        }
     }
 
     fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
@@ -53,7 +60,7 @@ impl Document {
         for error in &errors {
             let twice = document.twice(error, text, &lines);
             is_toml &= twice.is_some();
-            problems.add(twice.unwrap_or_else(|| syntax_error(error, &lines)));
+            problems.add(twice.unwrap_or_else(|| syntax_error(error, text, &lines)));
         }
         // What stands twice is no reason not to read the rest.
         if !is_toml {
@@ -197,15 +204,37 @@ impl LineIndex {
     }
 }
 
-fn syntax_error(error: &Error, lines: &LineIndex) -> Problem {
+fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
     // "nothing" is what may follow where something else does.
     let message = error.message().trim_end_matches(", expected nothing");
     let what = format!("it is not TOML: {message}");
     let problem = Problem::error(KeyPath::default(), what);
-    match error.span() {
-        Some(span) => problem.at(lines.line(span.start)),
+    let Some(span) = error.span() else {
+        return problem;
+    };
+    let problem = problem.at(lines.line(span.start));
+    let rest = text.get(span.start..).unwrap_or_default().chars();
+    match rest.take(NEAR).take_while(|c| *c != '\n').find_map(pasted) {
+        Some(hint) => problem.hint(hint),
         None => problem,
     }
+}
+
+/// Returns the hint for a character that comes with text from a web page and looks like valid TOML.
+fn pasted(character: char) -> Option<String> {
+    let (what, cure) = match character {
+        '‘'..='‟' => ("a typographic quote", "type a plain \" instead"),
+        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
+            ("an invisible character", "delete it")
+        }
+        c if c.is_whitespace() && !c.is_ascii() => (
+            "a no-break or other special space",
+            "type a plain space instead",
+        ),
+        _ => return None,
+    };
+    let code = u32::from(character);
+    Some(format!("this line has {what} (U+{code:04X}): {cure}"))
 }
 
 /// Returns what the file says where it can be understood, and the defaults elsewhere.
