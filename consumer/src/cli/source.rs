@@ -70,7 +70,14 @@ pub(super) struct ConfigFile {
 impl ConfigFile {
     pub fn places(&self) -> Result<Places, Refusal> {
         let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
-        if self.config.is_none() && !path.exists() && Path::new(PARKING).is_dir() {
+        if self.config.is_none() && !path.exists() {
+            if !Path::new(PARKING).is_dir() {
+                let what = format!(
+                    "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
+                     hint: run this in the directory where the worker was started; `--config` names its configuration"
+                );
+                return Err((CONFIG, what));
+            }
             return Ok(Places {
                 parking: ParkingSettings::File(PARKING.into()),
                 admin: gateway::ADMIN,

@@ -211,6 +211,13 @@ async fn a_missing_file_or_section_is_named() {
             .contains("there is no hookgate.toml here")
     );
     std::fs::write(here.join("hookgate.toml"), world::head()).unwrap();
+    for command in ["parked show", "replay --all", "destinations list"] {
+        let told = said(here, command, 78).await;
+        assert!(
+            told.contains("nor a worker's parking/ here\nhint: run this in"),
+            "{told}"
+        );
+    }
     assert!(
         said(here, run, 78)
             .await
