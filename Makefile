@@ -18,10 +18,10 @@ setup: ## Install what the build needs beyond cargo (says what it does; harmless
 backends: ## Install the servers that tests run against: redis-server, and a stand-in for AWS
 	@tests/setup.sh
 
-build: setup ## Build the gateway and the demo (one development build serves demo and tests)
+build: setup ## Build gateway, worker and demo (one development build serves demo and tests)
 	@# The gateway's last crates leave a core idle: what every plugin stands on is built meanwhile.
 	@cargo build $(CARGO_FLAGS) --quiet --release --target wasm32-unknown-unknown --manifest-path plugins/Cargo.toml -p wit-bindgen & \
-		tests/timed.sh "the gateway" "5 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins \
+		tests/timed.sh "gateway and worker" "5 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins \
 		&& wait $$! || { kill $$! 2>/dev/null; exit 1; }
 
 plugins: build ## Build the plugins into target/plugins, and put their presets beside them
@@ -31,7 +31,7 @@ plugins: build ## Build the plugins into target/plugins, and put their presets b
 languages: plugins ## Build, test and measure the plugins in JavaScript and Python
 	@plugins/languages/build.sh
 
-demo: build ## Deliver real webhooks to the real gateway on this machine, kill it, and show what happened
+demo: build ## Bring real webhooks through gateway and worker to their effect, over two kills and a poison event
 	@tests/timed.sh "the demo's plugins" "10 seconds" \
 		sh -c 'for name in $(DEMO); do $(HOOKGATE) plugin build "plugins/$$name" --out $(TARGET)/plugins || exit; done'
 	$(TARGET)/debug/demo $(DEMO)

@@ -122,15 +122,22 @@ pub async fn run(directory: &Path, arguments: &[&str]) -> io::Result<Output> {
     command(directory).args(arguments).output().await
 }
 
+/// A destination's check of a body: the reason to refuse it, if any.
+pub type Objection = fn(&[u8]) -> Option<&'static str>;
+
 /// What reached a destination.
 #[derive(Default)]
 struct Reached {
-    /// Calls that it answered with 2xx, in order: idempotency key, and event as `SOURCE ID`.
+    /// Calls that it took, in order: idempotency key, and event as `SOURCE ID`.
     calls: Vec<(String, String)>,
     /// The latest request that came whole.
     latest: Option<(HeaderMap, Bytes)>,
     /// What it refuses, and how.
     refuses: BTreeMap<String, u16>,
+    /// Which bodies it refuses with 422.
+    objection: Option<Objection>,
+    /// The number of calls after which it answers none.
+    silent_after: Option<usize>,
 }
 
 /// A destination in this process.
@@ -172,25 +179,36 @@ impl Destination {
         let key = header("idempotency-key");
         // A call that is cut before it is whole has no effect.
         let (head, body) = request.into_parts();
-        let body = body.collect().await;
-        let is_whole = body.is_ok();
-        if let Ok(body) = body {
-            self.reached().latest = Some((head.headers, body.to_bytes()));
-        }
-        let status = self.judge(key, event, is_whole);
-        let mut answer = Response::new(Full::default());
+        let whole = body.collect().await.ok();
+        let whole = whole.map(|body| (head.headers, body.to_bytes()));
+        let Some((status, reason)) = self.judge(key, event, whole) else {
+            return std::future::pending().await;
+        };
+        let mut answer = Response::new(Full::from(reason));
         *answer.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
         answer
     }
 
-    fn judge(&self, key: String, event: String, is_whole: bool) -> u16 {
+    /// Notes a call. Returns the answer's status and body, or `None` if the call stays unanswered.
+    fn judge(
+        &self,
+        key: String,
+        event: String,
+        whole: Option<(HeaderMap, Bytes)>,
+    ) -> Option<(u16, &'static str)> {
         let mut reached = self.reached();
-        let refused = reached.refuses.get(&event).copied();
-        let refused = refused.or((!is_whole).then_some(400));
-        if refused.is_none() {
-            reached.calls.push((key, event));
+        let Some((headers, body)) = whole else {
+            return Some((400, ""));
+        };
+        let reason = reached.objection.and_then(|objection| objection(&body));
+        reached.latest = Some((headers, body));
+        let refused = reached.refuses.get(&event).map(|status| (*status, ""));
+        if let Some(refusal) = refused.or(reason.map(|reason| (422, reason))) {
+            return Some(refusal);
         }
-        refused.unwrap_or(200)
+        reached.calls.push((key, event));
+        let answered = reached.silent_after.unwrap_or(usize::MAX);
+        (reached.calls.len() <= answered).then_some((200, ""))
     }
 
     /// Refuses an event, as `SOURCE ID`, with this status from now on.
@@ -198,9 +216,21 @@ impl Destination {
         self.reached().refuses.insert(id.to_owned(), status);
     }
 
+    /// Refuses the bodies that a check objects to, with 422 and the check's reason.
+    pub fn object(&self, objection: Objection) {
+        self.reached().objection = Some(objection);
+    }
+
     /// Refuses nothing any more.
     pub fn heal(&self) {
-        self.reached().refuses.clear();
+        let mut reached = self.reached();
+        reached.refuses.clear();
+        reached.objection = None;
+    }
+
+    /// Leaves the calls after so many unanswered, though they have their effect. `None` has new calls answered again.
+    pub fn fall_silent_after(&self, calls: Option<usize>) {
+        self.reached().silent_after = calls;
     }
 
     /// Returns headers and body of the latest request.

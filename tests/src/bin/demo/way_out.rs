@@ -1,143 +1,189 @@
-//! The second half of the demo: the real worker takes every event from the queue to a destination, is killed on the way,
-//! meets an event that its destination refuses, and brings that key in order once it is repaired.
+//! From the queue to an effect: the worker takes every event to a shop and is killed on the way. The shop refuses one
+//! order, whose key waits until the shop is repaired and the key is replayed.
+//!
+//! The shop does what any destination should: it takes each `Idempotency-Key` once.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use hookgate_tests::gateway::Gateway;
+use hookgate_tests::provider::Connection;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
+use tokio::time::timeout;
 
-use super::{Book, Failure, say};
+use crate::book::{Book, say};
+use crate::effects::{Count, Keys};
+use crate::site::{self, TOTAL, TOTAL_AS_TEXT, now, order};
+use crate::storm::{POISON, POISONED};
+use crate::{Failure, PATIENCE, until};
 
-/// The worker's access key, and what it signs with.
-pub const ACCESS_SECRET: &str = "an access secret that only this demo knows";
+/// Takes all events of the queue to their effect, and counts the effects.
+pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Result<Count, Failure> {
+    let mut promised = by_key(&gateway.events().await?);
+    let shop = Destination::default();
+    shop.object(total_is_text);
+    site::configure_worker(directory, gateway, shop.listen().await?)?;
+    let worker = kill_the_worker(book, gateway, directory, &shop).await?;
 
-/// How often what is waited for is looked at, and how many times.
-const POLL: Duration = Duration::from_millis(20);
-const LOOKS: usize = 6_000;
+    let key = key_of(POISONED);
+    say(&format!(
+        "\na poison event: the shop refuses {POISON}, whose total is {TOTAL_AS_TEXT}"
+    ));
+    for customer in [POISONED, "ben"] {
+        let id = format!("{customer}-late");
+        let delivery = order(&id, customer, TOTAL, now());
+        let answer = Connection::to(gateway.ingress).deliver(&delivery).await?;
+        book.row(&format!("one more order of {customer}"), &answer, &[202]);
+        promised
+            .entry(key_of(customer))
+            .or_default()
+            .push(event_of(&id));
+    }
+    emptied(gateway).await?;
+    operate(directory, "parked list").await?;
+    check_parking(book, directory, &shop, &promised).await?;
 
-fn text<'a>(event: &'a Value, name: &str) -> &'a str {
-    event["attributes"][name].as_str().unwrap_or_default()
+    say("\nthe shop is repaired: it takes such totals now");
+    shop.heal();
+    operate(directory, &format!("replay --key {key}")).await?;
+    book.check(
+        "nothing is parked any more",
+        parked(directory).await?.is_empty(),
+    );
+    worker.terminate().await?;
+    Ok(Count::of(&shop.effects(), &promised))
 }
 
-/// Events by their key, each by what its destination knows it by, in the order of the queue.
-fn by_key(events: &[Value]) -> BTreeMap<String, Vec<String>> {
-    let mut keys: BTreeMap<String, Vec<String>> = BTreeMap::new();
+/// Objects to an order whose total is no number: the shop's fault before its repair.
+fn total_is_text(body: &[u8]) -> Option<&'static str> {
+    let order: Value = serde_json::from_slice(body).ok()?;
+    let is_refused = order["customer"].is_string() && order["total"].is_string();
+    is_refused.then_some("total is no number")
+}
+
+/// Kills a worker at the worst moment, between effects and their answers. Returns the next, which has emptied the queue.
+async fn kill_the_worker(
+    book: &mut Book,
+    gateway: &Gateway,
+    directory: &Path,
+    shop: &Destination,
+) -> Result<Worker, Failure> {
+    let answered = book.promised / 3;
+    shop.fall_silent_after(Some(answered));
+    let first = Worker::start(directory, &[]).await?;
+    until("a third of the effects", async || {
+        Ok(shop.calls() > answered)
+    })
+    .await?;
+    first.kill().await?;
+    let before = shop.effects().len();
+    shop.fall_silent_after(None);
+    say(&format!(
+        "\nSIGKILL of the worker after {before} effects at a shop, before the last of them were answered"
+    ));
+    let second = Worker::start(directory, &[]).await?;
+    emptied(gateway).await?;
+    let again = shop.calls() - shop.effects().len();
+    book.check(
+        &format!("the next worker called again ({again}), and the shop knew each call by its Idempotency-Key"),
+        again > 0,
+    );
+    Ok(second)
+}
+
+/// Checks that the poison event and all later ones of its key are parked, and that all others had their effect.
+async fn check_parking(
+    book: &mut Book,
+    directory: &Path,
+    shop: &Destination,
+    promised: &Keys,
+) -> Result<(), Failure> {
+    let (key, poison, mut due) = (key_of(POISONED), event_of(POISON), promised.clone());
+    let events = due.entry(key.clone()).or_default();
+    let place = events.iter().position(|event| *event == poison);
+    let waiting = events
+        .split_off(place.ok_or("the poison event was not in the queue")?)
+        .len();
+    let is_parked = match &parked(directory).await?[..] {
+        [only] => only["key"] == key && only["first"] == POISON && only["events"] == waiting,
+        _ => false,
+    };
+    book.check(
+        &format!(
+            "{POISON} and the {} later orders of {POISONED} wait, and nothing else does",
+            waiting - 1
+        ),
+        is_parked,
+    );
+    let count = Count::of(&shop.effects(), &due);
+    book.check(
+        &format!(
+            "the other {} keys went on: {} effects so far",
+            due.len() - 1,
+            count.effects
+        ),
+        count.is_exact(),
+    );
+    Ok(())
+}
+
+fn key_of(customer: &str) -> String {
+    format!("acme.orders.{customer}")
+}
+
+fn event_of(order: &str) -> String {
+    format!("/acme/orders {order}")
+}
+
+fn by_key(events: &[Value]) -> Keys {
+    let mut keys = Keys::new();
     for event in events {
+        let text = |name: &str| event["attributes"][name].as_str().unwrap_or_default();
         let key = event["group_id"].as_str().unwrap_or_default().to_owned();
-        let id = format!("{} {}", text(event, "ce-source"), text(event, "ce-id"));
-        keys.entry(key).or_default().push(id);
+        keys.entry(key)
+            .or_default()
+            .push(format!("{} {}", text("ce-source"), text("ce-id")));
     }
     keys
 }
 
-/// Returns the key with the most events, and the one of them that is refused.
-fn poison(keys: &BTreeMap<String, Vec<String>>) -> Option<(&String, &String)> {
-    let (key, ids) = keys.iter().max_by_key(|(_, ids)| ids.len())?;
-    Some((key, ids.get(ids.len() / 3)?))
-}
-
-fn configure(directory: &Path, gateway: &Gateway, destination: &str) -> Result<(), Failure> {
-    let queue = gateway
-        .queue
-        .ok_or("the gateway listens for no consumers")?;
-    let admin = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    let config = format!(
-        "[queue]\nurl = \"http://{queue}/000000000000/events.fifo\"\naccess_key = \"worker\"\n\
-         secret = \"file:access.key\"\nvisibility = \"3s\"\n\n[admin]\nlisten = \"{admin}\"\n\n\
-         [destinations.effects]\nurl = \"http://{destination}/\"\nsecrets = [\"file:access.key\"]\n\
-         allow_private = true\n\n[[routes]]\nto = [\"effects\"]\n"
-    );
-    std::fs::write(directory.join("worker.toml"), config)?;
-    std::fs::write(directory.join("access.key"), ACCESS_SECRET)?;
-    Ok(())
-}
-
-/// Waits until something holds. An error names what did not come about.
-async fn until<F: Future<Output = Result<bool, Failure>>>(
-    what: &str,
-    mut holds: impl FnMut() -> F,
-) -> Result<(), Failure> {
-    for _ in 0..LOOKS {
-        if holds().await? {
-            return Ok(());
-        }
-        tokio::time::sleep(POLL).await;
-    }
-    Err(format!("this did not come about: {what}").into())
-}
-
-async fn parked(directory: &Path, arguments: &[&str]) -> Result<Value, Failure> {
-    let output = worker::run(directory, &[&["parked"], arguments].concat()).await?;
-    if !output.status.success() {
-        return Err(String::from_utf8_lossy(&output.stderr).into_owned().into());
-    }
-    Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
-}
-
-/// Takes all events of the queue to their effect.
-pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Result<(), Failure> {
-    let events = gateway.events().await?;
-    let keys = by_key(&events);
-    let (poison_key, poison) = poison(&keys).ok_or("the queue is empty")?;
-    let destination = Destination::default();
-    let at = destination.listen().await?.to_string();
-    destination.refuse(poison, 422);
-    configure(directory, gateway, &at)?;
-
-    let first = Worker::start(directory, &[]).await?;
-    let third = events.len() / 3;
-    until("a third of the effects", || async {
-        Ok(destination.calls() >= third)
-    })
-    .await?;
-    let before = destination.effects().len();
-    first.kill().await?;
-    let second = Worker::start(directory, &[]).await?;
-    until("an empty queue", || async {
+async fn emptied(gateway: &Gateway) -> Result<(), Failure> {
+    until("an empty queue", async || {
         Ok(gateway.events().await?.is_empty())
     })
-    .await?;
-    say(&format!(
-        "\nthe way out: worker and destination\n  SIGKILL of the worker after {before} effects, {} more after it; \
-         {} of the calls were repeated",
-        destination.effects().len() - before,
-        destination.calls() - destination.effects().len()
-    ));
-    let listed = parked(directory, &["list", "--json"]).await?;
-    let waiting = listed["keys"][0]["events"].as_u64().unwrap_or_default();
-    say(&format!(
-        "  the destination refuses {poison:.40}: its key is parked with {waiting} events, {} other keys went on",
-        keys.len() - 1
-    ));
-    let is_parked = listed["keys"][0]["key"] == poison_key.as_str();
-    book.check(
-        "the refused event's key waits, and no other does",
-        is_parked,
-    );
+    .await
+}
 
-    destination.heal();
-    parked(directory, &["retry", "--key", poison_key]).await?;
-    until("an empty parking", || async {
-        Ok(parked(directory, &["list", "--json"]).await?["keys"] == Value::Array(Vec::new()))
-    })
-    .await?;
-    say("  repaired, and retried in order (`hookgate-worker parked retry`)");
-    second.terminate().await?;
+/// Runs a command of the worker. Returns what it printed: progress first, then the result.
+async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
+    let arguments: Vec<_> = line.split(' ').collect();
+    let output = timeout(PATIENCE, worker::run(directory, &arguments)).await;
+    let output =
+        output.map_err(|_| format!("`hookgate-worker {line}` did not end in {PATIENCE:?}"))??;
+    let printed =
+        [output.stderr, output.stdout].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    match output.status.success() {
+        true => Ok(printed),
+        false => Err(format!(
+            "`hookgate-worker {line}` failed:\n{}",
+            printed.concat().trim_end()
+        )
+        .into()),
+    }
+}
 
-    let effects = destination.effects();
-    let wanted: BTreeSet<&String> = keys.values().flatten().collect();
-    let had: BTreeSet<&String> = effects.iter().collect();
-    book.check(
-        &format!("every event had its effect ({})", wanted.len()),
-        wanted == had && effects.len() == events.len(),
-    );
-    let in_order = keys.values().all(|ids| {
-        let had: Vec<&String> = effects.iter().filter(|id| ids.contains(id)).collect();
-        had.into_iter().eq(ids)
-    });
-    book.check("each key's effects in the order of the queue", in_order);
+/// Runs a command of the worker, and shows it as an operator would see it.
+async fn operate(directory: &Path, line: &str) -> Result<(), Failure> {
+    say(&format!("  $ hookgate-worker {line}"));
+    for printed in command(directory, line).await?.concat().lines() {
+        say(&format!("  {printed}"));
+    }
     Ok(())
+}
+
+/// Returns the parked keys.
+async fn parked(directory: &Path) -> Result<Vec<Value>, Failure> {
+    let [_, listed] = command(directory, "parked list --json").await?;
+    let mut listed: Value = serde_json::from_str(&listed)?;
+    Ok(serde_json::from_value(listed["keys"].take())?)
 }

@@ -1,0 +1,91 @@
+//! What the demo prints, and the numbers from which its last line is made.
+
+use hookgate_tests::provider::Answer;
+
+use crate::Failure;
+use crate::effects::Count;
+
+#[allow(clippy::print_stdout, reason = "a program for people")]
+pub fn say(line: &str) {
+    println!("{line}");
+}
+
+/// What the providers saw.
+#[derive(Default)]
+pub struct Book {
+    pub deliveries: usize,
+    /// Answers and checks that are not as they should be.
+    pub wrong: usize,
+    /// Events that got a 2xx.
+    pub promised: usize,
+}
+
+impl Book {
+    pub fn row(&mut self, what: &str, answer: &Answer, expected: &[u16]) {
+        let fits = expected.contains(&answer.status);
+        self.deliveries += 1;
+        self.wrong += usize::from(!fits);
+        self.promised += usize::from(answer.status == 202);
+        let (verdict, status) = (verdict(answer), answer.status);
+        let mark = if fits { "" } else { "  <-- unexpected" };
+        say(&format!("  {what:<58} {verdict:<22} {status}{mark}"));
+    }
+
+    pub fn check(&mut self, what: &str, holds: bool) {
+        self.wrong += usize::from(!holds);
+        say(&format!("  {} {what}", if holds { "yes" } else { "NO " }));
+    }
+
+    /// Returns the last line, as an error unless each promise had its effect and nothing else was wrong.
+    pub fn close(&self, count: &Count) -> Result<String, Failure> {
+        let line = format!(
+            "{} deliveries, {} events promised with a 2xx, {count}.",
+            self.deliveries, self.promised
+        );
+        match self.wrong {
+            0 if count.is_exact() && count.effects == self.promised => Ok(line),
+            0 => Err(line.into()),
+            wrong => Err(format!("{line} Answers and checks that are wrong: {wrong}.").into()),
+        }
+    }
+}
+
+pub fn verdict(answer: &Answer) -> &'static str {
+    match answer.status {
+        202 => "accepted",
+        200 if answer.duplicate => "duplicate, same answer",
+        200 => "answered",
+        400 => "malformed",
+        401 => "refused",
+        413 => "larger than a message",
+        204 => "accepted, no content",
+        503 => "come again",
+        _ => "?",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_answer_a_wrong_effect_or_a_promise_that_no_queue_held_fails_the_demo() {
+        let passes = |promised, wrong, out_of_order| {
+            let book = Book {
+                deliveries: 3,
+                wrong,
+                promised,
+            };
+            let count = Count {
+                effects: 2,
+                out_of_order,
+                ..Count::default()
+            };
+            book.close(&count).is_ok()
+        };
+        assert!(passes(2, 0, 0));
+        assert!(!passes(2, 1, 0));
+        assert!(!passes(2, 0, 1));
+        assert!(!passes(3, 0, 0));
+    }
+}

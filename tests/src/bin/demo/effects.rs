@@ -1,0 +1,123 @@
+//! The count of the application's effects against the events that were promised.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt;
+
+/// Events as `SOURCE ID` by their ordering key, in the order that was promised.
+pub type Keys = BTreeMap<String, Vec<String>>;
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Count {
+    pub effects: usize,
+    pub lost: usize,
+    pub doubled: usize,
+    /// Effects that came after that of a later event of their key.
+    pub out_of_order: usize,
+    /// Effects of events that were never promised, such as a forged one.
+    pub unpromised: usize,
+}
+
+impl Count {
+    pub fn of(effects: &[String], promised: &Keys) -> Self {
+        let mut places = HashMap::new();
+        for (key, events) in promised {
+            places.extend(
+                events
+                    .iter()
+                    .enumerate()
+                    .map(|(n, event)| (event, (key, n))),
+            );
+        }
+        let mut count = Self {
+            effects: effects.len(),
+            ..Self::default()
+        };
+        let (mut had, mut latest) = (HashSet::new(), HashMap::new());
+        for effect in effects {
+            match places.get(effect) {
+                None => count.unpromised += 1,
+                Some(_) if !had.insert(effect) => count.doubled += 1,
+                Some(&(key, place)) => {
+                    let latest = latest.entry(key).or_insert(place);
+                    count.out_of_order += usize::from(place < *latest);
+                    *latest = place.max(*latest);
+                }
+            }
+        }
+        count.lost = places.len() - had.len();
+        count
+    }
+
+    /// Returns whether each event had one effect, in order, and nothing else had any.
+    pub fn is_exact(&self) -> bool {
+        self.lost + self.doubled + self.out_of_order + self.unpromised == 0
+    }
+}
+
+impl fmt::Display for Count {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} effects: ", self.effects)?;
+        if self.is_exact() {
+            return out.write_str("each exactly once, in order");
+        }
+        write!(
+            out,
+            "{} lost, {} doubled, {} out of order, {} never promised",
+            self.lost, self.doubled, self.out_of_order, self.unpromised
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counted(effects: &str) -> String {
+        let list = |text: &str| {
+            text.split_whitespace()
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
+        };
+        let promised = Keys::from([("a".into(), list("a1 a2 a3")), ("b".into(), list("b1"))]);
+        Count::of(&list(effects), &promised).to_string()
+    }
+
+    #[test]
+    fn keys_may_interleave() {
+        for effects in ["a1 b1 a2 a3", "b1 a1 a2 a3", "a1 a2 a3 b1"] {
+            assert_eq!(counted(effects), "4 effects: each exactly once, in order");
+        }
+    }
+
+    #[test]
+    fn each_kind_of_broken_promise_is_counted() {
+        for (effects, expected) in [
+            (
+                "",
+                "0 effects: 4 lost, 0 doubled, 0 out of order, 0 never promised",
+            ),
+            (
+                "a1 a3 b1",
+                "3 effects: 1 lost, 0 doubled, 0 out of order, 0 never promised",
+            ),
+            (
+                "a1 a2 a3 b1 a1",
+                "5 effects: 0 lost, 1 doubled, 0 out of order, 0 never promised",
+            ),
+            (
+                "a3 a1 b1 a2",
+                "4 effects: 0 lost, 0 doubled, 2 out of order, 0 never promised",
+            ),
+            (
+                "a1 a2 a3 b1 x",
+                "5 effects: 0 lost, 0 doubled, 0 out of order, 1 never promised",
+            ),
+            (
+                "a1 a2 a2 b1",
+                "4 effects: 1 lost, 1 doubled, 0 out of order, 0 never promised",
+            ),
+        ] {
+            assert_eq!(counted(effects), expected);
+        }
+    }
+}

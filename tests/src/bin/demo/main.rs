@@ -1,0 +1,82 @@
+//! The main job, shown from a provider's signature to its effect: the real gateway and the real worker, each killed on
+//! the way. Exit code 0 if every promise is kept, else 1.
+//!
+//! Its arguments name the plugins that it may use: those of its own sources, and more with published signatures.
+
+mod book;
+mod effects;
+mod site;
+mod storm;
+mod way_in;
+mod way_out;
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use book::{Book, say};
+use tokio::time::{Instant, sleep};
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// The longest wait for anything. Generous: a busy machine must not fail the demo.
+const PATIENCE: Duration = Duration::from_mins(2);
+
+/// The pause between two looks at what is waited for.
+const POLL: Duration = Duration::from_millis(20);
+
+// One thread, so that the providers cannot finish while the task that kills the gateway waits for a core.
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    match run().await {
+        Ok(line) => {
+            say(&format!("\nOK: {line}"));
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            say(&format!("\nFAILED: {error}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Runs the demo in a directory that is kept if it fails. Returns the last line.
+async fn run() -> Result<String, Failure> {
+    let plugins: Vec<String> = std::env::args().skip(1).collect();
+    if plugins.is_empty() {
+        return Err("no plugins are named\nhint: `make demo` builds them and names them".into());
+    }
+    let directory = tempfile::tempdir()?;
+    let told = story(directory.path(), &plugins).await;
+    told.map_err(|error| {
+        let kept = directory.keep();
+        format!("{error}\nhint: logs and data are in {}", kept.display()).into()
+    })
+}
+
+async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> {
+    let mut book = Book::default();
+    let published = site::configure_gateway(directory, plugins)?;
+    let gateway = site::start_gateway(directory).await?;
+    say("Hookgate on this machine: embedded store and queue, every 2xx durable before it is sent.");
+    way_in::show(&mut book, gateway.ingress, &published).await?;
+    let gateway = storm::show(&mut book, gateway, directory).await?;
+    let count = way_out::show(&mut book, &gateway, directory).await?;
+    gateway.terminate().await?;
+    book.close(&count)
+}
+
+/// Waits until something holds. An error names what did not come about.
+async fn until(
+    what: &str,
+    mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    while !holds().await? {
+        if began.elapsed() > PATIENCE {
+            return Err(format!("this did not come about in {PATIENCE:?}: {what}").into());
+        }
+        sleep(POLL).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! The demo's directory: the configurations of gateway and worker, their secrets, and what the shop's provider sends.
+
+use std::net::SocketAddr;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::provider::Signed;
+use hookgate_tests::published::{self, Published};
+use hookgate_tests::sign;
+
+use crate::Failure;
+
+pub const GITHUB_SECRET: &str = "a secret that only this demo knows";
+pub const STRIPE_SECRET: &str = "whsec_demo_0123456789abcdef";
+const ACCESS_SECRET: &str = "an access secret that only this demo knows";
+const SIGNING_SECRET: &str = "a signing secret that only this demo knows";
+
+/// An order's total in JSON, and the same as the poison event has it.
+pub const TOTAL: &str = "100.50";
+pub const TOTAL_AS_TEXT: &str = r#""100,50""#;
+
+const GATEWAY: &str = r#"
+[server]
+listen = "127.0.0.1:0"
+drain_delay = "0s"
+
+[admin]
+listen = "127.0.0.1:0"
+
+[plugins]
+directory = "plugins"
+cache = "compiled"
+
+[queue.listen]
+address = "127.0.0.1:0"
+access_keys.worker = "file:access.key"
+
+[tenants.acme.sources.github]
+plugin = "github"
+secrets.secret = ["env:DEMO_GITHUB"]
+
+[tenants.acme.sources.stripe]
+plugin = "stripe"
+secrets.secret = ["env:DEMO_STRIPE"]
+
+[tenants.acme.sources.orders]
+plugin = "hmac"
+secrets.secret = ["env:DEMO_GITHUB"]
+options.header = "X-Orders-Signature"
+options.signed = "{timestamp}.{body}"
+options.timestamp = "header:X-Orders-Timestamp"
+options.id = "json:/id"
+options.ordering_key = "json:/customer"
+"#;
+
+/// Writes the gateway's configuration. Returns the published signatures of the plugins, each with a source of its own.
+pub fn configure_gateway(directory: &Path, names: &[String]) -> Result<Vec<Published>, Failure> {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
+    let sources = sources.canonicalize()?;
+    let built = gateway::plugins().canonicalize()?;
+    let mut config = GATEWAY.to_owned();
+    let mut all = Vec::new();
+    let plugins = directory.join("plugins");
+    std::fs::create_dir(&plugins)?;
+    for plugin in names {
+        let file = format!("{plugin}.wasm");
+        symlink(built.join(&file), plugins.join(&file))?;
+        let presets = sources.join(plugin).join("presets");
+        for preset in presets.read_dir().into_iter().flatten() {
+            let preset = preset?;
+            symlink(preset.path(), plugins.join(preset.file_name()))?;
+        }
+        all.extend(published::load(
+            &sources,
+            plugin,
+            &directory.join("secrets"),
+        )?);
+    }
+    for published in &all {
+        config.push('\n');
+        config.push_str(&published.config);
+    }
+    std::fs::write(directory.join("hookgate.toml"), config)?;
+    std::fs::write(directory.join("access.key"), ACCESS_SECRET)?;
+    Ok(all)
+}
+
+pub async fn start_gateway(directory: &Path) -> Result<Gateway, Failure> {
+    let environment = [
+        ("DEMO_GITHUB", GITHUB_SECRET),
+        ("DEMO_STRIPE", STRIPE_SECRET),
+    ];
+    Ok(Gateway::start(directory, &environment).await?)
+}
+
+/// Writes the worker's configuration. Its visibility is short, since a killed worker's events stay hidden that long.
+pub fn configure_worker(
+    directory: &Path,
+    gateway: &Gateway,
+    shop: SocketAddr,
+) -> Result<(), Failure> {
+    let queue = gateway
+        .queue
+        .ok_or("the gateway listens for no consumers")?;
+    let config = format!(
+        r#"
+[queue]
+url = "http://{queue}/000000000000/events.fifo"
+access_key = "worker"
+secret = "file:access.key"
+visibility = "3s"
+
+[admin]
+listen = "127.0.0.1:0"
+
+[destinations.shop]
+url = "http://{shop}/"
+secrets = ["file:signing.key"]
+allow_private = true
+
+[[routes]]
+to = ["shop"]
+"#
+    );
+    std::fs::write(directory.join("worker.toml"), config)?;
+    std::fs::write(directory.join("signing.key"), SIGNING_SECRET)?;
+    Ok(())
+}
+
+pub fn now() -> u64 {
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "a provider signs with the real time"
+    )]
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |now| now.as_secs())
+}
+
+/// Returns an order's delivery, signed at this second.
+pub fn order(id: &str, customer: &str, total: &str, at: u64) -> Signed {
+    let body =
+        format!(r#"{{"id":"{id}","customer":"{customer}","total":{total},"note":"caf\u00e9"}}"#);
+    let at = at.to_string();
+    let signature = sign::hmac_sha256_hex(GITHUB_SECRET, &[at.as_bytes(), b".", body.as_bytes()]);
+    let headers = [
+        ("X-Orders-Timestamp", at.as_str()),
+        ("X-Orders-Signature", &signature),
+    ];
+    Signed::post("acme/orders", &headers, body)
+}

@@ -1,0 +1,146 @@
+//! Providers deliver and retry while the gateway is killed and started again; then the queue is held against their 2xx.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use hookgate_tests::gateway::{Gateway, provider_id};
+use hookgate_tests::provider::Connection;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::book::{Book, say};
+use crate::site::{self, TOTAL, TOTAL_AS_TEXT, now, order};
+use crate::{Failure, until};
+
+/// Each has a provider of its own, and is an ordering key.
+const CUSTOMERS: [&str; 8] = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"];
+const ORDERS_OF_EACH: usize = 40;
+
+/// The order whose total is text, and its customer. It is authentic, so the gateway accepts it.
+pub const POISON: &str = "ann-13";
+pub const POISONED: &str = "ann";
+
+/// What all providers have had so far.
+#[derive(Default)]
+struct Progress {
+    promised: usize,
+    retries: usize,
+}
+
+/// Returns the gateway that was started after the kill.
+pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result<Gateway, Failure> {
+    let ingress = watch::Sender::new(gateway.ingress);
+    let (progress, mut seen) = watch::channel(Progress::default());
+    let mut providers = JoinSet::new();
+    for customer in CUSTOMERS {
+        providers.spawn(provide(customer, ingress.subscribe(), progress.clone()));
+    }
+    drop(progress);
+    let total = CUSTOMERS.len() * ORDERS_OF_EACH;
+    let before = seen.wait_for(|seen| seen.promised >= total / 3).await;
+    let before = before
+        .map_err(|_| "the gateway stopped accepting before it was killed")?
+        .promised;
+    gateway.kill().await?;
+    let gateway = site::start_gateway(directory).await?;
+    ingress.send_replace(gateway.ingress);
+    let sent: Result<Vec<_>, _> = providers.join_all().await.into_iter().collect();
+    let sent = sent?;
+    book.deliveries += total;
+    book.promised += total;
+    say(&format!(
+        "\nSIGKILL of the gateway amid {total} orders of {} customers: {before} promised before it, {} after, {} retries",
+        CUSTOMERS.len(),
+        total - before,
+        seen.borrow().retries
+    ));
+    show_queue(book, &gateway, &sent).await?;
+    Ok(gateway)
+}
+
+/// Delivers a customer's orders, each until a whole 2xx comes. Returns their ids.
+async fn provide(
+    customer: &str,
+    ingress: watch::Receiver<SocketAddr>,
+    progress: watch::Sender<Progress>,
+) -> Result<Vec<String>, Failure> {
+    let ids: Vec<_> = (1..=ORDERS_OF_EACH)
+        .map(|n| format!("{customer}-{n}"))
+        .collect();
+    for id in &ids {
+        let total = if id == POISON { TOTAL_AS_TEXT } else { TOTAL };
+        let delivery = order(id, customer, total, now());
+        let (ingress, progress) = (ingress.clone(), progress.clone());
+        until(&format!("a 2xx for {id}"), async move || {
+            let address = *ingress.borrow();
+            let answer = Connection::to(address).deliver(&delivery).await;
+            let is_promise = answer.is_ok_and(|answer| answer.is_promise());
+            progress.send_modify(|so_far| match is_promise {
+                true => so_far.promised += 1,
+                false => so_far.retries += 1,
+            });
+            Ok(is_promise)
+        })
+        .await?;
+    }
+    Ok(ids)
+}
+
+async fn show_queue(
+    book: &mut Book,
+    gateway: &Gateway,
+    storm: &[Vec<String>],
+) -> Result<(), Failure> {
+    let events = gateway.events().await?;
+    let attribute = |event: &Value, name: &str| {
+        event["attributes"][name]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
+    let mut by_source: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut times: HashMap<(String, String), usize> = HashMap::new();
+    for event in &events {
+        let (source, id) = (
+            attribute(event, "ce-source"),
+            provider_id(&event["attributes"]),
+        );
+        *times.entry((source.clone(), id.clone())).or_default() += 1;
+        by_source.entry(source).or_default().push(id);
+    }
+    say(&format!(
+        "  {:<28} {:>8}  first and last event",
+        "in the queue", "messages"
+    ));
+    let published = by_source
+        .range("/published".to_owned()..)
+        .map(|(_, ids)| ids.len())
+        .sum::<usize>();
+    for (source, ids) in by_source
+        .iter()
+        .filter(|(source, _)| !source.starts_with("/published"))
+    {
+        let (first, last) = (&ids[0], &ids[ids.len() - 1]);
+        say(&format!(
+            "  {source:<28} {:>8}  {first:.24} .. {last:.24}",
+            ids.len()
+        ));
+    }
+    say(&format!(
+        "  {:<28} {published:>8}",
+        "/published/* (each its own)"
+    ));
+    book.check("every event once", times.values().all(|times| *times == 1));
+    book.check(
+        &format!("as many messages as promises ({})", book.promised),
+        events.len() == book.promised,
+    );
+    let orders = by_source.get("/acme/orders").cloned().unwrap_or_default();
+    let in_order = storm
+        .iter()
+        .all(|sent| orders.iter().filter(|id| sent.contains(id)).eq(sent));
+    book.check("each customer's events in the order of their 2xx", in_order);
+    Ok(())
+}
