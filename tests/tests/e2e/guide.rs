@@ -7,17 +7,9 @@ use std::process::Output;
 use hookgate_tests::gateway::{self, Gateway};
 use tokio::process::Command;
 
-use crate::world::{self, until};
+use crate::world::{self, blocks, port, until};
 
 const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/plugins.md");
-
-/// Returns the commands of a page, block by block.
-fn blocks(page: &str) -> Vec<String> {
-    let fenced = page.split("```sh\n").skip(1);
-    fenced
-        .map(|text| text.split("```").next().unwrap_or_default().to_owned())
-        .collect()
-}
 
 async fn run(block: &str, directory: &Path) -> Output {
     let binaries = gateway::built("hookgate");
@@ -52,12 +44,6 @@ fn config(ingress: u16, admin: u16) -> String {
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{admin}"), 1)
 }
 
-/// Returns a port that nobody has at this moment.
-fn port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("an address").port()
-}
-
 #[tokio::test]
 async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
     let page = fs::read_to_string(GUIDE).expect("the guide");
@@ -73,7 +59,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
     let at = world::directory();
     world::configure(at.path(), &config(port(), port())).expect("a configuration");
     let gateway = Gateway::start(at.path(), &[]).await.expect("a gateway");
-    let blocks = blocks(&page);
+    let blocks = blocks(&page, "sh");
     assert_eq!(blocks.len(), 5, "{blocks:?}");
     for block in &blocks {
         if block.contains("hookgate send") {

@@ -20,6 +20,7 @@ mod neighbour;
 mod options;
 mod public;
 mod published;
+mod readme;
 mod refusals;
 mod reload;
 mod remote;

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::consume::{ACCESS_SECRET, Consumed};
 use crate::remote::site::stand_in;
-use crate::world::{self, until};
+use crate::world::{self, port, until};
 
 const TABLE: &str = "parking";
 /// What the destination's keys begin with.
@@ -214,11 +214,6 @@ async fn create_table(endpoint: &str, account: &str) {
     }
     let made = made.billing_mode(BillingMode::PayPerRequest).send().await;
     made.expect("a table");
-}
-
-fn port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("an address").port()
 }
 
 fn numbered(customer: &str, count: usize) -> Vec<String> {

@@ -23,6 +23,20 @@ pub fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory for the test")
 }
 
+/// Returns a port that nobody has at this moment.
+pub fn port() -> u16 {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    listener.local_addr().expect("an address").port()
+}
+
+/// Returns a page's blocks of code in one language.
+pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let fenced = page.split("```").skip(1).step_by(2);
+    fenced
+        .filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n'))
+        .collect()
+}
+
 /// Returns the built plugin of that name.
 pub fn plugin(name: &str) -> PathBuf {
     let file = gateway::plugins().join(name).with_extension("wasm");

@@ -1,0 +1,216 @@
+//! What the README says is so: its configurations load, its first steps reach an application, and the demo prints its lines.
+
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Output, Stdio};
+
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::worker::{Destination, Worker};
+use tokio::process::Command;
+
+use crate::world::{self, blocks, port, until};
+
+const README: &str = include_str!("../../../README.md");
+const MAKEFILE: &str = include_str!("../../../Makefile");
+
+/// Returns a directory that has the build as `target`.
+fn checkout() -> tempfile::TempDir {
+    let directory = world::directory();
+    let built = gateway::plugins().join("..").canonicalize();
+    symlink(built.expect("the build"), directory.path().join("target")).expect("a link");
+    directory
+}
+
+#[tokio::test]
+async fn the_configurations_are_free_of_problems() {
+    let blocks = blocks(README, "toml");
+    assert!(blocks.len() >= 2, "{} blocks", blocks.len());
+    for config in blocks {
+        let config = match config.contains("[plugins]") {
+            true => config.to_owned(),
+            false => format!(
+                "[plugins]\ndirectory = 'target/plugins'\ncache = 'target/compiled'\n{config}"
+            ),
+        };
+        let directory = checkout();
+        std::fs::write(directory.path().join("hookgate.toml"), &config).expect("a file");
+        if config.contains("[queue.listen]") {
+            let made = gateway::command(directory.path())
+                .args(["queue", "keys", "new"])
+                .output()
+                .await;
+            assert!(made.expect("the gateway runs").status.success());
+        }
+        let names = config
+            .split("env:")
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next());
+        let environment = names.map(|name| (name, "at least sixteen bytes"));
+        let checked = gateway::command(directory.path())
+            .args(["check", "--offline"])
+            .envs(environment)
+            .output()
+            .await
+            .expect("the gateway runs");
+        let said = String::from_utf8_lossy(&checked.stdout);
+        assert!(checked.status.success(), "{config}\n{said}");
+        let is_fine = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
+        assert!(said.lines().all(is_fine), "{config}\n{said}");
+    }
+}
+
+/// A shell in a checkout that is built, in which the README's commands are typed one by one.
+struct Shell {
+    directory: tempfile::TempDir,
+    exports: String,
+}
+
+impl Shell {
+    /// Saves the configuration with free ports in the place of the default ones.
+    fn with(config: &str) -> Self {
+        let directory = checkout();
+        let [ingress, queue, admin] = [(); 3].map(|()| format!("127.0.0.1:{}", port()));
+        let config = config.replace("127.0.0.1:8080", &ingress).replace(
+            "[queue.listen]",
+            &format!("[queue.listen]\naddress = '{queue}'"),
+        );
+        let config = format!("{config}\n[admin]\nlisten = '{admin}'\n");
+        std::fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
+        Self {
+            directory,
+            exports: String::new(),
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut shell = Command::new("bash");
+        shell
+            .args(["-eu", "-c", &format!("{}exec {line}", self.exports)])
+            .current_dir(self.directory.path())
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
+        shell
+    }
+
+    /// Runs a command that must succeed, and returns what it printed.
+    async fn run(&self, line: &str) -> String {
+        let output = tokio::time::timeout(4 * world::DEADLINE, self.command(line).output()).await;
+        let output = output.expect("it ends").expect("bash runs");
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into()
+    }
+}
+
+#[tokio::test]
+async fn the_first_steps_bring_a_refused_event_to_the_application_after_its_repair() {
+    let (_, section) = README.split_once("\n## Run it\n").expect("the section");
+    let (section, _) = section.split_once("\n## ").expect("the next section");
+    let mut shell = Shell::with(blocks(section, "toml")[0]);
+    let application = Destination::default();
+    application.object(|_| Some("not repaired yet"));
+    let at = application.listen().await.expect("an application");
+    let commands = blocks(section, "sh")
+        .concat()
+        .replace("localhost:3000", &format!("localhost:{}", at.port()));
+    let (mut gateway, mut worker, mut printed) = (None, None, String::new());
+    for line in commands.lines() {
+        let line = line.split(" #").next().unwrap_or_default().trim_end();
+        let here = shell.directory.path();
+        match line.strip_suffix(" &") {
+            Some(line) if line.starts_with("hookgate serve") => {
+                gateway = Some(
+                    Gateway::spawn(shell.command(line), here)
+                        .await
+                        .expect("a gateway"),
+                );
+            }
+            Some(line) => {
+                worker = Some(
+                    Worker::spawn(shell.command(line), here)
+                        .await
+                        .expect("a worker"),
+                );
+                let gateway = gateway.as_ref().expect("the gateway is started first");
+                until("the event has left the queue", || async {
+                    gateway.events().await.expect("its events").is_empty()
+                })
+                .await;
+            }
+            // `make test` has done it.
+            None if line == "make plugins" => {}
+            None if line.starts_with("export ") => shell.exports.extend([line, "\n"]),
+            None => {
+                if line.contains(" replay ") {
+                    assert_eq!(application.calls(), 0);
+                    application.heal();
+                }
+                printed += &shell.run(line).await;
+            }
+        }
+    }
+    assert!(
+        printed.contains("422 Unprocessable Entity: not repaired yet"),
+        "{printed}"
+    );
+    assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
+    assert!(matches!(&application.called()[..], [event] if event.starts_with("/acme/github ")));
+    assert!(
+        worker
+            .expect("a worker")
+            .terminate()
+            .await
+            .expect("it ends")
+            .success()
+    );
+}
+
+/// Runs the demo with its files in a directory.
+async fn demo(plugins: &str, directory: &Path) -> (Output, String) {
+    let mut demo = Command::new(gateway::built("demo"));
+    demo.args(plugins.split(' '))
+        .env("TMPDIR", directory)
+        .kill_on_drop(true);
+    let output = demo.output().await.expect("the demo runs");
+    let printed = String::from_utf8_lossy(&output.stdout).into();
+    (output, printed)
+}
+
+#[tokio::test]
+async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
+    let plugins = MAKEFILE
+        .lines()
+        .find_map(|line| line.strip_prefix("DEMO := "));
+    let directory = world::directory();
+    let (output, printed) = demo(plugins.expect("the demo's plugins"), directory.path()).await;
+    assert!(output.status.success(), "{printed}");
+    assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
+
+    // The numbers depend on the moment of each kill.
+    let words = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
+    let excerpt = blocks(README, "text")
+        .into_iter()
+        .find(|block| block.contains("\nOK: "));
+    let (excerpt, printed) = (words(excerpt.expect("the demo's lines")), words(&printed));
+    let mut rest = printed.lines();
+    for line in excerpt.lines() {
+        assert!(rest.any(|printed| printed == line), "{line}\n{printed}");
+    }
+    assert_eq!(rest.next(), None, "the count of effects is the last line");
+}
+
+#[tokio::test]
+async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
+    let directory = world::directory();
+    // Without its plugin, the source of Stripe answers 503.
+    let (output, printed) = demo("github hmac", directory.path()).await;
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(
+        printed.contains("503  <-- unexpected") && printed.contains("\nFAILED: "),
+        "{printed}"
+    );
+    let (_, kept) = printed
+        .split_once("hint: logs and data are in ")
+        .expect("a hint");
+    let log = std::fs::read_to_string(Path::new(kept.trim_end()).join("log"));
+    assert!(log.expect("the gateway's log").contains("stripe"));
+}
