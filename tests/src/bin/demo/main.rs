@@ -15,12 +15,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use book::{Book, say};
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The longest wait for anything. Generous: a busy machine must not fail the demo.
+/// The longest wait for one step. Generous: a busy machine must not fail the demo.
 const PATIENCE: Duration = Duration::from_mins(2);
+
+/// The longest run, which also ends a request that a hung program never answers.
+const WHOLE_RUN: Duration = Duration::from_mins(5);
 
 /// The pause between two looks at what is waited for.
 const POLL: Duration = Duration::from_millis(20);
@@ -47,7 +50,8 @@ async fn run() -> Result<String, Failure> {
         return Err("no plugins are named\nhint: `make demo` builds them and names them".into());
     }
     let directory = tempfile::tempdir()?;
-    let told = story(directory.path(), &plugins).await;
+    let story = Box::pin(story(directory.path(), &plugins));
+    let told = within(WHOLE_RUN, "the end of the demo", story).await;
     told.map_err(|error| {
         let kept = directory.keep();
         format!("{error}\nhint: logs and data are in {}", kept.display()).into()
@@ -71,12 +75,36 @@ async fn until(
     what: &str,
     mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
-    let began = Instant::now();
-    while !holds().await? {
-        if began.elapsed() > PATIENCE {
-            return Err(format!("this did not come about in {PATIENCE:?}: {what}").into());
+    within(PATIENCE, what, async {
+        while !holds().await? {
+            sleep(POLL).await;
         }
-        sleep(POLL).await;
+        Ok(())
+    })
+    .await
+}
+
+/// Ends work that takes too long, with an error that names it.
+async fn within<T>(
+    limit: Duration,
+    what: &str,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let late = |_| format!("this did not come about in {limit:?}: {what}");
+    timeout(limit, work).await.map_err(late)?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_look_that_never_returns_ends_the_wait() {
+        let hung = until("an answer", async || std::future::pending().await);
+        let ended = timeout(2 * PATIENCE, hung).await.expect("it ends");
+        assert_eq!(
+            ended.expect_err("it fails").to_string(),
+            "this did not come about in 120s: an answer"
+        );
     }
-    Ok(())
 }

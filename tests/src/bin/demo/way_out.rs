@@ -9,13 +9,12 @@ use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::Connection;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
-use tokio::time::timeout;
 
 use crate::book::{Book, say};
 use crate::effects::{Count, Keys};
 use crate::site::{self, TOTAL, TOTAL_AS_TEXT, now, order};
 use crate::storm::{POISON, POISONED};
-use crate::{Failure, PATIENCE, until};
+use crate::{Failure, PATIENCE, until, within};
 
 /// Takes all events of the queue to their effect, and counts the effects.
 pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Result<Count, Failure> {
@@ -157,9 +156,13 @@ async fn emptied(gateway: &Gateway) -> Result<(), Failure> {
 /// Runs a command of the worker. Returns what it printed: progress first, then the result.
 async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     let arguments: Vec<_> = line.split(' ').collect();
-    let output = timeout(PATIENCE, worker::run(directory, &arguments)).await;
-    let output =
-        output.map_err(|_| format!("`hookgate-worker {line}` did not end in {PATIENCE:?}"))??;
+    let run = async { Ok(worker::run(directory, &arguments).await?) };
+    let output = within(
+        PATIENCE,
+        &format!("the end of `hookgate-worker {line}`"),
+        run,
+    )
+    .await?;
     let printed =
         [output.stderr, output.stdout].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     match output.status.success() {
