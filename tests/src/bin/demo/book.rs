@@ -37,13 +37,14 @@ impl Book {
     }
 
     /// Returns the last line, as an error unless each promise had its effect and nothing else was wrong.
-    pub fn close(&self, count: &Count) -> Result<String, Failure> {
+    pub fn close(&self, count: Count) -> Result<String, Failure> {
+        let count = count.against(self.promised);
         let line = format!(
             "{} deliveries, {} events promised with a 2xx, {count}.",
             self.deliveries, self.promised
         );
         match self.wrong {
-            0 if count.is_exact() && count.effects == self.promised => Ok(line),
+            0 if count.is_exact() => Ok(line),
             0 => Err(line.into()),
             wrong => Err(format!("{line} Answers and checks that are wrong: {wrong}.").into()),
         }
@@ -81,11 +82,27 @@ mod tests {
                 out_of_order,
                 ..Count::default()
             };
-            book.close(&count).is_ok()
+            book.close(count).is_ok()
         };
         assert!(passes(2, 0, 0));
         assert!(!passes(2, 1, 0));
         assert!(!passes(2, 0, 1));
         assert!(!passes(3, 0, 0));
+    }
+
+    #[test]
+    fn what_the_gateway_lost_or_made_up_is_in_the_last_line() {
+        for (promised, expected) in [(3, "1 lost"), (1, "1 never promised")] {
+            let book = Book {
+                promised,
+                ..Book::default()
+            };
+            let count = Count {
+                effects: 2,
+                ..Count::default()
+            };
+            let line = book.close(count).expect_err("it fails").to_string();
+            assert!(line.contains(expected), "{line}");
+        }
     }
 }

@@ -48,6 +48,14 @@ impl Count {
         count
     }
 
+    /// Adds what went wrong before the queue: the events that it held are fewer, or more, than the providers' 2xx.
+    pub fn against(mut self, promises: usize) -> Self {
+        let queued = self.effects + self.lost - self.doubled - self.unpromised;
+        self.lost += promises.saturating_sub(queued);
+        self.unpromised += queued.saturating_sub(promises);
+        self
+    }
+
     /// Returns whether each event had one effect, in order, and nothing else had any.
     pub fn is_exact(&self) -> bool {
         self.lost + self.doubled + self.out_of_order + self.unpromised == 0

@@ -67,7 +67,7 @@ async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> 
     let gateway = storm::show(&mut book, gateway, directory).await?;
     let count = way_out::show(&mut book, &gateway, directory).await?;
     gateway.terminate().await?;
-    book.close(&count)
+    book.close(count)
 }
 
 /// Waits until something holds. An error names what did not come about.

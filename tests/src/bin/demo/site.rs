@@ -139,7 +139,7 @@ pub fn now() -> u64 {
         .map_or(0, |now| now.as_secs())
 }
 
-/// Returns an order's delivery, signed at this second.
+/// Returns an order's delivery, signed with the timestamp `at`.
 pub fn order(id: &str, customer: &str, total: &str, at: u64) -> Signed {
     let body =
         format!(r#"{{"id":"{id}","customer":"{customer}","total":{total},"note":"caf\u00e9"}}"#);
