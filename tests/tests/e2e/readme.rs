@@ -185,8 +185,15 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     assert!(output.status.success(), "{printed}");
     assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
 
-    // The numbers depend on the moment of each kill.
-    let words = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
+    // Counts depend on the moment of each kill. A line that ends in a status is compared whole.
+    let is_digit = |c: char| c.is_ascii_digit();
+    let words = |text: &str| {
+        let lines = text.lines().map(|line| match line.ends_with(is_digit) {
+            true => line.to_owned(),
+            false => line.replace(is_digit, ""),
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    };
     let excerpt = blocks(README, "text")
         .into_iter()
         .find(|block| block.contains("\nOK: "));
