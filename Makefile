@@ -15,7 +15,7 @@ help: ## List the targets
 setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
 	@plugins/setup.sh
 
-backends: ## Install the servers that tests run against: redis-server, and a stand-in for AWS
+backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, and a stand-in for AWS
 	@tests/setup.sh
 
 build: setup ## Build gateway, worker and demo (one development build serves demo and tests)
@@ -43,7 +43,7 @@ test: backends plugins ## Run all everyday tests
 	cargo test $(CARGO_FLAGS) --workspace
 	cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml
 
-chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 HERD_SECONDS=60
+chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60
 	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
 
 bench: backends plugins ## Measure the speed ladder, latency at half of it, and beside a greedy tenant (release build; Markdown, and JSON in target/bench)
@@ -57,6 +57,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder backlog $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker 100000
 	@$(TARGET)/release/ladder poison $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker $(TARGET)/bench/poison.svg
 	@$(TARGET)/release/ladder parked $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
+	@$(TARGET)/release/ladder postgres $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 
 model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \

@@ -16,7 +16,7 @@ while read -r package budget; do
     fi
 done <<'BUDGETS'
 hookgate 316
-hookgate-consumer 185
+hookgate-consumer 204
 hookgate-message 25
 BUDGETS
 exit "$is_over"

@@ -32,6 +32,9 @@ run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
 # The worker, killed while it parks and while it retries.
 run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --nocapture
 
+# Payments that come up to five times, into PostgreSQL, by two workers that are killed at random.
+run CHAOS_PAYMENTS="${CHAOS_PAYMENTS:-10000}" $e2e worker::postgres::kills -- --nocapture
+
 awk -v failed="$failed" '
     $1 == "effects" { effects += $2; missing += $3; twice += $4; disordered += $5; next }
     { deliveries += $1; lost += $2; doubled += $3 }

@@ -7,5 +7,8 @@ cd "$(dirname "$0")/.."
 
 target=${CARGO_TARGET_DIR:-target}
 command -v redis-server >/dev/null 2>&1 || apt_install "the claim store that tests run against" redis-server
+ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 ||
+    apt_install "the database that tests run against" postgresql
+PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "the pooler that tests run through" pgbouncer
 pip_install tests/requirements.txt "$target/venv" "the stand-in for AWS and what consumers in Python use"
 npm_install docs/consumers "$target/node" "what consumers in TypeScript use"

@@ -35,6 +35,15 @@ pub fn timeout(timeout: Duration) -> Option<&'static str> {
     not_zero(&timeout).or((timeout > MOST_HIDDEN).then_some(long))
 }
 
+/// More than a server takes. A pool has memory for each connection that it may open.
+pub const MAX_CONNECTIONS: usize = 10_000;
+
+pub fn connections(connections: usize) -> Option<&'static str> {
+    let many =
+        "it is more than 10000\nhint: a few for each core of the database's server are enough";
+    not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(many))
+}
+
 pub fn not_zero<T: Default + PartialEq>(value: &T) -> Option<&'static str> {
     (*value == T::default()).then_some(
         "it is zero, which would let nothing through\nhint: leave it out for its default",

@@ -27,6 +27,17 @@ impl Default for Limits {
     }
 }
 
+impl Limits {
+    /// Returns limits by which an outage opens the circuit before it has used up an event's attempts.
+    #[must_use]
+    pub fn within(self, attempts: u32) -> Self {
+        Self {
+            failures: self.failures.min(attempts),
+            ..self
+        }
+    }
+}
+
 #[derive(Debug)]
 enum State {
     Closed {

@@ -2,6 +2,7 @@
 
 mod ask;
 mod check;
+mod migrate;
 mod parked;
 mod source;
 
@@ -14,6 +15,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::signals::Signals;
 use ask::{SOON, ask};
+use migrate::Migrate;
 use parked::{ParkedCommand, Replay};
 use source::{ConfigFile, Source};
 
@@ -27,6 +29,7 @@ pub const CONFIG: u8 = 78;
 const EXAMPLES: &str = "\
 Examples:
   hookgate-worker run --to http://localhost:3000/hooks    the queue of ./hookgate.toml to your application
+  hookgate-worker run --to postgres://localhost/shop      the same into a table of PostgreSQL
   hookgate-worker check && hookgate-worker run            as ./worker.toml says
 
 HOOKGATE_LOG sets the log's level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
@@ -50,14 +53,16 @@ enum LogFormat {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Tell everything that is wrong with the configuration and with the queue
+    /// Tell everything that is wrong with the configuration, the queue and the databases
     Check {
         #[command(flatten)]
         source: Source,
-        /// Do not ask the queue
+        /// Ask neither queue nor databases
         #[arg(long)]
         offline: bool,
     },
+    /// Make Hookgate's tables in each database, or bring them to this release's version
+    Migrate(Migrate),
     /// Work until told to stop
     #[command(after_help = EXAMPLES)]
     Run(Source),
@@ -114,6 +119,7 @@ impl Cli {
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         let ran = match &self.command {
             Command::Check { source, offline } => check::run(source, *offline, out, err),
+            Command::Migrate(migrate) => migrate.run(out),
             Command::Run(source) => run(source, out),
             // Container engines know no other codes than 0 and 1.
             Command::Health(file) => {
@@ -161,7 +167,7 @@ fn relay(
     out: &mut dyn Write,
 ) -> Result<(), Refusal> {
     let (status, says) =
-        runtime()?.block_on(ask(&file.places()?, method, path, body.into(), SOON))?;
+        runtime()?.block_on(ask(&file.listener()?, method, path, body.into(), SOON))?;
     match status.is_success() {
         true => out.write_all(&says).map_err(failed),
         false => Err(failed(String::from_utf8_lossy(&says))),
@@ -178,6 +184,13 @@ fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
     let queue = worker.queue.url.clone();
     let runtime = runtime()?;
     let ended = runtime.block_on(async {
+        if source.to.is_some() {
+            // Without a worker.toml it is a developer's database, and one command is enough.
+            for table in worker.processed() {
+                let migrated = table.database.settings().migrate().await.map_err(failed)?;
+                tracing::info!("the schema `hookgate` {migrated}");
+            }
+        }
         let mut signals = Signals::new().map_err(failed)?;
         let twice = async {
             signals.next().await;

@@ -3,6 +3,7 @@
 //! Unknown keys are refused, durations and sizes carry their unit, and a secret's value never stands here, only where it
 //! is. Paths start at the file's directory.
 
+pub(crate) mod database;
 mod destination;
 mod file;
 pub mod gateway;
@@ -13,7 +14,7 @@ mod reference;
 mod tests;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hookgate_config::document::Document;
 use hookgate_config::problem::{KeyPath, Problems, nearest};
@@ -22,16 +23,17 @@ use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
-use crate::destination::http::Http;
+use crate::destination::{Configured, Destinations};
 use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
+use crate::postgres::DatabaseSettings;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
-use file::{File, Parking, Queue};
+use file::{File, Queue};
 use reading::Reading;
 
 /// A file without errors.
-pub struct Loaded<T = Worker<Http>> {
+pub struct Loaded<T = Worker<Configured>> {
     /// The settings that come of it.
     pub settings: T,
     /// Its warnings.
@@ -40,13 +42,13 @@ pub struct Loaded<T = Worker<Http>> {
     pub document: Document,
 }
 
-/// The places that commands act on.
+/// The way to a running worker.
 #[derive(Debug)]
-pub struct Places {
-    /// The parking.
-    pub parking: ParkingSettings,
-    /// The admin listener.
+pub(crate) struct Listener {
+    /// The admin listener's address as configured.
     pub admin: SocketAddr,
+    /// The directory of a parking file, in which its worker notes the real address.
+    pub directory: Option<PathBuf>,
 }
 
 /// Reads a file, or the environment variable that `env:NAME` names.
@@ -81,19 +83,10 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
                         .with(queue.region.clone(), queue.endpoint.clone()),
                 )
             });
-        let destinations = file.destinations.iter().filter_map(|(name, written)| {
-            let at = KeyPath::new(&["destinations", name]);
-            destination::warn_of_endless_attempts(written, retry, &at, reading);
-            Some((
-                name.clone(),
-                destination::read(written, |key| at.then(key), reading)?,
-            ))
-        });
         Some(Worker {
-            destinations: destinations.collect(),
+            destinations: destinations(&file, reading),
             routes: routes(&file, reading),
             key: access_key(queue, reading),
-            parking: parking(&file.parking, reading),
             backoff: Backoff {
                 attempts: retry.attempts,
                 first: retry.first,
@@ -102,32 +95,93 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
             admin: Some(file.admin.listen),
             limits,
             dead_letters,
+            parking: parking(&file, reading)?,
             queue: events?,
         })
     })
 }
 
-/// Reads where parking and admin listener are, and nothing else: no secret is needed for that.
-pub fn load_places(path: &Path) -> Result<Places, Problems> {
-    let loaded = Reading::load(path, |file: File, reading| {
-        Some(Places {
-            parking: parking(&file.parking, reading),
-            admin: file.admin.listen,
+/// Reads where the parking is, for which no secret is needed but that of its database.
+pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
+    Ok(Reading::load(path, |file: File, reading| parking(&file, reading))?.settings)
+}
+
+/// Reads where the running worker is, for which no secret is needed.
+pub(crate) fn load_listener(path: &Path) -> Result<Listener, Problems> {
+    let loaded = Reading::load(path, |File { parking, admin, .. }, reading| {
+        let is_file = parking.table.is_none() && parking.database.is_none();
+        let path = parking.path.unwrap_or(PARKING.into());
+        Some(Listener {
+            admin: admin.listen,
+            directory: is_file.then(|| reading.directory.join(path)),
         })
     });
     Ok(loaded?.settings)
 }
 
-fn parking(written: &Parking, reading: &mut Reading<'_>) -> ParkingSettings {
-    let at = |key| KeyPath::new(&["parking", key]);
+/// Reads the databases with their names, and nothing else.
+pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
+    let loaded = Reading::load(path, |file: File, reading| {
+        if file.databases.is_empty() {
+            let what = "there are none\nhint: add [databases.NAME] with its `url`, or name one by `--to URL`";
+            reading.error(KeyPath::new(&["databases"]), what);
+        }
+        let databases = file.databases.iter().filter_map(|(name, written)| {
+            Some((
+                name.clone(),
+                database::read(name, written, &file.horizon, reading)?,
+            ))
+        });
+        Some(databases.collect())
+    });
+    Ok(loaded?.settings)
+}
+
+fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configured> {
+    let destinations = file.destinations.iter().filter_map(|(name, written)| {
+        let table = KeyPath::new(&["destinations", name]);
+        let at = |key: &str| table.then(key);
+        destination::warn_of_endless_attempts(written, &file.retry, &table, reading);
+        let destination = match &written.database {
+            Some(named) => {
+                let database = database::named(file, named, at("database"), reading);
+                destination::postgres((name, written), database, file.retry.attempts, at, reading)
+            }
+            None => destination::http(written, at, reading),
+        };
+        Some((name.clone(), destination?))
+    });
+    let destinations = destinations.collect();
+    let users = file.destinations.values().map(|written| &written.database);
+    let used: Vec<_> = users.chain([&file.parking.database]).flatten().collect();
+    // After a name that is misspelt, the database that was meant is no second problem.
+    if used.iter().all(|name| file.databases.contains_key(*name)) {
+        for name in file.databases.keys().filter(|name| !used.contains(name)) {
+            let what = "nothing uses it\nhint: name it as `database` of a destination or of the parking, or remove it";
+            reading.error(KeyPath::new(&["databases", name]), what);
+        }
+    }
+    destinations
+}
+
+fn parking(file: &File, reading: &mut Reading<'_>) -> Option<ParkingSettings> {
+    let (written, at) = (&file.parking, |key| KeyPath::new(&["parking", key]));
+    if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
+        let what = "`parking.path` or `parking.table` stands beside it\nhint: keep one of them";
+        reading.error(at("database"), what);
+    }
     let Some(table) = &written.table else {
         for (key, value) in [("region", &written.region), ("endpoint", &written.endpoint)] {
             if value.is_some() {
                 reading.error(at(key), "there is no `parking.table` that it could be of");
             }
         }
+        if let Some(name) = &written.database {
+            return database::named(file, name, at("database"), reading)
+                .map(ParkingSettings::Database);
+        }
         let path = written.path.as_deref().unwrap_or(Path::new(PARKING));
-        return ParkingSettings::File(reading.directory.join(path));
+        return Some(ParkingSettings::File(reading.directory.join(path)));
     };
     if written.path.is_some() {
         let what = "`parking.path` stands beside it\nhint: keep one: a file of this worker's, or a table of all";
@@ -136,11 +190,11 @@ fn parking(written: &Parking, reading: &mut Reading<'_>) -> ParkingSettings {
     if table.is_empty() {
         reading.error(at("table"), "it is empty: it is a table's name");
     }
-    ParkingSettings::Table(TableSettings {
+    Some(ParkingSettings::Table(TableSettings {
         table: table.clone(),
         region: written.region.clone(),
         endpoint: written.endpoint.clone(),
-    })
+    }))
 }
 
 fn routes(file: &File, reading: &mut Reading<'_>) -> Vec<Route> {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tokio_postgres::Transaction;
 use tokio_util::sync::CancellationToken;
 
 use crate::aws::AccessKey;
@@ -10,15 +11,17 @@ use crate::backoff::Backoff;
 use crate::bounds;
 use crate::breaker::{self, Breaker};
 use crate::broker::sqs::QueueSettings;
-use crate::destination::Destination;
 use crate::destination::handler::{Handler, Webhook};
+use crate::destination::transaction::{Handling, InTransaction};
+use crate::destination::{Deliver, Destination};
 use crate::engine::Limits;
 use crate::outcome::Failure;
+use crate::postgres::{DatabaseSettings, schema_name};
 use crate::route::Route;
 use crate::signals::Signals;
 use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
 
-/// The handler's name in metrics and parking records.
+/// The handler's name in metrics, parking records and `processed_events`.
 const HANDLER: &str = "handler";
 
 /// A consumer of one queue. Change its fields before it runs.
@@ -100,15 +103,69 @@ impl Consumer {
         H: Fn(Webhook) -> F + Send + Sync + 'static,
         F: Future<Output = Result<(), Failure>> + Send,
     {
+        let call = Handler {
+            handle: handler,
+            within: self.timeout,
+        };
         self.check()?;
+        self.work(call, shutdown).await
+    }
+
+    /// Handles each event once, inside a transaction of this database, until SIGTERM or SIGINT. The transaction commits
+    /// if the handler returns `Ok`; the handler is not called again for an event whose transaction has committed.
+    ///
+    /// ```no_run
+    /// use hookgate_consumer::{Consumer, DatabaseSettings};
+    /// # async fn example(queue_url: &str) -> anyhow::Result<()> {
+    /// let database = DatabaseSettings::from_url("postgres://shop@localhost/shop")?;
+    /// database.migrate().await?;
+    /// Consumer::new(queue_url).run_in(database, |event, transaction| Box::pin(async move {
+    ///     transaction.execute("INSERT INTO orders (id) VALUES ($1)", &[&event.id]).await?;
+    ///     Ok(())
+    /// })).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn run_in<H>(self, database: DatabaseSettings, handler: H) -> Result<(), StartError>
+    where
+        H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a> + Send + Sync + 'static,
+    {
+        let mut signals = Signals::new().map_err(StartError::Signals)?;
+        self.run_in_until(database, handler, signals.next()).await
+    }
+
+    /// Handles events as [`Self::run_in`] does, until `shutdown` ends.
+    pub async fn run_in_until<H>(
+        mut self,
+        mut database: DatabaseSettings,
+        handler: H,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), StartError>
+    where
+        H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a> + Send + Sync + 'static,
+    {
+        self.check()?;
+        check_database(&mut database)?;
+        if let Some(reason) = database.horizon.objection(database.processed_ttl) {
+            return Err(StartError::Ttl(reason));
+        }
+        self.breaker = self.breaker.within(self.backoff.attempts);
+        let call = InTransaction::new(HANDLER, database, self.timeout, handler);
+        self.work(call, shutdown).await
+    }
+
+    async fn work(
+        mut self,
+        call: impl Deliver,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), StartError> {
+        if let ParkingSettings::Database(database) = &mut self.parking {
+            check_database(database)?;
+        }
         let queue = |url: &str| {
             QueueSettings::at(url, self.limits.visibility).with(self.region.clone(), None)
         };
         let destination = Destination {
-            call: Handler {
-                handle: handler,
-                within: self.timeout,
-            },
+            call,
             breaker: Breaker::new(self.breaker),
         };
         let worker = Worker {
@@ -147,6 +204,15 @@ impl Consumer {
     }
 }
 
+/// Checks a database's bounds, and writes its schema's name as SQL reads it.
+fn check_database(database: &mut DatabaseSettings) -> Result<(), StartError> {
+    let schema = schema_name(&database.schema);
+    database.schema = schema.map_err(|wrong| StartError::Setting("schema", wrong))?;
+    bounds::connections(database.max_connections).map_or(Ok(()), |wrong| {
+        Err(StartError::Setting("max_connections", wrong))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -159,6 +225,19 @@ mod tests {
         let said = refused.unwrap_err().to_string();
         assert!(
             said.starts_with("timeout: no message stays hidden for more than 12 hours"),
+            "{said}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_ttl_within_the_horizon_is_refused() {
+        let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
+        let mut database = DatabaseSettings::from_url("postgres://127.0.0.1:1/a").unwrap();
+        database.processed_ttl = Duration::from_hours(24);
+        let refused = consumer.run_in_until(database, |_, _| Box::pin(async { Ok(()) }), async {});
+        let said = refused.await.unwrap_err().to_string();
+        assert!(
+            said.starts_with("processed_ttl: 1day is not longer than the 81days"),
             "{said}"
         );
     }

@@ -4,6 +4,8 @@ pub mod address;
 pub mod handler;
 pub mod http;
 pub mod pace;
+pub mod postgres;
+pub mod transaction;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,6 +17,7 @@ use tokio::sync::SemaphorePermit;
 
 use crate::breaker::{Breaker, Leave};
 use crate::outcome::Failure;
+use crate::postgres::processed::Processed;
 use pace::Pace;
 
 /// What calls a destination.
@@ -33,6 +36,42 @@ pub trait Deliver: Send + Sync + 'static {
     /// Returns the limits that its attempts keep to.
     fn pace(&self) -> Option<&Pace> {
         None
+    }
+
+    /// Returns the rows by which it knows what is done, for the worker to prune.
+    fn processed(&self) -> Option<&Processed> {
+        None
+    }
+}
+
+/// A destination of `worker.toml`.
+pub enum Configured {
+    /// An endpoint.
+    Http(Box<http::Http>),
+    /// A database.
+    Postgres(Box<postgres::Postgres>),
+}
+
+impl Deliver for Configured {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        match self {
+            Self::Http(http) => http.deliver(event).await,
+            Self::Postgres(postgres) => postgres.deliver(event).await,
+        }
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        match self {
+            Self::Http(http) => http.pace(),
+            Self::Postgres(postgres) => postgres.pace(),
+        }
+    }
+
+    fn processed(&self) -> Option<&Processed> {
+        match self {
+            Self::Http(http) => http.processed(),
+            Self::Postgres(postgres) => postgres.processed(),
+        }
     }
 }
 

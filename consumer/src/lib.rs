@@ -8,7 +8,7 @@
 //!                     │
 //!                   work        the key is parked? store the event behind it. Else route, attempt, back off
 //!                     │
-//!                destination    a signed POST, or a Rust handler
+//!                destination    a signed POST, a transaction in PostgreSQL, or a Rust handler
 //!                     │
 //!                   parking     what failed for good, and all that follows it by key; retried in order
 //! ```
@@ -21,8 +21,9 @@
 //! | [`engine`], [`work`] | order, bounds, attempts, acknowledgement |
 //! | [`destination`] | where effects happen, and at what pace |
 //! | [`outcome`], [`backoff`], [`breaker`] | what a failure means, and how long to wait |
-//! | [`parking`] | the seam to what failed and what is done, in a file or in DynamoDB |
+//! | [`parking`] | the seam to what failed and what is done, in a file, DynamoDB or PostgreSQL |
 //! | [`aws`] | how SQS and DynamoDB are called |
+//! | [`postgres`] | connections, migrations, and the time for which an effect is remembered |
 //! | [`config`], [`route`] | `worker.toml` |
 //! | [`admin`], [`telemetry`], [`cli`] | health, metrics, commands |
 //!
@@ -44,12 +45,18 @@ pub mod event;
 pub mod failpoint;
 pub mod outcome;
 pub mod parking;
+pub mod postgres;
+mod prune;
 pub mod route;
 mod signals;
 pub mod telemetry;
+mod tls;
 pub mod work;
 pub mod worker;
 
 pub use consumer::Consumer;
 pub use destination::handler::Webhook;
+pub use destination::transaction::Handling;
 pub use outcome::Failure;
+pub use postgres::DatabaseSettings;
+pub use tokio_postgres::{self, Transaction};

@@ -19,6 +19,9 @@ pub enum Failure {
     /// An event before it is missing. Tried again as a transient failure is, never skipped.
     #[error("an event before it has no effect yet: {0}")]
     OutOfOrder(String),
+    /// Another transaction was in the way. Tried again as a transient failure is, but the destination counts as well.
+    #[error("{0}")]
+    Conflict(String),
     /// The destination takes no events now, so this one is not to blame. Transient, but it uses up no attempt while the
     /// circuit is open.
     #[error("{reason}")]
@@ -42,6 +45,14 @@ impl Failure {
         }
     }
 
+    /// Returns the failure of a destination that takes no events now.
+    pub fn unavailable(reason: impl Into<String>) -> Self {
+        Self::Unavailable {
+            reason: reason.into(),
+            after: None,
+        }
+    }
+
     /// Returns whether another attempt may help.
     pub fn may_pass(&self) -> bool {
         !matches!(self, Self::Permanent(_))
@@ -51,7 +62,7 @@ impl Failure {
     pub fn after(&self) -> Option<Duration> {
         match self {
             Self::Transient { after, .. } | Self::Unavailable { after, .. } => *after,
-            Self::Permanent(_) | Self::OutOfOrder(_) | Self::Gone(_) => None,
+            Self::Permanent(_) | Self::OutOfOrder(_) | Self::Conflict(_) | Self::Gone(_) => None,
         }
     }
 }

@@ -7,6 +7,7 @@
 pub mod command;
 pub mod dynamodb;
 pub mod file;
+pub mod postgres;
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
+use crate::outcome::Failure;
 use command::{Audit, Change};
 
 /// In the place of destinations' names: nothing is left to do about the event, whatever routes say.
@@ -71,6 +73,9 @@ pub enum ParkingError {
         /// What it said.
         reason: String,
     },
+    /// The database does not answer, or refuses.
+    #[error("the parking in PostgreSQL failed: {0}")]
+    Postgres(#[from] Failure),
     /// A record cannot be read.
     #[error("a record of what is parked is damaged: {0}")]
     Record(#[from] serde_json::Error),

@@ -369,6 +369,7 @@ fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'static str {
         // The destination is well: it is this event that it refuses.
         Err(Failure::Permanent(_)) => (Leave::succeeded, "permanent"),
         Err(Failure::OutOfOrder(_)) => (Leave::succeeded, "out-of-order"),
+        Err(Failure::Conflict(_)) => (Leave::succeeded, "conflict"),
         Err(Failure::Transient { .. } | Failure::Unavailable { .. }) => {
             (Leave::failed, "transient")
         }

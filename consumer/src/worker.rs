@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::admin::Admin;
 use crate::aws::AccessKey;
@@ -17,7 +17,11 @@ use crate::destination::{Deliver, Destinations};
 use crate::engine::{Engine, Limits};
 use crate::parking::dynamodb::{DynamoParking, TableSettings};
 use crate::parking::file::FileParking;
+use crate::parking::postgres::PostgresParking;
 use crate::parking::{Parking, ParkingError};
+use crate::postgres::DatabaseSettings;
+use crate::postgres::processed::Processed;
+use crate::prune::Pruner;
 use crate::route::Route;
 use crate::work::Work;
 
@@ -31,6 +35,8 @@ pub enum ParkingSettings {
     File(PathBuf),
     /// In a table.
     Table(TableSettings),
+    /// In PostgreSQL.
+    Database(DatabaseSettings),
 }
 
 /// The default directory of the parking.
@@ -42,6 +48,9 @@ pub enum StartError {
     /// A setting is out of its bounds.
     #[error("{0}: {1}")]
     Setting(&'static str, &'static str),
+    /// The rows of `processed_events` would be pruned too soon.
+    #[error("processed_ttl: {0}")]
+    Ttl(String),
     /// The parking cannot be opened.
     #[error(transparent)]
     Parking(#[from] ParkingError),
@@ -100,7 +109,26 @@ impl<D: Deliver> Worker<D> {
                 let parking = Box::pin(DynamoParking::new(table)).await;
                 Box::pin(self.run_with(parking, stop, listens)).await
             }
+            ParkingSettings::Database(database) => {
+                Box::pin(self.run_with(PostgresParking::new(database), stop, listens)).await
+            }
         }
+    }
+
+    /// Makes clients of the queue and of its dead-letter queue.
+    pub(crate) async fn queues(&self) -> (Sqs, Option<Sqs>) {
+        let queue = Sqs::new(self.queue.clone(), self.key.clone()).await;
+        match self.dead_letters.clone() {
+            Some(dead) => (queue, Some(Sqs::new(dead, self.key.clone()).await)),
+            None => (queue, None),
+        }
+    }
+
+    /// Returns the destinations' rows of `processed_events`.
+    pub(crate) fn processed(&self) -> impl Iterator<Item = &Processed> {
+        self.destinations
+            .values()
+            .filter_map(|to| to.call.processed())
     }
 
     async fn run_with(
@@ -109,21 +137,28 @@ impl<D: Deliver> Worker<D> {
         stop: CancellationToken,
         listens: impl FnOnce(SocketAddr),
     ) -> Result<(), StartError> {
-        let broker = Sqs::new(self.queue, self.key.clone()).await;
-        let dead = match self.dead_letters {
-            Some(queue) => Some(Sqs::new(queue, self.key).await),
-            None => None,
-        };
+        let (parking, mut tasks) = (Arc::new(parking), JoinSet::new());
+        let tables: Vec<_> = self.processed().cloned().collect();
+        if !tables.is_empty() {
+            let (queue, dead_letters) = self.queues().await;
+            let pruner = Pruner {
+                tables,
+                queue,
+                dead_letters,
+                parking: Arc::clone(&parking),
+            };
+            tasks.spawn(pruner.run());
+        }
+        let (broker, dead) = self.queues().await;
         let work = Work {
             destinations: self.destinations,
             routes: self.routes,
-            parking: Arc::new(parking),
+            parking,
             backoff: self.backoff,
             telemetry: Arc::default(),
             stop,
         };
         let engine = Engine::new(broker, dead, work, self.limits);
-        let mut served = None;
         if let Some(at) = self.admin {
             let refused = |error| StartError::Listen(at, error);
             let listener = TcpListener::bind(at).await.map_err(refused)?;
@@ -131,14 +166,11 @@ impl<D: Deliver> Worker<D> {
             let admin = Admin {
                 work: engine.work(),
             };
-            served = Some(AbortOnDropHandle::new(tokio::spawn(admin.serve(listener))));
+            tasks.spawn(admin.serve(listener));
         }
         engine.run().await;
-        if let Some(served) = served {
-            // It shares the parking, which is free for the next worker only after this.
-            served.abort();
-            let _ = served.await;
-        }
+        // They share the parking, which is free for the next worker only after this.
+        tasks.shutdown().await;
         Ok(())
     }
 }

@@ -151,7 +151,8 @@ worker_keys = {
     "retry": keys_of("Retry", shapes),
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
-    "destinations": keys_of("HttpDestination", shapes),
+    # The module sets up no database.
+    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox"},
     "routes": keys_of("Route", shapes),
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)
@@ -199,8 +200,8 @@ worker_calls = {
     "sqs": {"ChangeMessageVisibility", "DeleteMessage", "GetQueueAttributes", "ReceiveMessage"},
 }
 made = {call.removesuffix("_batch") for call in re.findall(r"\b(?:client|sqs)\s*\.(\w+)\(\)", worker_code)}
-# The client that calls destinations.
-made -= {"clone"}
+# The clients that call destinations and PostgreSQL.
+made -= {"clone", "cancel_token", "is_closed", "transaction"}
 if "transact_write_items" in made:
     made -= {"transact_write_items"}
     made |= {f"{part}_item" if part != "condition_check" else "condition_check_item" for part in re.findall(r"\bitem\.(put|update|delete|condition_check)\(", worker_code)}

@@ -1,5 +1,6 @@
 //! A FIFO queue of SQS: AWS's, or the gateway's own, which answers the same protocol.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -125,27 +126,40 @@ impl Sqs {
         }
     }
 
-    /// Asks the queue whether it can be used. Returns its rule for dead letters, where it has one.
-    pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
+    async fn attributes(&self) -> Result<HashMap<QueueAttributeName, String>, BrokerError> {
         let asked = self
             .client
             .get_queue_attributes()
             .queue_url(&self.settings.url);
         let answer = asked.attribute_names(QueueAttributeName::All).send().await;
         let attributes = answer.map_err(|error| failed(&error))?.attributes;
-        Ok(attributes.and_then(|attributes| {
-            let policy: serde_json::Value = attributes
-                .get(&QueueAttributeName::RedrivePolicy)?
-                .parse()
-                .ok()?;
-            let count = &policy["maxReceiveCount"];
-            let retention = attributes.get(&QueueAttributeName::MessageRetentionPeriod)?;
-            Some(Redrive {
-                max_receives: count.as_u64().or_else(|| count.as_str()?.parse().ok())?,
-                retention: Duration::from_secs(retention.parse().ok()?),
-            })
-        }))
+        Ok(attributes.unwrap_or_default())
     }
+
+    /// Asks the queue how long it keeps a message. Returns zero if it does not say.
+    pub async fn retention(&self) -> Result<Duration, BrokerError> {
+        Ok(retention(&self.attributes().await?).unwrap_or_default())
+    }
+
+    /// Asks the queue whether it can be used. Returns its rule for dead letters, where it has one.
+    pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
+        Ok(redrive(&self.attributes().await?))
+    }
+}
+
+fn retention(attributes: &HashMap<QueueAttributeName, String>) -> Option<Duration> {
+    let seconds = attributes.get(&QueueAttributeName::MessageRetentionPeriod)?;
+    seconds.parse().ok().map(Duration::from_secs)
+}
+
+fn redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> {
+    let policy = attributes.get(&QueueAttributeName::RedrivePolicy)?;
+    let policy: serde_json::Value = policy.parse().ok()?;
+    let count = &policy["maxReceiveCount"];
+    Some(Redrive {
+        max_receives: count.as_u64().or_else(|| count.as_str()?.parse().ok())?,
+        retention: retention(attributes)?,
+    })
 }
 
 /// Rounds up, so that a message is hidden for no less than the engine counts on.

@@ -14,9 +14,9 @@ use tokio::time::timeout;
 
 use super::{Refusal, failed};
 use crate::admin::COMMAND_HEADER;
-use crate::config::Places;
+use crate::config::Listener;
 use crate::destination::address::reached;
-use crate::worker::{ADMIN_FILE, ParkingSettings};
+use crate::worker::ADMIN_FILE;
 
 /// How long the worker may take to say how it is: less than health checks wait by default (5 s).
 pub(super) const SOON: Duration = Duration::from_secs(3);
@@ -26,13 +26,13 @@ pub(super) const LATER: Duration = Duration::from_mins(5);
 
 /// Asks the worker whose admin listener is there.
 pub(super) async fn ask(
-    places: &Places,
+    worker: &Listener,
     method: Method,
     path: &str,
     body: Vec<u8>,
     within: Duration,
 ) -> Result<(StatusCode, Bytes), Refusal> {
-    let at = reached(admin(places)?);
+    let at = reached(admin(worker)?);
     let asked = async {
         let stream = TcpStream::connect(at).await?;
         let handshake = http1::handshake(TokioIo::new(stream)).await;
@@ -60,16 +60,12 @@ pub(super) async fn ask(
 }
 
 /// Returns the admin listener's address: as the worker that has the parking noted it, else as it is configured.
-fn admin(places: &Places) -> Result<SocketAddr, Refusal> {
-    let noted = match &places.parking {
-        ParkingSettings::File(directory) => {
-            std::fs::read_to_string(directory.join(ADMIN_FILE)).ok()
-        }
-        ParkingSettings::Table(_) => None,
-    };
+fn admin(worker: &Listener) -> Result<SocketAddr, Refusal> {
+    let file = worker.directory.as_ref().map(|at| at.join(ADMIN_FILE));
+    let noted = file.and_then(|file| std::fs::read_to_string(file).ok());
     let at = noted
         .and_then(|noted| noted.parse().ok())
-        .unwrap_or(places.admin);
+        .unwrap_or(worker.admin);
     if at.port() == 0 {
         return Err(failed(
             "no worker with an admin listener runs here\nhint: start one; a Rust handler needs `Consumer::admin`",

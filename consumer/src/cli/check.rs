@@ -1,4 +1,4 @@
-//! `hookgate-worker check`: the file, then queues and parking table. No destination is called.
+//! `hookgate-worker check`: the file, then queues, parking and databases. No event is sent anywhere.
 
 use std::io::Write;
 
@@ -9,8 +9,10 @@ use super::{CONFIG, Refusal, failed, runtime};
 use crate::broker::MOST_HIDDEN;
 use crate::broker::sqs::{Redrive, Sqs};
 use crate::config::Loaded;
-use crate::destination::http::Http;
+use crate::destination::{Configured, Deliver as _};
 use crate::parking::dynamodb::DynamoParking;
+use crate::parking::postgres::PostgresParking;
+use crate::prune;
 use crate::worker::{ParkingSettings, Worker};
 
 /// The restarts of workers that a waiting event should outlive.
@@ -28,7 +30,9 @@ pub(super) fn run(
         document,
     } = source.load()?;
     if !offline {
-        problems.add_all(runtime()?.block_on(ask(&settings)));
+        let runtime = runtime()?;
+        problems.add_all(runtime.block_on(ask(&settings)));
+        problems.add_all(runtime.block_on(ask_databases(&settings)));
         document.locate(&mut problems);
     }
     if problems.has_errors() {
@@ -40,7 +44,7 @@ pub(super) fn run(
     writeln!(out, "ok").map_err(failed)
 }
 
-async fn ask(worker: &Worker<Http>) -> Vec<Problem> {
+async fn ask(worker: &Worker<Configured>) -> Vec<Problem> {
     let (at, mut problems) = (KeyPath::new(&["queue"]), Vec::new());
     for queue in std::iter::once(&worker.queue).chain(&worker.dead_letters) {
         match Sqs::new(queue.clone(), worker.key.clone())
@@ -71,13 +75,57 @@ async fn ask(worker: &Worker<Http>) -> Vec<Problem> {
             }
         }
     }
-    if let ParkingSettings::Table(table) = &worker.parking
-        && let Err(error) = DynamoParking::new(table.clone()).await.check().await
-    {
+    let parking = match &worker.parking {
+        ParkingSettings::File(_) => None,
+        ParkingSettings::Table(table) => Some((
+            "table",
+            DynamoParking::new(table.clone()).await.check().await,
+        )),
+        ParkingSettings::Database(database) => Some((
+            "database",
+            PostgresParking::new(database.clone()).check().await,
+        )),
+    };
+    if let Some((key, Err(error))) = parking {
         problems.push(Problem::error(
-            KeyPath::new(&["parking", "table"]),
+            KeyPath::new(&["parking", key]),
             error.to_string(),
         ));
+    }
+    problems
+}
+
+/// Asks the destinations' databases, and compares their TTL with what the queues really keep.
+async fn ask_databases(worker: &Worker<Configured>) -> Vec<Problem> {
+    if worker.processed().next().is_none() {
+        return Vec::new();
+    }
+    let (queue, dead_letters) = worker.queues().await;
+    // A queue that does not answer has its problem already.
+    let seen = prune::retentions(&queue, dead_letters.as_ref()).await.ok();
+    let mut problems = Vec::new();
+    for (name, destination) in &worker.destinations {
+        let Configured::Postgres(postgres) = &destination.call else {
+            continue;
+        };
+        let too_short = postgres
+            .processed()
+            .zip(seen)
+            .and_then(|(table, seen)| table.objection(&seen));
+        let too_short = too_short
+            .map(|reason| format!("by what the queues say, a `processed_ttl` of {reason}"));
+        let refused = postgres
+            .check()
+            .await
+            .err()
+            .map(|failure| failure.to_string());
+        let at = KeyPath::new(&["destinations", name, "database"]);
+        problems.extend(
+            refused
+                .into_iter()
+                .chain(too_short)
+                .map(|what| Problem::error(at.clone(), what)),
+        );
     }
     problems
 }

@@ -6,10 +6,10 @@ use clap::Args;
 
 use super::{CONFIG, Refusal};
 use crate::config::gateway::{self, To};
-use crate::config::{self, Loaded, Places};
+use crate::config::{self, Listener, Loaded};
 use crate::worker::{PARKING, ParkingSettings};
 
-const WORKER: &str = "worker.toml";
+pub(super) const WORKER: &str = "worker.toml";
 const GATEWAY: &str = "hookgate.toml";
 
 /// The configuration of a worker that is started or checked.
@@ -19,9 +19,13 @@ pub(super) struct Source {
     /// with --to the gateway's, hookgate.toml
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Take every event out of the gateway's queue and post it to this URL; needs no worker.toml
+    /// Take every event out of the gateway's queue and post it to this URL, or store it at postgres://…; needs no
+    /// worker.toml
     #[arg(long, value_name = "URL")]
     pub to: Option<String>,
+    /// With --to postgres://…: call this function with each event, instead of filling the inbox
+    #[arg(long, requires = "to", value_name = "NAME")]
+    function: Option<String>,
     /// With --to: sign with this secret (Standard Webhooks), as env:NAME or file:PATH
     #[arg(long, requires = "to")]
     secret: Vec<String>,
@@ -48,6 +52,7 @@ impl Source {
                 path,
                 &To {
                     url,
+                    function: self.function.as_deref(),
                     secrets: &self.secret,
                     allow_private: self.allow_private,
                 },
@@ -68,21 +73,36 @@ pub(super) struct ConfigFile {
 }
 
 impl ConfigFile {
-    pub fn places(&self) -> Result<Places, Refusal> {
+    /// Returns the file, or `None` beside the parking of a worker that has none.
+    fn path(&self) -> Result<Option<&Path>, Refusal> {
         let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
-        if self.config.is_none() && !path.exists() {
-            if !Path::new(PARKING).is_dir() {
-                let what = format!(
-                    "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
-                     hint: run this in the directory where the worker was started; `--config` names its configuration"
-                );
-                return Err((CONFIG, what));
-            }
-            return Ok(Places {
-                parking: ParkingSettings::File(PARKING.into()),
-                admin: gateway::ADMIN,
-            });
+        if self.config.is_some() || path.exists() {
+            return Ok(Some(path));
         }
-        config::load_places(path).map_err(|problems| (CONFIG, problems.to_string()))
+        if Path::new(PARKING).is_dir() {
+            return Ok(None);
+        }
+        let what = format!(
+            "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
+             hint: run this in the directory where the worker was started; `--config` names its configuration"
+        );
+        Err((CONFIG, what))
+    }
+
+    pub fn parking(&self) -> Result<ParkingSettings, Refusal> {
+        let Some(path) = self.path()? else {
+            return Ok(ParkingSettings::File(PARKING.into()));
+        };
+        config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
+    }
+
+    pub fn listener(&self) -> Result<Listener, Refusal> {
+        let Some(path) = self.path()? else {
+            return Ok(Listener {
+                admin: gateway::ADMIN,
+                directory: Some(PARKING.into()),
+            });
+        };
+        config::load_listener(path).map_err(|problems| (CONFIG, problems.to_string()))
     }
 }

@@ -3,21 +3,23 @@
 use hookgate_config::problem::KeyPath;
 use http::Uri;
 
-use super::file::{HttpDestination, Retry};
+use super::file::{Destination as Written, Retry};
 use super::reading::Reading;
 use crate::bounds;
 use crate::breaker::{self, Breaker};
 use crate::broker::MOST_HIDDEN;
-use crate::destination::Destination;
 use crate::destination::address::is_local;
 use crate::destination::http::{Http, HttpSettings, Secret};
+use crate::destination::postgres::{Postgres, PostgresSettings};
+use crate::destination::{Configured, Destination};
+use crate::postgres::{self, DatabaseSettings};
 
-/// Makes a destination. `at` tells where each key was written.
-pub(super) fn read(
-    written: &HttpDestination,
+/// Checks the limits that every destination has. Returns its breaker's.
+fn limits(
+    written: &Written,
     at: impl Fn(&str) -> KeyPath,
     reading: &mut Reading<'_>,
-) -> Option<Destination<Http>> {
+) -> breaker::Limits {
     for (key, wrong) in [
         ("timeout", bounds::timeout(written.timeout)),
         (
@@ -32,6 +34,86 @@ pub(super) fn read(
     ] {
         reading.refuse(at(key), wrong);
     }
+    breaker::Limits {
+        failures: written.breaker_failures,
+        rest: written.breaker_rest,
+    }
+}
+
+/// Makes a destination in a database, which is `None` after an error of its own. `at` tells where each key was written.
+pub(super) fn postgres(
+    (name, written): (&str, &Written),
+    database: Option<DatabaseSettings>,
+    attempts: u32,
+    at: impl Fn(&str) -> KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<Destination<Configured>> {
+    let limits = limits(written, &at, reading);
+    let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
+    for (key, is_given, hint) in [
+        (
+            "url",
+            written.url.is_some(),
+            "make two destinations of them",
+        ),
+        ("secrets", !written.secrets.is_empty(), "remove it"),
+        (
+            "connect_timeout",
+            waits_otherwise,
+            "add `connect_timeout=SECONDS` to the database's URL",
+        ),
+    ] {
+        if is_given {
+            reading.error(
+                at(key),
+                format!("it is for HTTP, and this destination is a database\nhint: {hint}"),
+            );
+        }
+    }
+    let inbox = written.inbox.unwrap_or(written.function.is_none());
+    let function = match written.function.as_deref() {
+        Some(name) => Some(reading.take(&at("function"), postgres::function_name(name))?),
+        None if inbox => None,
+        None => {
+            let what =
+                "without inbox and function, events would have no effect\nhint: name a `function`";
+            reading.error(at("inbox"), what);
+            return None;
+        }
+    };
+    let call = Postgres::new(PostgresSettings {
+        name: name.to_owned(),
+        database: database?,
+        function,
+        inbox,
+        timeout: written.timeout,
+        max_concurrent: written.max_concurrent,
+        max_per_second: written.max_per_second,
+    });
+    Some(Destination {
+        call: Configured::Postgres(Box::new(call)),
+        breaker: Breaker::new(limits.within(attempts)),
+    })
+}
+
+/// Makes a destination over HTTP. `at` tells where each key was written.
+pub(super) fn http(
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<Destination<Configured>> {
+    let limits = limits(written, &at, reading);
+    for (key, is_given) in [
+        ("function", written.function.is_some()),
+        ("inbox", written.inbox.is_some()),
+    ] {
+        if is_given {
+            reading.error(
+                at(key),
+                "it is for a database, and this destination is none\nhint: remove it",
+            );
+        }
+    }
     let secrets = written.secrets.iter().filter_map(|place| {
         let value = reading.secret(&at("secrets"), place)?;
         reading.take(&at("secrets"), Secret::new(value.expose()))
@@ -40,7 +122,7 @@ pub(super) fn read(
     let url = written
         .url
         .as_deref()
-        .ok_or("it is missing\nhint: name the URL that events are posted to");
+        .ok_or("it is missing\nhint: name the URL that events are posted to, or a `database`");
     let url = reading.take(&at("url"), url.and_then(parse_url))?;
     if url
         .authority()
@@ -64,14 +146,18 @@ pub(super) fn read(
             "it names this machine, where no event is sent\nhint: set `allow_private = true`",
         );
     }
-    let breaker = Breaker::new(breaker::Limits {
-        failures: written.breaker_failures,
-        rest: written.breaker_rest,
-    });
-    Some(Destination { call, breaker })
+    Some(Destination {
+        call: Configured::Http(Box::new(call)),
+        breaker: Breaker::new(limits),
+    })
 }
 
 pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
+    if postgres::is_url(text) {
+        return Err(
+            "it is a database's\nhint: write it as `url` in [databases.main], and `database = \"main\"` here",
+        );
+    }
     let url = text.trim().parse::<Uri>().ok();
     let url = url
         .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some(""));
@@ -88,7 +174,7 @@ pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
 
 /// Warns where the attempts of an event may outlast its receipt, after which they are counted from the start.
 pub(super) fn warn_of_endless_attempts(
-    written: &HttpDestination,
+    written: &Written,
     retry: &Retry,
     at: &KeyPath,
     reading: &mut Reading<'_>,

@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer};
 use crate::backoff::Backoff;
 use crate::breaker;
 use crate::engine::Limits;
+use crate::postgres::{DatabaseSettings, processed};
 
 /// Reads a quantity, after giving `unit` to a text that may go without one.
 fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
@@ -48,15 +49,18 @@ pub(super) struct File {
     pub parking: Parking,
     pub admin: Admin,
     pub retry: Retry,
-    pub destinations: BTreeMap<String, HttpDestination>,
+    pub destinations: BTreeMap<String, Destination>,
     pub routes: Vec<Route>,
+    pub databases: BTreeMap<String, Database>,
+    pub horizon: Horizon,
 }
 
 impl Shape for File {
     fn is_table(keys: &[&str]) -> bool {
         matches!(
             keys,
-            ["queue" | "parking" | "admin" | "retry" | "destinations"] | ["destinations", _]
+            ["queue" | "parking" | "admin" | "retry" | "destinations" | "databases" | "horizon"]
+                | ["destinations" | "databases", _]
         )
     }
 }
@@ -123,6 +127,8 @@ pub(super) struct Parking {
     pub region: Option<String>,
     /// The table's endpoint. Default: AWS's own.
     pub endpoint: Option<String>,
+    /// The name of one of `[databases]` instead, for any number of workers. Default: none.
+    pub database: Option<String>,
 }
 
 /// The listener for health, metrics and the commands `parked` and `destinations`.
@@ -172,39 +178,50 @@ impl Default for Retry {
     }
 }
 
-/// An HTTP endpoint that has effects.
+/// An HTTP endpoint or a database that has effects.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct HttpDestination {
-    /// Where events are posted to, by `http` or `https`. Needed. Redirects are not followed.
+pub(super) struct Destination {
+    /// Where events are posted to, by `http` or `https`. Needed, or `database`. Redirects are not followed.
     pub url: Option<String>,
-    /// Where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
+    /// The name of one of `[databases]`, in which events have their effect. Needed, or `url`.
+    pub database: Option<String>,
+    /// With `database`: the function that is called with each event, as `NAME` (of `public`) or `SCHEMA.NAME`. Default:
+    /// none.
+    pub function: Option<String>,
+    /// With `database`: whether each event becomes a row of `webhook_events`. Default: `true` unless there is a
+    /// `function`.
+    pub inbox: Option<bool>,
+    /// With `url`: where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
     /// Default: none, and requests are not signed.
     pub secrets: Vec<SecretRef>,
-    /// How long a request may take until its status is here, at most 12 hours. Default `"30s"`.
+    /// How long a transaction may take, or a request until its status is here; at most 12 hours. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub timeout: Duration,
-    /// How long connecting may take. Default `"5s"`.
+    /// With `url`: how long connecting may take. Default `"5s"`.
     #[serde(deserialize_with = "time")]
     pub connect_timeout: Duration,
-    /// The most requests at once. Default 32.
+    /// The most attempts at once. Default 32.
     pub max_concurrent: usize,
-    /// The most requests a second. Default 0: as many as there are.
+    /// The most attempts a second. Default 0: as many as there are.
     pub max_per_second: u32,
-    /// Whether the address may be one of this machine or of a private network. Default `false`.
+    /// With `url`: whether the address may be one of this machine or of a private network. Default `false`.
     pub allow_private: bool,
-    /// The failures in a row after which it is left alone. Default 10.
+    /// The failures in a row after which it is left alone. Default 10; for a database at most `retry.attempts`.
     pub breaker_failures: u32,
     /// How long it is left alone before one event tries it again. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub breaker_rest: Duration,
 }
 
-impl Default for HttpDestination {
+impl Default for Destination {
     fn default() -> Self {
         let breaker = breaker::Limits::default();
         Self {
             url: None,
+            database: None,
+            function: None,
+            inbox: None,
             secrets: Vec::new(),
             timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
@@ -230,4 +247,65 @@ pub(super) struct Route {
     pub kind: Option<String>,
     /// The destinations' names. Needed. An empty list: such events are acknowledged and dropped.
     pub to: Option<Vec<String>>,
+}
+
+/// A database of PostgreSQL, for destinations and the parking.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Database {
+    /// `"postgres://USER@HOST:5432/DATABASE"` without a password, or where a whole URL is, as `"env:NAME"` or
+    /// `"file:PATH"`. Needed.
+    pub url: Option<String>,
+    /// Where the password is, as `"env:NAME"` or `"file:PATH"`. Default: the URL's, else `PGPASSWORD`.
+    pub password: Option<SecretRef>,
+    /// The schema of Hookgate's tables; each queue needs its own. Default `"hookgate"`.
+    pub schema: String,
+    /// The most connections of each destination, and of the parking, up to 10000. Default 10.
+    pub max_connections: usize,
+    /// The age at which rows of `processed_events` are pruned; longer than all of `[horizon]` together. Default
+    /// `"90days"`.
+    #[serde(deserialize_with = "time")]
+    pub processed_ttl: Duration,
+}
+
+impl Default for Database {
+    fn default() -> Self {
+        Self {
+            url: None,
+            password: None,
+            schema: DatabaseSettings::SCHEMA.into(),
+            max_connections: DatabaseSettings::MAX_CONNECTIONS,
+            processed_ttl: DatabaseSettings::PROCESSED_TTL,
+        }
+    }
+}
+
+/// How long a copy of an event may wait in each place. It bounds `processed_ttl`, and changes nothing in those places.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Horizon {
+    /// The queue's retention. Default `"14days"`, the longest of SQS.
+    #[serde(deserialize_with = "time")]
+    pub queue_retention: Duration,
+    /// The dead-letter queue's retention. Default `"14days"`.
+    #[serde(deserialize_with = "time")]
+    pub dead_letter_retention: Duration,
+    /// The longest that you leave a key parked. Default `"30days"`.
+    #[serde(deserialize_with = "time")]
+    pub parking_age: Duration,
+    /// The longest that one of your providers retries. Default `"23days"`, which Amazon SNS does.
+    #[serde(deserialize_with = "time")]
+    pub retry_window: Duration,
+}
+
+impl Default for Horizon {
+    fn default() -> Self {
+        let horizon = processed::Horizon::default();
+        Self {
+            queue_retention: horizon.queue_retention,
+            dead_letter_retention: horizon.dead_letter_retention,
+            parking_age: horizon.parking_age,
+            retry_window: horizon.retry_window,
+        }
+    }
 }

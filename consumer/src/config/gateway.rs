@@ -12,15 +12,16 @@ use hookgate_config::problem::{KeyPath, Problems};
 use hookgate_config::secret::{Process, SecretRef};
 use serde::Deserialize;
 
-use super::file::HttpDestination;
+use super::file::Destination;
 use super::reading::Reading;
-use super::{Loaded, destination};
+use super::{Loaded, database, destination};
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
 use crate::destination::address::{is_local, reached};
 use crate::engine::Limits;
+use crate::postgres;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
 
@@ -38,6 +39,8 @@ const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and 
 pub struct To<'a> {
     /// The URL.
     pub url: &'a str,
+    /// The function that a database calls.
+    pub function: Option<&'a str>,
     /// The places of the secrets that sign.
     pub secrets: &'a [String],
     /// Set to allow private networks. This machine is always allowed.
@@ -96,9 +99,20 @@ struct Listen {
 /// Reads the gateway's configuration, and makes a worker for its queue.
 pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
     Reading::load(path, |Gateway { queue, aws }, reading| {
-        let flag = |key: &str| KeyPath::new(&[if key == "secrets" { "--secret" } else { "--to" }]);
-        let written = written(to, &flag("secrets"), reading);
-        let destination = destination::read(&written, flag, reading);
+        let flag = |key: &str| {
+            KeyPath::new(&[match key {
+                "secrets" => "--secret",
+                "function" => "--function",
+                _ => "--to",
+            }])
+        };
+        let (written, backoff) = (written(to, &flag("secrets"), reading), Backoff::default());
+        let destination = if postgres::is_url(to.url) {
+            let database = reading.take(&flag("url"), database::of_flag(to.url));
+            destination::postgres((NAME, &written), database, backoff.attempts, flag, reading)
+        } else {
+            destination::http(&written, flag, reading)
+        };
         let limits = Limits::default();
         let at = |url: &str| QueueSettings::at(url, limits.visibility);
         let (queue, dead_letters, key) = match queue.kind {
@@ -132,7 +146,7 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
             dead_letters,
             key,
             limits,
-            backoff: Backoff::default(),
+            backoff,
             parking: ParkingSettings::File(reading.directory.join(PARKING)),
             admin: Some(ADMIN),
             routes: vec![Route::all_to(NAME)],
@@ -142,21 +156,22 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
 }
 
 /// Returns the destination as `worker.toml` would have it.
-fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> HttpDestination {
+fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> Destination {
     let here = std::env::current_dir().unwrap_or_default();
     let secrets = to.secrets.iter().filter_map(|text| {
         let place = SecretRef::parse(text).ok_or("it is neither `env:NAME` nor `file:PATH`");
         Some(reading.take(secret_flag, place)?.below(&here))
     });
-    HttpDestination {
-        url: Some(to.url.to_owned()),
+    Destination {
+        url: (!postgres::is_url(to.url)).then(|| to.url.to_owned()),
+        function: to.function.map(str::to_owned),
         secrets: secrets.collect(),
         allow_private: to.allow_private
             || destination::parse_url(to.url).is_ok_and(|url| is_local(&url)),
         // An application in development is often stopped: its events wait, and come soon after its start.
         breaker_failures: 2,
         breaker_rest: Duration::from_secs(2),
-        ..HttpDestination::default()
+        ..Destination::default()
     }
 }
 

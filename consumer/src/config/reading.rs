@@ -44,7 +44,11 @@ impl Reading<'_> {
     }
 
     pub fn error(&mut self, at: KeyPath, what: impl Into<String>) {
-        self.problems.add(Problem::error(at, what));
+        // A database is read for each of its users.
+        let problem = Problem::error(at, what);
+        if !self.problems.iter().any(|known| *known == problem) {
+            self.problems.add(problem);
+        }
     }
 
     pub fn warn(&mut self, at: KeyPath, what: impl Into<String>) {

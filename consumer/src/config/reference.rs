@@ -7,11 +7,13 @@ use std::path::Path;
 const SOURCE: &str = include_str!("file.rs");
 
 /// The tables of the file, each with the struct that it is read into.
-const TABLES: [(&str, &str); 6] = [
+const TABLES: [(&str, &str); 8] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
-    ("[destinations.NAME]", "HttpDestination"),
+    ("[destinations.NAME]", "Destination"),
     ("[[routes]]", "Route"),
+    ("[databases.NAME]", "Database"),
+    ("[horizon]", "Horizon"),
     ("[parking]", "Parking"),
     ("[admin]", "Admin"),
 ];
@@ -26,7 +28,7 @@ const INTRO: &str = "\
 text from an environment variable, and paths then start at the working directory. Unknown keys are refused. Durations
 and sizes are text with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`. Paths that are not absolute start at the
 file's directory. A secret never stands in the file, only where it is. `hookgate-worker check` tells what is wrong.
-[Delivering events](delivering.md) says what the worker does with it.
+[Delivering events](delivering.md) and [PostgreSQL](postgres.md) say what the worker does with it.
 
 ```toml
 [queue]
@@ -88,12 +90,12 @@ fn kind(of: &str) -> &'static str {
     match of {
         "Duration" => "duration",
         "Size" => "size",
-        "Option<SecretRef>" | "Option<String>" => "text",
+        "Option<SecretRef>" | "Option<String>" | "String" => "text",
         "SocketAddr" => "address and port",
         "PathBuf" | "Option<PathBuf>" => "path",
         "Option<Vec<String>>" | "Vec<SecretRef>" => "list of text",
         "usize" | "u32" => "number",
-        "bool" => "`true` or `false`",
+        "bool" | "Option<bool>" => "`true` or `false`",
         other => panic!("{other} has no name in the reference"),
     }
 }
@@ -156,7 +158,7 @@ fn every_key_is_in_the_reference_with_its_default() {
         // The deserializer's own list of keys, as an unknown one makes it tell.
         let odd = match example.contains(table) {
             true => example.replacen(&format!("{table}\n"), &format!("{table}\nx = 1\n"), 1),
-            false if table.contains("NAME") => example.replacen(
+            false if table.contains("destinations") => example.replacen(
                 "[destinations.billing]\n",
                 "[destinations.billing]\nx = 1\n",
                 1,

@@ -182,6 +182,7 @@ fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
         &path,
         &gateway::To {
             url,
+            function: None,
             secrets: &[],
             allow_private: false,
         },
@@ -220,4 +221,124 @@ fn what_the_gateways_file_lacks_is_named() {
         let found = report(beside_gateway(text, "http://10.0.0.1/"));
         assert!(found.contains(expected), "{expected}: {found}");
     }
+}
+
+const DATABASE: &str = r#"
+[queue]
+url = "http://127.0.0.1:9324/000000000000/events.fifo"
+
+[databases.shop]
+url = "postgres://shop@localhost/shop"
+
+[destinations.orders]
+database = "shop"
+
+[[routes]]
+to = ["orders"]
+"#;
+
+#[test]
+fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
+    let with = |more: &str| {
+        loaded(
+            &DATABASE.replace("/shop\"", &format!("/shop\"\n{more}")),
+            &[],
+        )
+    };
+    let page = include_str!("../../../docs/postgres.md");
+    let documented = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("text\n"));
+    let expected = format!(
+        ":7: error: databases.shop.processed_ttl: {}",
+        documented.unwrap()
+    );
+    let told = report(with("processed_ttl = '30days'"));
+    assert!(told.contains(&expected), "{told}");
+    assert!(with("processed_ttl = '81days'").is_err());
+    assert!(with("processed_ttl = '81days 1s'").is_ok());
+    assert!(with("processed_ttl = '53days'\n[horizon]\nparking_age = '1day'").is_ok());
+}
+
+#[test]
+fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
+    let (url, user) = ("/shop\"", "database = \"shop\"");
+    let and = |line: &str, more: &str| DATABASE.replace(line, &format!("{line}\n{more}"));
+    let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
+    let in_url = "postgres://u:hunter2@h/a";
+    for (text, expected) in [
+        (
+            as_parking(DATABASE.replace("shop@", "shop:hunter2@")),
+            "databases.shop.url: it holds a password",
+        ),
+        (
+            DATABASE.replace("postgres://shop@localhost/shop", "file:quoted"),
+            "is odd (it is in quotes",
+        ),
+        (
+            DATABASE.replace(user, "database = 'Shop'"),
+            "did you mean `shop`?",
+        ),
+        (
+            DATABASE.replace(user, &format!("database = '{in_url}'")),
+            "write its URL as `url` in [databases.NAME]",
+        ),
+        (
+            GOOD.replace("http://127.0.0.1:1/", in_url),
+            "orders.url: it is a database's",
+        ),
+        (
+            GOOD.replace("allow_private", "function = 'f'\nallow_private"),
+            "orders.function: it is for a database",
+        ),
+        (
+            format!("{GOOD}[databases.a]\nurl = 'postgres:///a'"),
+            "databases.a: nothing uses it",
+        ),
+        (and(url, "schema = 'a-b'"), "schema: it is no schema's name"),
+        (
+            and(url, "max_connections = 0"),
+            "max_connections: it is zero",
+        ),
+        (
+            and(url, "max_connections = 9000000000000"),
+            "max_connections: it is more than 10000",
+        ),
+        (
+            and(url, "password = 'hunter2'"),
+            "password: it is neither `env:NAME`",
+        ),
+        (and(user, "url = 'http://a/'"), "orders.url: it is for HTTP"),
+        (
+            and(user, "inbox = false"),
+            "inbox: without inbox and function",
+        ),
+        (
+            and(user, "function = 'f(event)'"),
+            "function: it is no function's name",
+        ),
+        (
+            as_parking(DATABASE.into()) + "path = 'p'",
+            "parking.database: `parking.path` or",
+        ),
+    ] {
+        let found = report(loaded(&text, &[("quoted", &format!("\"{in_url}\""))]));
+        assert!(
+            found.contains(expected) && found.contains("1 problem in"),
+            "{expected}: {found}"
+        );
+        assert!(!found.contains("hunter2"), "{found}");
+    }
+}
+
+#[test]
+fn a_databases_url_may_be_in_a_file_however_that_is_saved() {
+    let text = DATABASE.replace("postgres://shop@localhost/shop", "file:url")
+        + "[parking]\ndatabase = 'shop'";
+    let expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
+    let found = loaded(&text, &[("url", "\u{feff}postgres://u:p@h/a \r\n\r\n")]);
+    assert_eq!(
+        found.unwrap().settings.parking,
+        ParkingSettings::Database(expected)
+    );
 }

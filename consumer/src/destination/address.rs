@@ -20,7 +20,11 @@ pub fn is_public(address: IpAddr) -> bool {
 
 /// Returns whether a URL names this machine, without looking anything up (RFC 6761).
 pub fn is_local(url: &http::Uri) -> bool {
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']', '.']);
+    is_local_host(url.host().unwrap_or_default())
+}
+
+pub(crate) fn is_local_host(host: &str) -> bool {
+    let host = host.trim_matches(['[', ']', '.']);
     match host.parse::<IpAddr>() {
         Ok(address) => address.is_loopback() || address.is_unspecified(),
         Err(_) => host

@@ -20,7 +20,6 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use ring::hmac;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
@@ -28,6 +27,7 @@ use super::Deliver;
 use super::address::{Resolver, is_public};
 use super::pace::Pace;
 use crate::outcome::{Failure, chain};
+use crate::tls;
 
 /// How long a connection is kept for the next event.
 const IDLE: Duration = Duration::from_secs(30);
@@ -65,9 +65,6 @@ pub enum HttpError {
         "{0} is no public address\nhint: where that is meant, set `allow_private = true`, or add `--allow-private` to `--to`"
     )]
     Private(String),
-    /// TLS cannot be set up.
-    #[error("TLS cannot be set up: {0}")]
-    Tls(#[from] rustls::Error),
 }
 
 /// A secret that signs. Shown nowhere.
@@ -129,7 +126,7 @@ impl Http {
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(settings.connect_timeout));
         let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls()?)
+            .with_tls_config(tls::trusting(tls::system_roots()))
             .https_or_http()
             .enable_http1()
             .wrap_connector(connector);
@@ -223,17 +220,6 @@ impl Deliver for Http {
     fn pace(&self) -> Option<&Pace> {
         Some(&self.pace)
     }
-}
-
-fn tls() -> Result<ClientConfig, HttpError> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(config)
 }
 
 /// Text as CloudEvents puts it into a header: what is no printable ASCII in percent (HTTP binding 1.0.2, 3.1.3.2).

@@ -1,10 +1,12 @@
-//! What holds of parking wherever it is, against a file and against a table.
+//! What holds of parking wherever it is, against a file, a table and a database.
 
 use super::command::{Command, Report, What, Which};
 use super::dynamodb::DynamoParking;
 use super::file::FileParking;
+use super::postgres::PostgresParking;
 use super::*;
 use crate::event::sample;
+use crate::postgres::DatabaseSettings;
 
 const NOON: u64 = 1_700_000_000_000;
 
@@ -15,7 +17,16 @@ fn file() -> (tempfile::TempDir, FileParking) {
     (directory, parking)
 }
 
-/// Makes a test of what holds in a file, and one of what holds in a table.
+/// Makes a database whose defaults are the least helpful ones.
+async fn database() -> DatabaseSettings {
+    let (sql, settings) = crate::postgres::tests::migrated().await;
+    let strict = "SET default_transaction_isolation = 'serializable'";
+    sql.ask(&format!("ALTER DATABASE {} {strict}", sql.name))
+        .await;
+    settings
+}
+
+/// Makes a test for each place.
 macro_rules! everywhere {
     ($($name:ident)*) => {
         mod in_a_file {
@@ -32,11 +43,18 @@ macro_rules! everywhere {
                 super::$name(&table.parking()).await;
             })*
         }
+        mod in_a_database {
+            $(#[tokio::test]
+            async fn $name() {
+                super::$name(&super::PostgresParking::new(super::database().await)).await;
+            })*
+        }
     };
 }
 
 mod commands;
 mod on_disk;
+mod shared;
 mod table;
 
 everywhere! {
@@ -246,7 +264,7 @@ async fn a_key_is_taken_while_it_is_to_be_tried_again(parking: &impl Parking) {
 async fn the_largest_events_come_back_as_they_were(parking: &impl Parking) {
     let mut large = sample("a", "a1", 1);
     // With ends of lines, quotes and more than one byte a letter, over several items.
-    large.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8);
+    large.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8) + "\0";
     parking.park(&failed(large.clone()), NOON).await.unwrap();
     let mut next = sample("a", "a2", 2);
     next.body = String::new();

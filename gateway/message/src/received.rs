@@ -21,6 +21,8 @@ pub struct Received<'a> {
     pub time: &'a str,
     /// The ordering key: events that share one stay in order.
     pub subject: Option<&'a str>,
+    /// The message group: the key within which the queue keeps the order.
+    pub group: &'a str,
     /// The delivery's content type.
     pub content_type: Option<&'a str>,
     /// The delivery's `traceparent` (W3C Trace Context).
@@ -76,6 +78,7 @@ impl<'a> Received<'a> {
             kind: needed(attribute::TYPE)?,
             time: needed(attribute::TIME)?,
             subject: message.attribute(attribute::SUBJECT),
+            group: &message.group_id,
             content_type: message.attribute(attribute::CONTENT_TYPE),
             traceparent: message.attribute(attribute::TRACEPARENT),
             body: context.encoding.decode(&message.body)?,

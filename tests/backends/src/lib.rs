@@ -5,6 +5,7 @@
 //! never a test that is left out.
 
 pub mod aws;
+pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod redis;

@@ -135,6 +135,18 @@ impl Process {
         }
     }
 
+    /// Returns the lines that it has said since it was last listened to.
+    pub fn said(&self) -> Vec<String> {
+        let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        lines.try_iter().collect()
+    }
+
+    /// Waits until it has ended, or has been silent for five seconds.
+    pub fn ends(&self) {
+        let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        while lines.recv_timeout(Duration::from_secs(5)).is_ok() {}
+    }
+
     /// Sends it a signal, such as STOP and CONT.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         Ok(kill_process(self.pid, signal)?)

@@ -70,6 +70,13 @@ impl Consumed {
         Self::serve(configured(&format!("{LISTEN}{more}")), &[]).await
     }
 
+    /// Starts one after `fill` has made its data directory.
+    pub async fn filled(more: &str, fill: impl AsyncFnOnce(&std::path::Path)) -> Self {
+        let directory = configured(&format!("{LISTEN}{more}"));
+        fill(&directory.path().join("data")).await;
+        Self::serve(directory, &[]).await
+    }
+
     /// Starts one whose queue is at the stand-in for AWS. A message is received three times there before it is dead.
     pub async fn at_stand_in(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));

@@ -6,6 +6,7 @@ mod kills;
 mod parked;
 mod parking;
 mod poison;
+mod postgres;
 
 use std::path::Path;
 
@@ -14,6 +15,7 @@ use aws_sdk_dynamodb::types::{
     AttributeDefinition, BillingMode, KeySchemaElement, KeyType, ScalarAttributeType,
 };
 use hookgate_backends::aws::Aws;
+use hookgate_backends::postgres::Postgres;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
 
@@ -29,6 +31,7 @@ const SOURCE: &str = "/acme/orders ";
 enum Parking {
     File,
     Table,
+    Database,
 }
 
 /// A worker's directory beside a gateway.
@@ -49,17 +52,23 @@ impl Site {
 
     async fn parking(parking: Parking, more: &str) -> Self {
         let site = Self::beside(Consumed::start(more).await, parking).await;
-        if parking == Parking::Table {
-            create_table(&stand_in().endpoint(), &site.account).await;
+        match parking {
+            Parking::File => {}
+            Parking::Table => create_table(&stand_in().endpoint(), &site.account).await,
+            Parking::Database => drop(said(site.path(), "migrate", 0).await),
         }
         site
     }
 
-    /// Makes one whose parking table, if any, is not there yet.
+    /// Makes one whose parking tables, if any, are not there yet.
     async fn beside(consumed: Consumed, parking: Parking) -> Self {
         let account = Aws::account();
         let parking = match parking {
             Parking::File => String::new(),
+            Parking::Database => {
+                let url = Postgres::shared().database().await.expect("a database").url;
+                format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
+            }
             Parking::Table => {
                 let endpoint = stand_in().endpoint();
                 format!(

@@ -1,4 +1,4 @@
-//! The way of a command to the parking: the table, a stopped worker's file, or the running worker that has the file.
+//! The way of a command to the parking: the table, the database, a stopped worker's file, or the running worker that has the file.
 
 use std::io::Write;
 use std::time::Duration;
@@ -12,10 +12,11 @@ use super::print::count;
 use crate::cli::ask::{LATER, ask};
 use crate::cli::source::ConfigFile;
 use crate::cli::{Refusal, failed};
-use crate::config::Places;
+use crate::config::Listener;
 use crate::parking::command::{Audit, Command, Report};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::file::FileParking;
+use crate::parking::postgres::PostgresParking;
 use crate::parking::{Parking as _, ParkingError};
 use crate::work::wall_ms;
 use crate::worker::ParkingSettings;
@@ -26,17 +27,20 @@ pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 pub(super) enum Store {
     File(FileParking),
     Table(DynamoParking),
-    Worker(Places),
+    Database(PostgresParking),
+    Worker(Listener),
 }
 
 impl Store {
     pub async fn open(config: &ConfigFile, writes: bool) -> Result<Self, Refusal> {
-        let places = config.places()?;
-        let opened = match &places.parking {
+        let opened = match &config.parking()? {
             ParkingSettings::Table(table) => {
                 return Ok(Self::Table(
                     Box::pin(DynamoParking::new(table.clone())).await,
                 ));
+            }
+            ParkingSettings::Database(database) => {
+                return Ok(Self::Database(PostgresParking::new(database.clone())));
             }
             ParkingSettings::File(directory) if writes => FileParking::open(directory),
             ParkingSettings::File(directory) => {
@@ -45,7 +49,7 @@ impl Store {
             }
         };
         match opened {
-            Err(ParkingError::InUse(_)) => Ok(Self::Worker(places)),
+            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.listener()?)),
             opened => opened.map(Self::File).map_err(failed),
         }
     }
@@ -56,7 +60,10 @@ impl Store {
             Self::Table(parking) => Box::pin(command.page(parking, wall_ms()))
                 .await
                 .map_err(failed),
-            Self::Worker(places) => post(places, "/parked/page", command).await,
+            Self::Database(parking) => Box::pin(command.page(parking, wall_ms()))
+                .await
+                .map_err(failed),
+            Self::Worker(worker) => post(worker, "/parked/page", command).await,
         }
     }
 
@@ -64,7 +71,8 @@ impl Store {
         match self {
             Self::File(parking) => parking.audit(limit).await.map_err(failed),
             Self::Table(parking) => parking.audit(limit).await.map_err(failed),
-            Self::Worker(places) => post(places, "/parked/audit", &limit).await,
+            Self::Database(parking) => parking.audit(limit).await.map_err(failed),
+            Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
         }
     }
 
@@ -132,12 +140,12 @@ async fn telling<T>(
 
 /// Has the running worker do it.
 async fn post<T: DeserializeOwned>(
-    places: &Places,
+    worker: &Listener,
     path: &str,
     asked: &impl Serialize,
 ) -> Result<T, Refusal> {
     let body = serde_json::to_vec(asked).map_err(failed)?;
-    match ask(places, Method::POST, path, body, LATER).await? {
+    match ask(worker, Method::POST, path, body, LATER).await? {
         (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),
         (StatusCode::NOT_FOUND, _) => Err(failed(
             "the running worker is older than this command\nhint: restart it with this release, or use the command of its own",

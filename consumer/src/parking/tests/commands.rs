@@ -1,4 +1,4 @@
-//! An operator's commands, against a file and against a table.
+//! An operator's commands, against a file, a table and a database.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! A table of DynamoDB of one's own, and what holds of a table alone: several workers use it.
+//! A table of DynamoDB of one's own.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::{
@@ -65,38 +65,6 @@ impl Table {
 }
 
 #[tokio::test]
-async fn a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone() {
-    let table = Table::new().await;
-    let (one, other) = (table.parking(), table.parking());
-    let first = failed(sample("a", "a1", 1));
-    one.park(&first, NOON).await.unwrap();
-    asked(&one, What::Retry, None).await;
-    assert!(one.take("a", NOON).await.unwrap().is_some());
-    let over = NOON + 1_000 * TAKEN.as_secs();
-    assert!(other.take("a", over - 1_000).await.unwrap().is_none());
-    assert!(other.take("a", over + 1_000).await.unwrap().is_some());
-    assert!(one.take("a", over + 2_000).await.unwrap().is_none());
-}
-
-#[tokio::test]
-async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone() {
-    let table = Table::new().await;
-    let (one, other) = (table.parking(), table.parking());
-    for n in 0..20 {
-        let (first, next) = (sample("a", "first", n), sample("a", "next", n + 100));
-        one.park(&failed(first.clone()), NOON).await.unwrap();
-        let (unparked, followed) =
-            tokio::join!(one.finish("a", &first.sequence), other.follow(&next, NOON));
-        assert_ne!(unparked.unwrap(), followed.as_ref().copied().unwrap());
-        let left = amount(&one).await.events;
-        assert_eq!(left, u64::from(followed.unwrap()));
-        if left == 1 {
-            assert!(one.finish("a", &next.sequence).await.unwrap());
-        }
-    }
-}
-
-#[tokio::test]
 async fn a_table_that_is_not_there_is_named() {
     let table = Table::none().await;
     let error = table.parking().check().await.unwrap_err().to_string();
@@ -105,17 +73,4 @@ async fn a_table_that_is_not_there_is_named() {
         "{error}"
     );
     assert!(error.contains("`parking.table`"), "{error}");
-}
-
-#[tokio::test]
-async fn no_command_hands_a_key_that_is_at_work_to_a_second_worker() {
-    let table = Table::new().await;
-    let (one, other) = (table.parking(), table.parking());
-    fill(&one, "a", 3).await;
-    asked(&one, What::Retry, None).await;
-    assert!(one.take("a", NOON).await.unwrap().is_some());
-    for what in [What::Retry, What::Stop, What::Replay, What::Skip] {
-        asked(&other, what, None).await;
-        assert_eq!(other.take("a", NOON).await.unwrap(), None, "{what:?}");
-    }
 }

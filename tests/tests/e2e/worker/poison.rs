@@ -197,8 +197,13 @@ async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with
 }
 
 #[tokio::test]
+async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with_a_database() {
+    stories(Parking::Database).await;
+}
+
+#[tokio::test]
 async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_replay() {
-    for parking in [Parking::File, Parking::Table] {
+    for parking in [Parking::File, Parking::Table, Parking::Database] {
         let site = Site::parking(parking, "").await;
         let earlier = earlier_destination(&site).await;
         site.destination.refuse(&format!("{SOURCE}a0"), 422);

@@ -1,0 +1,40 @@
+//! `hookgate-worker migrate`: brings the schema of each database to this release's version.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::source::WORKER;
+use super::{CONFIG, Refusal, failed, runtime};
+use crate::config::{self, database::of_flag};
+
+#[derive(Args)]
+pub(super) struct Migrate {
+    /// The configuration, of which `[databases]` is used: a file, or env:NAME
+    #[arg(long, value_name = "FILE", default_value = WORKER)]
+    config: PathBuf,
+    /// Migrate the schema `hookgate` of this database instead; needs no worker.toml
+    #[arg(long, value_name = "URL", conflicts_with = "config")]
+    to: Option<String>,
+}
+
+impl Migrate {
+    pub fn run(&self, out: &mut dyn Write) -> Result<(), Refusal> {
+        let databases = match &self.to {
+            Some(url) => {
+                let refused = |error| (CONFIG, format!("error: --to: {error}"));
+                vec![("--to".to_owned(), of_flag(url).map_err(refused)?)]
+            }
+            None => config::load_databases(&self.config)
+                .map_err(|problems| (CONFIG, problems.to_string()))?,
+        };
+        let runtime = runtime()?;
+        for (name, database) in databases {
+            let migrated = runtime.block_on(database.migrate());
+            let migrated = migrated.map_err(|error| failed(format!("{name}: {error}")))?;
+            writeln!(out, "{name}: the schema `{}` {migrated}", database.schema).map_err(failed)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+//! From a database as it is written to its settings. Its URL is never repeated: it may hold a password.
+
+use hookgate_config::problem::{KeyPath, nearest};
+use hookgate_config::secret::{Process, SecretRef, Surroundings as _};
+
+use super::file::{Database, File, Horizon};
+use super::reading::Reading;
+use crate::bounds;
+use crate::postgres::{DatabaseSettings, processed, schema_name};
+
+/// Reads the database that the key `at` names.
+pub(super) fn named(
+    file: &File,
+    name: &str,
+    at: KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<DatabaseSettings> {
+    let Some(written) = file.databases.get(name) else {
+        // It is not repeated: it may be a URL with a password.
+        let hint = match file.databases.is_empty() || name.contains(':') {
+            true => "write its URL as `url` in [databases.NAME], and that NAME here".into(),
+            false => nearest(name, "databases", file.databases.keys().map(String::as_str)),
+        };
+        reading.error(at, format!("there is no such database\nhint: {hint}"));
+        return None;
+    };
+    read(name, written, &file.horizon, reading)
+}
+
+/// Reads `[databases.NAME]`.
+pub(super) fn read(
+    name: &str,
+    written: &Database,
+    horizon: &Horizon,
+    reading: &mut Reading<'_>,
+) -> Option<DatabaseSettings> {
+    let at = |key| KeyPath::new(&["databases", name, key]);
+    let horizon = processed::Horizon {
+        queue_retention: horizon.queue_retention,
+        dead_letter_retention: horizon.dead_letter_retention,
+        parking_age: horizon.parking_age,
+        retry_window: horizon.retry_window,
+    };
+    let too_short = horizon.objection(written.processed_ttl);
+    reading.refuse(at("processed_ttl"), too_short.as_deref());
+    reading.refuse(
+        at("max_connections"),
+        bounds::connections(written.max_connections),
+    );
+    let schema = reading.take(&at("schema"), schema_name(&written.schema));
+    let password = written.password.as_ref();
+    let password = password.and_then(|place| reading.secret(&at("password"), place));
+    let mut settings = url(written, &at("url"), reading)?;
+    match password {
+        Some(password) => settings.set_password(password.expose()),
+        None => take_pgpassword(&mut settings),
+    }
+    settings.schema = schema?;
+    settings.max_connections = written.max_connections.min(bounds::MAX_CONNECTIONS);
+    (settings.processed_ttl, settings.horizon) = (written.processed_ttl, horizon);
+    Some(settings)
+}
+
+fn url(written: &Database, at: &KeyPath, reading: &mut Reading<'_>) -> Option<DatabaseSettings> {
+    let missing =
+        "it is missing\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
+    let text = reading.take(at, written.url.as_deref().ok_or(missing))?;
+    if let Some(place) = SecretRef::parse(text.trim()) {
+        let url = reading.take(at, place.below(reading.directory).read(&Process))?;
+        let settings =
+            DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), reading.directory);
+        let cause = url
+            .oddity()
+            .map_or(String::new(), |odd| format!(" is odd ({odd})"));
+        return reading.take(
+            at,
+            settings.map_err(|error| format!("{place}{cause}: {error}")),
+        );
+    }
+    let settings = reading.take(at, DatabaseSettings::below(text, reading.directory))?;
+    if settings.has_password() {
+        let what = "it holds a password, which does not belong in this file\n\
+            hint: set `password = \"env:NAME\"`, or have the whole URL as \"env:NAME\"";
+        reading.error(at.clone(), what);
+    }
+    Some(settings)
+}
+
+/// Reads a URL of the command line.
+pub fn of_flag(url: &str) -> Result<DatabaseSettings, crate::postgres::UrlError> {
+    let mut settings = DatabaseSettings::from_url(url)?;
+    take_pgpassword(&mut settings);
+    Ok(settings)
+}
+
+fn take_pgpassword(settings: &mut DatabaseSettings) {
+    if let Some(password) = Process
+        .variable("PGPASSWORD")
+        .filter(|_| !settings.has_password())
+    {
+        settings.set_password(&password);
+    }
+}

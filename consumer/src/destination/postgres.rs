@@ -1,0 +1,135 @@
+//! A destination in PostgreSQL: a row in the inbox, a call of the team's function, or both, once for each event.
+//!
+//! An attempt is one statement, and so one transaction and one round trip. It begins with the insert into
+//! `processed_events` (`take_event` in the migrations), and a worker that dies or freezes holds no lock.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use hookgate_message::{Context, Received};
+use tokio_postgres::types::{ToSql, Type};
+
+use super::Deliver;
+use super::pace::Pace;
+use crate::outcome::Failure;
+use crate::postgres::processed::Processed;
+use crate::postgres::{Database, DatabaseSettings, STATEMENT, within};
+
+/// A destination's settings, all of them within their bounds.
+pub(crate) struct PostgresSettings {
+    /// The destination's name, under which its effects are noted.
+    pub name: String,
+    pub database: DatabaseSettings,
+    /// The function, as `function_name` writes it.
+    pub function: Option<String>,
+    pub inbox: bool,
+    pub timeout: Duration,
+    pub max_concurrent: usize,
+    pub max_per_second: u32,
+}
+
+/// A destination in PostgreSQL.
+pub struct Postgres {
+    processed: Processed,
+    function: Option<String>,
+    inbox: bool,
+    statement: String,
+    timeout: Duration,
+    pace: Pace,
+}
+
+impl Postgres {
+    pub(crate) fn new(settings: PostgresSettings) -> Self {
+        let at_once = settings
+            .max_concurrent
+            .min(settings.database.max_connections);
+        let database = Database::new(settings.database);
+        let call = settings.function.as_ref();
+        let call = call.map_or(String::new(), |function| format!("{function}(event)"));
+        let statement = database.sql(&format!(
+            "SELECT {call} FROM {{schema}}.take_event({}, $1, $2, $3, $4, $5, $6, $7, $8::timestamptz, $9, $10, $11, \
+             $12::jsonb, $13) event",
+            settings.inbox
+        ));
+        Self {
+            processed: Processed {
+                database,
+                destination: settings.name,
+            },
+            function: settings.function,
+            inbox: settings.inbox,
+            statement,
+            timeout: settings.timeout,
+            pace: Pace::new(at_once, settings.max_per_second),
+        }
+    }
+
+    /// Asks whether schema, rights and function are there. Calls nothing.
+    pub(crate) async fn check(&self) -> Result<(), Failure> {
+        let database = &self.processed.database;
+        let tables = ["processed_events", "webhook_events"];
+        database.check(&tables[..=usize::from(self.inbox)]).await?;
+        let Some(function) = &self.function else {
+            return Ok(());
+        };
+        let signature = database.sql(&format!("{function}({{schema}}.webhook_events)"));
+        let connection = database.connection().await?;
+        let allowed = "SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE')";
+        let parameters = [(&signature as _, Type::TEXT)];
+        let row = within(STATEMENT, connection.query_typed_one(allowed, &parameters)).await;
+        let wrong = match connection.end(row)?.try_get(0)? {
+            Some(true) => return Ok(()),
+            Some(false) => format!("the role may not call {signature}\nhint: grant EXECUTE on it"),
+            None => format!(
+                "there is no function {signature}\nhint: create it with that one argument, or correct `function`"
+            ),
+        };
+        Err(Failure::unavailable(wrong))
+    }
+}
+
+impl Deliver for Postgres {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        let (effect, context) = (event.effect(), json(&event.context)?);
+        let parameters: [(&(dyn ToSql + Sync), Type); 13] = [
+            (&self.processed.destination, Type::TEXT),
+            (&effect, Type::TEXT),
+            (&event.group, Type::TEXT),
+            (&event.tenant, Type::TEXT),
+            (&event.source, Type::TEXT),
+            (&event.id, Type::TEXT),
+            (&event.kind, Type::TEXT),
+            (&event.time, Type::TEXT),
+            (&event.subject, Type::TEXT),
+            (&event.content_type, Type::TEXT),
+            (&event.traceparent, Type::TEXT),
+            (&context, Type::TEXT),
+            (&event.body, Type::BYTEA),
+        ];
+        let connection = self.processed.database.connection().await?;
+        let effect = connection.execute_typed(&self.statement, &parameters);
+        let ended = within(self.timeout, effect).await;
+        connection.end(ended).map(drop)
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        Some(&self.pace)
+    }
+
+    fn processed(&self) -> Option<&Processed> {
+        Some(&self.processed)
+    }
+}
+
+/// Writes the context as JSON that `jsonb` takes: with U+FFFD in the place of U+0000, which a provider's id may hold.
+fn json(context: &Context<'_>) -> Result<String, Failure> {
+    let text = serde_json::to_string(context);
+    let text = text.map_err(|error| Failure::Permanent(error.to_string()))?;
+    Ok(match text.contains(r"\u0000") {
+        // An escaped backslash before `u0000` is no such character.
+        true => text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"),
+        false => text,
+    })
+}

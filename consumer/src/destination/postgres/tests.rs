@@ -1,0 +1,188 @@
+use futures_util::future::join_all;
+use hookgate_backends::postgres::{Postgres as Server, Sql};
+
+use super::*;
+use crate::event::{Event, sample};
+use crate::postgres::function_name;
+use crate::postgres::tests::{migrated, migrated_at, until};
+
+const ROWS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
+
+/// Returns the settings of a destination that fills the inbox.
+fn inbox(database: DatabaseSettings) -> PostgresSettings {
+    PostgresSettings {
+        name: "shop".into(),
+        database,
+        function: None,
+        inbox: true,
+        timeout: Duration::from_secs(30),
+        max_concurrent: 32,
+        max_per_second: 0,
+    }
+}
+
+/// Returns the settings of one that also calls a function with these statements.
+async fn calling(sql: &Sql, database: DatabaseSettings, statements: &str) -> PostgresSettings {
+    sql.ask(&format!(
+        "CREATE OR REPLACE FUNCTION effect(event hookgate.webhook_events) RETURNS void LANGUAGE plpgsql
+         AS $$ BEGIN {statements}; END $$"
+    ))
+    .await;
+    PostgresSettings {
+        function: function_name("effect").ok(),
+        ..inbox(database)
+    }
+}
+
+async fn deliver(to: &Postgres, event: Event) -> Result<(), Failure> {
+    to.deliver(&Event::read(&event.whole()).unwrap()).await
+}
+
+#[tokio::test]
+async fn the_inbox_has_an_event_as_it_came_and_once_for_each_destination() {
+    let (sql, database) = migrated().await;
+    let odd = r#""id":"a\u0000b\\u0000'","generation""#;
+    let mut event = sample("ann", "e1", 1)
+        .with("identity", "base64")
+        .with("\"generation\"", odd);
+    event.body = "AP8n".into();
+    for name in ["shop", "shop", "audit"] {
+        let name = name.into();
+        let to = Postgres::new(PostgresSettings {
+            name,
+            ..inbox(database.clone())
+        });
+        deliver(&to, event.clone()).await.unwrap();
+    }
+    let rows = "SELECT position, destination, effect, key, tenant, source, id, type, extract(epoch FROM time)::int,
+        subject IS NULL, context->>'id', body FROM hookgate.webhook_events ORDER BY 1";
+    let rest =
+        "effect of e1|ann|acme|orders|e1|hmac.paid|1700000000|t|a\u{fffd}b\\u0000'|\\x00ff27";
+    assert_eq!(
+        sql.ask(rows).await,
+        format!("1|shop|{rest}\n2|audit|{rest}")
+    );
+}
+
+#[tokio::test]
+async fn one_event_in_many_attempts_at_once_has_one_effect_and_no_error_within_the_pool() {
+    let (sql, mut database) = migrated().await;
+    database.max_connections = 3;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let slow = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
+    let to = Postgres::new(calling(&sql, database, slow).await);
+    let ended = join_all((0..20).map(|_| deliver(&to, sample("a", "e1", 1)))).await;
+    assert_eq!(ended, vec![Ok(()); 20]);
+    let seen = "SELECT balance, repeats, (
+            SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'hookgate-worker'
+        ) FROM wallet, hookgate.processed_events";
+    until(&sql, seen, "100|19|3").await;
+}
+
+#[tokio::test]
+async fn each_error_is_of_its_kind_and_leaves_nothing() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE late (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+        .await;
+    for (statements, kind, code) in [
+        ("RAISE 'no'", "Permanent", "P0001"),
+        (
+            "PERFORM convert_from(event.body, 'UTF8')::jsonb",
+            "Permanent",
+            "22P02",
+        ),
+        ("INSERT INTO late VALUES (1), (1)", "Permanent", "23505"),
+        ("RAISE deadlock_detected", "Conflict", "40P01"),
+        ("RAISE lock_not_available", "Conflict", "55P03"),
+        (
+            "PERFORM pg_cancel_backend(pg_backend_pid()), pg_sleep(9)",
+            "Transient",
+            "57014",
+        ),
+        ("DELETE FROM not_deployed_yet", "Unavailable", "42P01"),
+        (
+            "PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(9)",
+            "Unavailable",
+            "57P01",
+        ),
+    ] {
+        let to = Postgres::new(calling(&sql, database.clone(), statements).await);
+        let said = format!(
+            "{:?}",
+            deliver(&to, sample("a", "e1", 1)).await.unwrap_err()
+        );
+        assert!(
+            said.starts_with(kind) && said.contains(code),
+            "{statements}: {said}"
+        );
+        assert_eq!(sql.ask(ROWS).await, "0|0", "{statements}");
+    }
+}
+
+#[tokio::test]
+async fn a_statement_that_runs_out_of_time_is_cancelled_and_through_a_pooler_by_its_roles_limit() {
+    let (sql, direct) = migrated().await;
+    let pooler = Server::shared().pooler().unwrap();
+    let pooled = DatabaseSettings::from_url(&pooler.url(&sql.name)).unwrap();
+    for (database, limit) in [(direct, "0"), (pooled, "3s")] {
+        sql.ask(&format!(
+            "ALTER ROLE postgres IN DATABASE {} SET statement_timeout = '{limit}'",
+            sql.name
+        ))
+        .await;
+        let to = Postgres::new(PostgresSettings {
+            timeout: Duration::from_secs(1),
+            ..calling(&sql, database, "PERFORM pg_sleep(600)").await
+        });
+        let late = Failure::transient("the transaction did not end within 1s");
+        assert_eq!(deliver(&to, sample("a", "e1", 1)).await, Err(late));
+        let asleep = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+        until(&sql, asleep, "0").await;
+        assert_eq!(sql.ask(ROWS).await, "0|0");
+    }
+}
+
+#[tokio::test]
+async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_make_it() {
+    let server = Server::start(
+        "synchronous_commit = off\nsynchronous_standby_names = '*'",
+        &[],
+    )
+    .unwrap();
+    let (sql, database) = migrated_at(&server).await;
+    let hasty = Postgres::new(PostgresSettings {
+        timeout: Duration::from_secs(1),
+        ..inbox(database.clone())
+    });
+    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    // The cancelled wait has left it committed on the primary alone.
+    until(&sql, ROWS, "1|1").await;
+    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    let _standby = server.standby().unwrap();
+    deliver(&Postgres::new(inbox(database)), sample("a", "e1", 1))
+        .await
+        .unwrap();
+    assert_eq!(sql.ask(ROWS).await, "1|1");
+}
+
+#[tokio::test]
+async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
+    let page = include_str!("../../../../docs/postgres.md");
+    let take = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("sql\nDELETE"));
+    let take = format!("BEGIN; DELETE{}", take.unwrap().replace('*', "id"));
+    let (one, database) = migrated().await;
+    let to = Postgres::new(inbox(database));
+    for id in ["a1", "a2", "b1"] {
+        deliver(&to, sample(&id[..1], id, 1)).await.unwrap();
+    }
+    let other = Server::shared().connect(&one.name).await.unwrap();
+    assert_eq!(one.ask(&take).await, "a1");
+    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "b1");
+    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "");
+    one.ask("ROLLBACK").await;
+    for id in ["a1", "a2", ""] {
+        assert_eq!(other.ask(&format!("{take} COMMIT")).await, id);
+    }
+}

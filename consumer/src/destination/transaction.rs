@@ -1,0 +1,110 @@
+//! A destination in this process whose effect is in PostgreSQL: a handler inside a transaction that is opened for it.
+//!
+//! The transaction begins with the insert into `processed_events`, so the handler's writes and that row commit together
+//! or not at all. The handler is not called for an event that has its row.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use hookgate_message::Received;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Transaction};
+
+use super::Deliver;
+use super::handler::Webhook;
+use super::pace::Pace;
+use crate::outcome::Failure;
+use crate::postgres::processed::Processed;
+use crate::postgres::{Database, DatabaseSettings, within};
+
+/// The future of a handler in a transaction: what `Box::pin(async move { … })` returns.
+pub type Handling<'a> = BoxFuture<'a, Result<(), Failure>>;
+
+/// A handler, its database and its time limit.
+pub(crate) struct InTransaction<H> {
+    handle: H,
+    processed: Processed,
+    within: Duration,
+    first: String,
+    last: String,
+    pace: Pace,
+}
+
+impl<H> InTransaction<H>
+where
+    H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a>,
+{
+    pub fn new(name: &str, database: DatabaseSettings, within: Duration, handle: H) -> Self {
+        let pace = Pace::new(database.max_connections, 0);
+        let database = Database::new(database);
+        // The server ends the transaction of a worker that is frozen or cut off, whose locks would stay for hours.
+        let first = format!(
+            "SELECT {{schema}}.is_first($1, $2), set_config('idle_in_transaction_session_timeout', '{}', true)",
+            within.as_millis().max(1)
+        );
+        let last = "SELECT FROM {schema}.processed_events WHERE effect = $1 AND destination = $2";
+        Self {
+            first: database.sql(&first),
+            last: database.sql(last),
+            processed: Processed {
+                database,
+                destination: name.to_owned(),
+            },
+            handle,
+            within,
+            pace,
+        }
+    }
+
+    async fn transact(&self, client: &mut Client, event: &Received<'_>) -> Result<(), Failure> {
+        let effect = event.effect();
+        let row = [
+            (&effect as _, Type::TEXT),
+            (&self.processed.destination as _, Type::TEXT),
+        ];
+        let transaction = client.transaction().await?;
+        let first = transaction.query_typed_one(&self.first, &row).await?;
+        if first.try_get(0)? {
+            (self.handle)(event.into(), &transaction).await?;
+            // COMMIT of a transaction that has failed rolls back, and reports no error.
+            match transaction.execute_typed(&self.last, &row).await {
+                Ok(0) => return Err(undone("rolled the transaction back")),
+                Err(error) if error.code() == Some(&SqlState::IN_FAILED_SQL_TRANSACTION) => {
+                    return Err(undone("passed over a statement that failed"));
+                }
+                found => found?,
+            };
+        }
+        Ok(transaction.commit().await?)
+    }
+}
+
+fn undone(how: &str) -> Failure {
+    Failure::Permanent(format!(
+        "the handler {how} and returned `Ok`: nothing of it is committed\n\
+         hint: return the error, or use a savepoint for what may fail"
+    ))
+}
+
+impl<H> Deliver for InTransaction<H>
+where
+    H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a> + Send + Sync + 'static,
+{
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        let mut connection = self.processed.database.connection().await?;
+        let ended = within(self.within, self.transact(&mut connection, event)).await;
+        connection.end(ended)
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        Some(&self.pace)
+    }
+
+    fn processed(&self) -> Option<&Processed> {
+        Some(&self.processed)
+    }
+}

@@ -1,0 +1,333 @@
+//! Parking in PostgreSQL, which any number of workers use side by side. The tables are those of the migrations.
+//!
+//! Each change is one transaction that locks its key's row first, so a key is unparked with its last event and never
+//! before.
+
+mod session;
+
+use tokio_postgres::Row;
+
+use super::command::{Audit, Change};
+use super::{FINISHED, Key, KeyState, NEXT_PLACE, Parked, Parking, ParkingError, TAKEN};
+use crate::event::Event;
+use crate::failpoint;
+use crate::postgres::{Database, DatabaseSettings};
+use session::{Parameter, Session};
+
+const TABLES: [&str; 4] = [
+    "parked_keys",
+    "parked_events",
+    "parking_progress",
+    "parking_audit",
+];
+
+/// Parking in a database.
+pub struct PostgresParking {
+    database: Database,
+    /// What this worker is known by to the others.
+    worker: String,
+}
+
+impl PostgresParking {
+    /// Makes a pool. Nothing is called yet.
+    pub fn new(settings: DatabaseSettings) -> Self {
+        Self {
+            database: Database::new(settings),
+            worker: format!("{:032x}", fastrand::u128(..)),
+        }
+    }
+
+    /// Asks whether schema and rights are there.
+    pub async fn check(&self) -> Result<(), ParkingError> {
+        Ok(self.database.check(&TABLES).await?)
+    }
+
+    async fn read(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, ParkingError> {
+        let session = Session::open(&self.database).await?;
+        let rows = session.rows(sql, with).await?;
+        session.close(rows)
+    }
+
+    async fn begin(&self) -> Result<Session<'_>, ParkingError> {
+        Session::begin(&self.database).await
+    }
+}
+
+fn number(value: impl TryInto<i64>) -> i64 {
+    value.try_into().unwrap_or(i64::MAX)
+}
+
+fn key(row: &Row) -> Result<Key, ParkingError> {
+    Ok(Key {
+        state: match row.try_get("is_retried")? {
+            true => KeyState::Retry,
+            false => KeyState::Parked,
+        },
+        since: row.try_get::<_, i64>("since")?.unsigned_abs(),
+        rate: u32::try_from(row.try_get::<_, i64>("rate")?).unwrap_or(u32::MAX),
+        shares_rate: row.try_get("shares_rate")?,
+        events: row.try_get::<_, i64>("events")?.unsigned_abs(),
+    })
+}
+
+impl Session<'_> {
+    /// Locks a key. Returns `false` if it is not parked.
+    async fn lock(&self, group: &str) -> Result<bool, ParkingError> {
+        let lock = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
+        self.any(lock, &[&group]).await
+    }
+
+    /// Returns an event's place, and whether the event is stored there.
+    async fn place(&self, event: &Event) -> Result<(String, bool), ParkingError> {
+        let at = "SELECT effect FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
+        let mut sequence = event.sequence.clone();
+        loop {
+            match self.rows(at, &[&event.group(), &sequence]).await?.pop() {
+                Some(row) if row.try_get::<_, &str>(0)? != event.known_by() => {
+                    sequence.push(NEXT_PLACE);
+                }
+                stored => return Ok((sequence, stored.is_some())),
+            }
+        }
+    }
+
+    /// Stores an event and counts it in its key, which is locked. Returns `false` if it is stored already.
+    async fn add(&self, mut parked: Parked) -> Result<bool, ParkingError> {
+        let (sequence, false) = self.place(&parked.event).await? else {
+            return Ok(false);
+        };
+        parked.event.sequence = sequence;
+        // The event's note of progress stays: a retry may have changed it since it was read.
+        let add = "
+            WITH added AS (INSERT INTO {schema}.parked_events VALUES ($1, $2, $3, $4, $5::json))
+            UPDATE {schema}.parked_keys SET events = events + 1 WHERE key = $1";
+        let (event, record) = (&parked.event, serde_json::to_string(&parked)?);
+        let (group, effect) = (event.group(), event.known_by());
+        self.rows(
+            add,
+            &[
+                &group,
+                &event.sequence,
+                &effect,
+                &parked.acknowledged,
+                &record,
+            ],
+        )
+        .await?;
+        failpoint::here(failpoint::BEFORE_PARK);
+        Ok(true)
+    }
+
+    /// Removes an event, and its key where it was the last one. Returns whether the key is unparked.
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        if !self.lock(group).await? {
+            return Ok(true);
+        }
+        let remove = "
+            DELETE FROM {schema}.parked_events WHERE key = $1 AND sequence = $2 RETURNING effect, acknowledged";
+        let Some(removed) = self.rows(remove, &[&group, &sequence]).await?.pop() else {
+            return Ok(false);
+        };
+        let effect = removed.try_get(0)?;
+        match removed.try_get(1)? {
+            true => self.forget(effect).await?,
+            false => self.progress(effect, &[FINISHED.to_owned()]).await?,
+        }
+        let count = "UPDATE {schema}.parked_keys SET events = events - 1 WHERE key = $1 AND events > 1 RETURNING 1";
+        if self.any(count, &[&group]).await? {
+            return Ok(false);
+        }
+        let unpark = "DELETE FROM {schema}.parked_keys WHERE key = $1 RETURNING 1";
+        self.any(unpark, &[&group]).await
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        let done = "SELECT done FROM {schema}.parking_progress WHERE effect = $1";
+        let row = self.rows(done, &[&known_by]).await?.pop();
+        Ok(row.map_or(Ok(Vec::new()), |row| row.try_get(0))?)
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        let note = "
+            INSERT INTO {schema}.parking_progress VALUES ($1, $2) ON CONFLICT (effect) DO UPDATE SET done = $2";
+        self.rows(note, &[&known_by, &done]).await.map(drop)
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        let forget = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
+        self.rows(forget, &[&known_by]).await.map(drop)
+    }
+}
+
+impl Parking for PostgresParking {
+    async fn park(&self, parked: &Parked, now: u64) -> Result<(), ParkingError> {
+        let (session, group) = (self.begin().await?, parked.event.group());
+        // The update changes nothing, and locks a key that is there.
+        let key = "
+            INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
+        session.rows(key, &[&group, &number(now)]).await?;
+        if session.add(parked.clone()).await? {
+            let stop =
+                "UPDATE {schema}.parked_keys SET is_retried = false, rate = 0 WHERE key = $1";
+            session.rows(stop, &[&group]).await?;
+        }
+        session.commit(()).await
+    }
+
+    async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
+        // Most keys are not parked.
+        if self.key(event.group()).await?.is_none() {
+            return Ok(false);
+        }
+        let session = self.begin().await?;
+        let is_parked = session.lock(event.group()).await?;
+        if is_parked {
+            let parked = Parked {
+                event: event.clone(),
+                parked_at: now,
+                failed: None,
+                done: session.done(event.known_by()).await?,
+                acknowledged: false,
+            };
+            session.add(parked).await?;
+        }
+        session.commit(is_parked).await
+    }
+
+    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
+        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
+        self.read(one, &[&group])
+            .await?
+            .first()
+            .map(key)
+            .transpose()
+    }
+
+    async fn keys(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, Key)>, ParkingError> {
+        let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&after, &number(limit)]).await?;
+        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
+        page.collect()
+    }
+
+    async fn events(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<Parked>, ParkingError> {
+        let page = "
+            SELECT record::text, acknowledged FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
+            ORDER BY sequence LIMIT $3";
+        let after = after.unwrap_or_default();
+        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
+        let page = page.into_iter().map(|row| {
+            Ok(Parked {
+                acknowledged: row.try_get(1)?,
+                ..serde_json::from_str(row.try_get(0)?)?
+            })
+        });
+        page.collect()
+    }
+
+    async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
+        let take = "
+            UPDATE {schema}.parked_keys SET taken_by = $2, taken_until = $3 + $4
+            WHERE key = $1 AND is_retried AND (taken_by IS NULL OR taken_by = $2 OR taken_until < $3) RETURNING *";
+        let (session, now, lasts) = (self.begin().await?, number(now), number(TAKEN.as_millis()));
+        let taken = session
+            .rows(take, &[&group, &self.worker, &now, &lasts])
+            .await?;
+        session.commit(taken).await?.first().map(key).transpose()
+    }
+
+    async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
+        let session = self.begin().await?;
+        let is_unparked = session.finish(group, sequence).await?;
+        session.commit(is_unparked).await
+    }
+
+    async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
+        let (session, group) = (self.begin().await?, event.group());
+        session.lock(group).await?;
+        if let (sequence, true) = session.place(event).await? {
+            let note = "UPDATE {schema}.parked_events SET acknowledged = true WHERE key = $1 AND sequence = $2";
+            session.rows(note, &[&group, &sequence]).await?;
+        } else {
+            // Finished meanwhile.
+            session.forget(event.known_by()).await?;
+        }
+        session.commit(()).await
+    }
+
+    async fn fail_again(&self, parked: &Parked) -> Result<(), ParkingError> {
+        let (event, record) = (&parked.event, serde_json::to_string(parked)?);
+        let (session, group) = (self.begin().await?, event.group());
+        session.lock(group).await?;
+        let note = "
+            UPDATE {schema}.parked_events SET record = $3::json WHERE key = $1 AND sequence = $2 RETURNING 1";
+        if session
+            .any(note, &[&group, &event.sequence, &record])
+            .await?
+        {
+            let stop = "UPDATE {schema}.parked_keys SET is_retried = false, taken_by = NULL WHERE key = $1";
+            session.rows(stop, &[&group]).await?;
+            session.forget(event.known_by()).await?;
+        }
+        session.commit(()).await
+    }
+
+    async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+        let session = Session::open(&self.database).await?;
+        let done = session.done(known_by).await?;
+        session.close(done)
+    }
+
+    async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+        let session = self.begin().await?;
+        session.progress(known_by, done).await?;
+        session.commit(()).await
+    }
+
+    async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
+        let session = self.begin().await?;
+        session.forget(known_by).await?;
+        session.commit(()).await
+    }
+
+    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
+        let (session, rate) = (self.begin().await?, number(change.audit.rate));
+        let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
+        for step in &change.steps {
+            for sequence in &step.remove {
+                session.finish(&step.group, sequence).await?;
+            }
+            let is_retried = step.state == KeyState::Retry;
+            session
+                .rows(
+                    set,
+                    &[&step.group, &is_retried, &rate, &change.shares_rate()],
+                )
+                .await?;
+        }
+        let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
+        let record = serde_json::to_string(&change.audit)?;
+        session.rows(audit, &[&record]).await?;
+        session.commit(()).await
+    }
+
+    async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        let latest =
+            "SELECT record::text FROM {schema}.parking_audit ORDER BY number DESC LIMIT $1";
+        let latest = self.read(latest, &[&number(limit)]).await?;
+        let latest = latest
+            .iter()
+            .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?));
+        latest.collect()
+    }
+}

@@ -1,0 +1,97 @@
+//! What an error of PostgreSQL means for an event, by its SQLSTATE (PostgreSQL's manual, appendix A).
+//!
+//! What no event could pass is an outage, and parks nothing. What is left is the event's own fault.
+
+use std::error::Error as _;
+use std::fmt::Write as _;
+
+use tokio_postgres::Error;
+
+use crate::outcome::{Failure, chain};
+
+/// The classes that tell of the server, the role or the deployed code: connection, login, database, schema, rights and
+/// names, resources, shutdown, I/O, configuration, internal errors.
+const OUTAGES: [&str; 10] = ["08", "28", "3D", "3F", "42", "53", "57", "58", "F0", "XX"];
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let reason = describe(&error);
+        match error.code().map(tokio_postgres::error::SqlState::code) {
+            // Serialization failure, deadlock, lock not available.
+            Some("40001" | "40P01" | "55P03") => Self::Conflict(reason),
+            // Cancelled, as by `statement_timeout`; idle in a transaction for too long.
+            Some("57014" | "25P03") => Self::transient(reason),
+            // Read-only.
+            Some("25006") => Self::unavailable(reason),
+            Some(code) if OUTAGES.iter().any(|class| code.starts_with(class)) => {
+                Self::unavailable(reason)
+            }
+            None if is_of_the_connection(&error) => Self::unavailable(reason),
+            _ => Self::Permanent(reason),
+        }
+    }
+}
+
+fn is_of_the_connection(error: &Error) -> bool {
+    error.is_closed()
+        || error
+            .source()
+            .is_some_and(<dyn std::error::Error>::is::<std::io::Error>)
+}
+
+/// Writes an error with its SQLSTATE, the line of the function that raised it, and what to do.
+pub(super) fn describe(error: &Error) -> String {
+    let Some(said) = error.as_db_error() else {
+        let mut text = chain(error);
+        if let Some((_, hint)) = CONNECTION_HINTS.iter().find(|(of, _)| text.contains(of)) {
+            let _ = write!(text, "\nhint: {hint}");
+        }
+        return text;
+    };
+    let code = said.code().code();
+    let mut text = format!("{} (SQLSTATE {code})", said.message());
+    let place = said.where_().and_then(|stack| stack.lines().last());
+    for (label, more) in [
+        ("detail", said.detail()),
+        ("in", place),
+        ("hint", hint(code).or(said.hint())),
+    ] {
+        if let Some(more) = more {
+            let _ = write!(text, "\n{label}: {more}");
+        }
+    }
+    text
+}
+
+const PASSWORD: &str = "check the URL's user, and `password` or PGPASSWORD";
+const READ_ONLY: &str = "name the primary in the URL, or all hosts that may become it";
+
+/// Hints for errors without a SQLSTATE, by the driver's words.
+const CONNECTION_HINTS: [(&str, &str); 5] = [
+    (
+        "does not support TLS",
+        "turn TLS on at the server, or add `sslmode=disable` to the URL",
+    ),
+    (
+        "invalid peer certificate",
+        "use the name in the server's certificate, and add its authority to the URL as `sslrootcert=FILE`",
+    ),
+    ("password missing", PASSWORD),
+    ("does not allow writes", READ_ONLY),
+    (
+        "error connecting",
+        "check the URL's host and port, and that PostgreSQL runs",
+    ),
+];
+
+fn hint(code: &str) -> Option<&'static str> {
+    Some(match code {
+        "25006" => READ_ONLY,
+        "28P01" => PASSWORD,
+        "3D000" => "create the database, or correct its name in the URL",
+        "42501" => "grant this right to the role in the URL",
+        "53100" => "make room on the database's disk",
+        "53300" => "lower `max_connections` of the worker, or put a pooler in between",
+        _ => return None,
+    })
+}

@@ -1,0 +1,154 @@
+//! The tables' versions: the shipped migrations, and whether a database is fit for this worker.
+//!
+//! A migration says which workers can go on with its schema, so that two releases run side by side. One that has been
+//! released never changes.
+
+use std::fmt;
+
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+
+use super::{Connector, DatabaseSettings, schema_name};
+use crate::outcome::Failure;
+
+/// Each version's statements, and the oldest version whose workers can still use the result.
+pub(super) const MIGRATIONS: [(&str, i32); 1] = [(include_str!("migrations/1.sql"), 1)];
+
+/// The version that this worker needs.
+const VERSION: i32 = 1;
+
+/// The first half of the advisory lock that keeps migrations apart: `hook` in ASCII.
+const LOCK: i32 = 0x686f_6f6b;
+
+const VERSIONS: &str = "
+    SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema}.schema_versions";
+
+const CREATE_VERSIONS: &str = "
+    CREATE TABLE {schema}.schema_versions (
+        version integer PRIMARY KEY,
+        works_from integer NOT NULL,
+        applied_at timestamptz NOT NULL DEFAULT now()
+    )";
+
+/// The result of a migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Migrated {
+    /// The version before it; 0 for no tables.
+    pub from: i32,
+    /// The version after it.
+    pub to: i32,
+}
+
+impl fmt::Display for Migrated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.from == self.to {
+            true => write!(f, "is at version {} already", self.to),
+            false => write!(f, "went from version {} to {}", self.from, self.to),
+        }
+    }
+}
+
+pub(super) fn named(statement: &str, schema: &str) -> String {
+    statement.replace("{schema}", &format!("\"{schema}\""))
+}
+
+impl DatabaseSettings {
+    /// Makes the schema and its tables, or brings them to this release's version, in one transaction. It may run any
+    /// number of times, also at once.
+    pub async fn migrate(&self) -> Result<Migrated, Failure> {
+        let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
+        let mut link = Connector::new(self.clone()).connect().await?;
+        let transaction = link.client.transaction().await?;
+        let lock = format!(
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
+        );
+        transaction.batch_execute(&lock).await?;
+        // IF NOT EXISTS would need the right to create what is there already.
+        let found = "
+            SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = $1),
+                EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'schema_versions')";
+        let found = transaction
+            .query_typed_one(found, &[(schema, Type::TEXT)])
+            .await?;
+        let encoding: &str = found.try_get(0)?;
+        if !matches!(encoding, "UTF8" | "SQL_ASCII") {
+            return Err(Failure::Permanent(format!(
+                "the database's encoding is {encoding}, which cannot hold every event\n\
+                 hint: use a database made with ENCODING 'UTF8'"
+            )));
+        }
+        for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS)] {
+            if !found.try_get::<_, bool>(column)? {
+                transaction.batch_execute(&named(create, schema)).await?;
+            }
+        }
+        let from = version(transaction.client(), schema).await?;
+        for (version, (statements, works_from)) in (1..).zip(MIGRATIONS) {
+            if version > from {
+                let note = format!(
+                    "INSERT INTO {{schema}}.schema_versions VALUES ({version}, {works_from})"
+                );
+                let all = named(&format!("{statements}\n{note}"), schema);
+                transaction.batch_execute(&all).await?;
+            }
+        }
+        transaction.commit().await?;
+        Ok(Migrated {
+            from,
+            to: from.max(VERSION),
+        })
+    }
+}
+
+/// Returns the schema's version, 0 for none. Fails if it has left this worker behind.
+async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
+    let row = match client.query_typed_one(&named(VERSIONS, schema), &[]).await {
+        Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
+        row => row?,
+    };
+    let (version, works_from): (i32, i32) = (row.try_get(0)?, row.try_get(1)?);
+    if works_from > VERSION {
+        return Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, which needs a worker of version {works_from} or later; \
+             this one is of version {VERSION}\nhint: run the release that migrated it"
+        )));
+    }
+    Ok(version)
+}
+
+/// Fails unless this worker can use the schema as it is.
+pub(super) async fn expect(client: &Client, schema: &str) -> Result<(), Failure> {
+    match version(client, schema).await? {
+        version if version < VERSION => Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, and this worker needs {VERSION}\n\
+             hint: run `hookgate-worker migrate`"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Fails unless the role may read and change these tables.
+pub(super) async fn expect_rights(
+    client: &Client,
+    schema: &str,
+    tables: &[&str],
+) -> Result<(), Failure> {
+    let lacking = "
+        SELECT quote_ident(current_user), string_agg(privilege || ' on ' || name, ', ')
+        FROM unnest($2) name, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
+        WHERE NOT has_table_privilege(format('%I.%I', $1, name), privilege)";
+    let row = client
+        .query_typed_one(
+            lacking,
+            &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY)],
+        )
+        .await?;
+    let (role, lacking): (&str, Option<&str>) = (row.try_get(0)?, row.try_get(1)?);
+    lacking.map_or(Ok(()), |lacking| {
+        Err(Failure::unavailable(format!(
+            "the role {role} lacks {lacking}\n\
+             hint: GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}"
+        )))
+    })
+}

@@ -1,0 +1,111 @@
+//! The pruning of `processed_events`, at the start and every hour.
+//!
+//! The configured horizon is an assumption. Each round asks queues and parking what they really keep, and prunes nothing
+//! that one of them could bring again; without their answers it prunes nothing at all.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::broker::BrokerError;
+use crate::broker::sqs::Sqs;
+use crate::parking::{Amount, Parking, ParkingError};
+use crate::postgres::processed::{Horizon, Processed};
+use crate::work::wall_ms;
+
+const EVERY: Duration = Duration::from_hours(1);
+
+/// The pause after a round that failed.
+const REST: Duration = Duration::from_mins(1);
+
+/// The parked keys that are read at once.
+const PAGE: usize = 1_000;
+
+/// What prunes, and whom it asks.
+pub(crate) struct Pruner<P> {
+    pub tables: Vec<Processed>,
+    pub queue: Sqs,
+    pub dead_letters: Option<Sqs>,
+    pub parking: Arc<P>,
+}
+
+impl<P: Parking> Pruner<P> {
+    pub async fn run(self) {
+        loop {
+            sleep(if self.round().await { EVERY } else { REST }).await;
+        }
+    }
+
+    /// Prunes every table. Returns whether all went well.
+    async fn round(&self) -> bool {
+        let seen = match self.seen().await {
+            Ok(seen) => seen,
+            Err(error) => {
+                tracing::warn!(error, "processed events are not pruned yet");
+                return false;
+            }
+        };
+        let mut is_well = true;
+        for table in &self.tables {
+            let destination = &table.destination;
+            if let Some(reason) = table.objection(&seen) {
+                tracing::warn!(
+                    destination,
+                    reason,
+                    "processed events are kept for longer than `processed_ttl`"
+                );
+            }
+            match table.prune(&seen).await {
+                Ok(0) => {}
+                Ok(rows) => tracing::info!(destination, rows, "processed events were pruned"),
+                Err(error) => {
+                    is_well = false;
+                    tracing::warn!(destination, %error, "processed events are not pruned yet");
+                }
+            }
+        }
+        is_well
+    }
+
+    async fn seen(&self) -> Result<Horizon, String> {
+        let queues = retentions(&self.queue, self.dead_letters.as_ref()).await;
+        Ok(Horizon {
+            parking_age: self
+                .parking_age()
+                .await
+                .map_err(|error| error.to_string())?,
+            ..queues.map_err(|error| error.to_string())?
+        })
+    }
+
+    async fn parking_age(&self) -> Result<Duration, ParkingError> {
+        let (mut amount, mut after) = (Amount::default(), None::<String>);
+        loop {
+            let page = self.parking.keys(after.as_deref(), PAGE).await?;
+            amount = page.iter().map(|(_, key)| key).fold(amount, Amount::with);
+            after = page.get(PAGE - 1).map(|(group, _)| group.clone());
+            if after.is_none() {
+                let age = amount
+                    .oldest
+                    .map_or(0, |since| wall_ms().saturating_sub(since));
+                return Ok(Duration::from_secs(age / 1_000));
+            }
+        }
+    }
+}
+
+/// Asks the queues for their part of the horizon.
+pub(crate) async fn retentions(
+    queue: &Sqs,
+    dead_letters: Option<&Sqs>,
+) -> Result<Horizon, BrokerError> {
+    Ok(Horizon {
+        queue_retention: queue.retention().await?,
+        dead_letter_retention: match dead_letters {
+            Some(queue) => queue.retention().await?,
+            None => Duration::ZERO,
+        },
+        ..Horizon::ZERO
+    })
+}

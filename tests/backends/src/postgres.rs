@@ -1,0 +1,233 @@
+//! PostgreSQL as a private process: a server, a standby that streams from it, and PgBouncer before it.
+//!
+//! Both programs refuse to run as root, so there they run as `nobody`.
+
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use rustix::process::{Signal, geteuid};
+use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage};
+
+use crate::process::{Process, StartError, free_port};
+
+const BY_HAND: &str = "by hand: apt-get install postgresql pgbouncer";
+
+/// Attempts to get a port that somebody else took in between.
+const ATTEMPTS: usize = 5;
+
+/// Everybody is trusted but the role `guarded`, which needs its password.
+const ACCESS: &str =
+    "host all guarded all scram-sha-256\nhost all all all trust\nhost replication all all trust\n";
+
+/// A server on a free port, whose data goes with it.
+#[derive(Debug)]
+pub struct Postgres {
+    process: Process,
+    port: u16,
+}
+
+/// Returns one of PostgreSQL's programs: the newest of Debian's, which are not on the PATH, or else the PATH's.
+pub fn program(name: &str) -> Result<PathBuf, StartError> {
+    let debian = (13..30)
+        .rev()
+        .map(|major| format!("/usr/lib/postgresql/{major}/bin").into());
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let places = debian
+        .chain(std::env::split_paths(&path))
+        .chain(["/usr/sbin".into()]);
+    let found = places
+        .map(|place| place.join(name))
+        .find(|file| file.is_file());
+    found.ok_or_else(|| StartError::Missing {
+        program: name.to_owned(),
+        by_hand: BY_HAND,
+    })
+}
+
+/// Runs a script of the shell in a directory with these files, on a free port that the script knows as `$PORT`.
+fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, StartError> {
+    let mut attempt = 1;
+    loop {
+        let mut port = 0;
+        let process = Process::start_with("env", BY_HAND, |directory| {
+            port = free_port()?;
+            std::fs::set_permissions(directory, Permissions::from_mode(0o777))?;
+            for (name, text) in files {
+                std::fs::write(
+                    directory.join(name),
+                    text.replace("$PORT", &port.to_string()),
+                )?;
+            }
+            let user = match geteuid().is_root() {
+                true => "setpriv --reuid=65534 --regid=65534 --clear-groups sh -ec",
+                false => "sh -ec",
+            };
+            let (port, words) = (format!("PORT={port}"), user.split(' '));
+            let all = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
+            Ok(all.map(str::to_owned).collect())
+        })?;
+        match process.says(ready) {
+            Err(StartError::Late { said, .. }) if attempt < ATTEMPTS && said.contains("in use") => {
+                attempt += 1;
+            }
+            came => return came.map(|()| Postgres { process, port }),
+        }
+    }
+}
+
+impl Postgres {
+    /// Starts a server with these lines of `postgresql.conf`, and these files in its data directory.
+    pub fn start(settings: &str, files: &[(&str, &str)]) -> Result<Self, StartError> {
+        let initdb = program("initdb")?;
+        let make = format!(
+            "'{}' -N -U postgres -E UTF8 -D data >/dev/null",
+            initdb.display()
+        );
+        Self::run(&make, settings, files, "ready to accept connections")
+    }
+
+    /// Returns the one server that tests share, each in a database of its own.
+    ///
+    /// # Panics
+    ///
+    /// If it does not start.
+    pub fn shared() -> &'static Self {
+        static SHARED: OnceLock<Postgres> = OnceLock::new();
+        SHARED.get_or_init(|| {
+            Self::start("max_connections = 300", &[]).unwrap_or_else(|error| panic!("{error}"))
+        })
+    }
+
+    /// Starts a standby that streams from this server.
+    pub fn standby(&self) -> Result<Self, StartError> {
+        let (backup, port) = (program("pg_basebackup")?, self.port);
+        let copy = format!(
+            "'{}' -N -R -c fast -h 127.0.0.1 -p {port} -U postgres -D data",
+            backup.display()
+        );
+        Self::run(&copy, "", &[], "started streaming WAL")
+    }
+
+    fn run(
+        make: &str,
+        settings: &str,
+        files: &[(&str, &str)],
+        ready: &str,
+    ) -> Result<Self, StartError> {
+        let mut all = vec![("pg_hba.conf", ACCESS)];
+        all.extend(files);
+        let names: Vec<_> = all.iter().map(|(name, _)| *name).collect();
+        all.push(("settings", settings));
+        let script = format!(
+            "{make}\ninstall -m 600 {} data\ncat settings >>data/postgresql.conf\n\
+             exec '{}' -D data -p $PORT -h 127.0.0.1 -k '' -c dynamic_shared_memory_type=mmap",
+            names.join(" "),
+            program("postgres")?.display()
+        );
+        serve(&script, &all, ready)
+    }
+
+    /// Starts PgBouncer before this server: any transaction gets any of three connections.
+    pub fn pooler(&self) -> Result<Self, StartError> {
+        let settings = format!(
+            "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = $PORT\n\
+             unix_socket_dir =\nauth_type = trust\nauth_file = users\npool_mode = transaction\ndefault_pool_size = 3\n\
+             so_reuseport = 0\nserver_reset_query_always = 1\n",
+            self.port
+        );
+        let script = format!("exec '{}' pgbouncer.ini", program("pgbouncer")?.display());
+        let files = [
+            ("pgbouncer.ini", &*settings),
+            ("users", "\"postgres\" \"\"\n"),
+        ];
+        serve(&script, &files, "process up")
+    }
+
+    /// Returns its port on 127.0.0.1.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Returns the URL of one of its databases, for its superuser.
+    pub fn url(&self, database: &str) -> String {
+        format!("postgres://postgres@127.0.0.1:{}/{database}", self.port)
+    }
+
+    /// Returns its data directory.
+    pub fn data(&self) -> PathBuf {
+        self.process.directory().join("data")
+    }
+
+    /// Returns the lines that it has logged since it was last asked.
+    pub fn log(&self) -> Vec<String> {
+        self.process.said()
+    }
+
+    /// Ends all its processes at once, without a checkpoint or a word to its clients.
+    pub fn crash(&self) -> io::Result<()> {
+        self.process.signal(Signal::QUIT)
+    }
+
+    /// Makes an empty database, and connects to it.
+    pub async fn database(&self) -> Result<Sql, Error> {
+        let name = format!("test_{:016x}", fastrand::u64(..));
+        let create = format!("CREATE DATABASE {name}");
+        self.connect("postgres")
+            .await?
+            .client
+            .batch_execute(&create)
+            .await?;
+        self.connect(&name).await
+    }
+
+    /// Connects to a database.
+    pub async fn connect(&self, database: &str) -> Result<Sql, Error> {
+        let url = self.url(database);
+        let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
+        tokio::spawn(connection);
+        let name = database.to_owned();
+        Ok(Sql { client, name, url })
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        // After SIGKILL alone its shared memory would stay until the machine starts anew.
+        let _ = self.crash();
+        self.process.ends();
+    }
+}
+
+/// A superuser's connection to a database.
+#[derive(Debug)]
+pub struct Sql {
+    /// The connection.
+    pub client: Client,
+    /// The database's name.
+    pub name: String,
+    /// The database's URL.
+    pub url: String,
+}
+
+impl Sql {
+    /// Runs statements. Returns their rows as lines, with `|` between the columns.
+    ///
+    /// # Panics
+    ///
+    /// If a statement fails.
+    pub async fn ask(&self, statements: &str) -> String {
+        let answers = self.client.simple_query(statements).await;
+        let answers = answers.unwrap_or_else(|error| panic!("{statements}: {error:?}"));
+        let rows = answers.iter().filter_map(|answer| match answer {
+            SimpleQueryMessage::Row(row) => {
+                let columns = (0..row.len()).map(|column| row.get(column).unwrap_or_default());
+                Some(columns.collect::<Vec<_>>().join("|"))
+            }
+            _ => None,
+        });
+        rows.collect::<Vec<_>>().join("\n")
+    }
+}

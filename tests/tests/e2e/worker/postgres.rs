@@ -1,0 +1,213 @@
+//! The worker with PostgreSQL: the manual's configuration and function, the commands, and the library. This file sets
+//! them up.
+
+mod kills;
+mod troubles;
+
+use hookgate_backends::postgres::Sql;
+use hookgate_tests::gateway::built;
+
+use super::*;
+use crate::consume::ENVIRONMENT;
+
+const PAGE: &str = include_str!("../../../../docs/postgres.md");
+
+/// Rows of `processed_events`, and the sum of all wallets.
+const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";
+
+/// Returns the manual's block of SQL that begins so.
+fn documented(beginning: &str) -> &'static str {
+    let mut blocks = world::blocks(PAGE, "sql").into_iter();
+    blocks
+        .find(|block| block.starts_with(beginning))
+        .expect(beginning)
+}
+
+/// A site whose destination is the manual's function, and whose parking is a file.
+struct Shop {
+    site: Site,
+    sql: Sql,
+}
+
+impl std::ops::Deref for Shop {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl Shop {
+    async fn new() -> Self {
+        Self::at(Postgres::shared(), Consumed::start("").await).await
+    }
+
+    async fn at(server: &Postgres, consumed: Consumed) -> Self {
+        let shop = Self::unmigrated(server, consumed).await;
+        shop.migrate().await;
+        shop
+    }
+
+    async fn unmigrated(server: &Postgres, consumed: Consumed) -> Self {
+        let site = Site::beside(consumed, Parking::File).await;
+        let (sql, file) = (
+            server.database().await.expect("a database"),
+            site.path().join("worker.toml"),
+        );
+        let before = std::fs::read_to_string(&file).expect("a file");
+        let (head, _) = before.split_once("[destinations").expect("a destination");
+        std::fs::write(&file, head.to_owned() + world::blocks(PAGE, "toml")[0]).expect("a file");
+        site.configure("env:DATABASE_URL", &sql.url);
+        site.configure("\"5s\"", "\"50ms\"");
+        site.configure("[parking]\ndatabase", "[parking]\n# database");
+        Self { site, sql }
+    }
+
+    async fn migrate(&self) {
+        let told = said(self.path(), "migrate", 0).await;
+        assert_eq!(
+            told,
+            "shop: the schema `hookgate` went from version 0 to 1\n"
+        );
+        self.sql.ask(documented("CREATE TABLE wallets")).await;
+    }
+
+    /// Has every write to a wallet run these statements of PL/pgSQL, after the write.
+    async fn trigger(&self, statements: &str) {
+        let trigger = format!(
+            "CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statements}; RETURN NULL; END $$;
+             CREATE TRIGGER trouble AFTER INSERT OR UPDATE ON wallets FOR EACH ROW EXECUTE FUNCTION trouble()"
+        );
+        self.sql.ask(&trigger).await;
+    }
+
+    /// Delivers a payment of 100 for each id, to the customer of its first letter.
+    async fn pay(&self, ids: &[&str]) {
+        for id in ids {
+            pay(&self.consumed, id, &id[..1], 100).await;
+        }
+    }
+
+    async fn expect_nothing_parked(&self) {
+        assert_eq!(self.json("parked list").await["keys"], Value::Array(vec![]));
+    }
+}
+
+async fn pay(consumed: &Consumed, id: &str, customer: &str, amount: usize) {
+    let fields = format!(r#"","amount":"{amount}"#);
+    assert_eq!(
+        consumed.deliver_noted(id, customer, &fields).await,
+        202,
+        "{id}"
+    );
+}
+
+#[tokio::test]
+async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
+    let consumed = Consumed::start("").await;
+    let (directory, server) = (consumed.directory.path(), Postgres::shared());
+    let listens = format!("[queue.listen]\naddress = \"{}\"", consumed.queue());
+    replace(
+        &directory.join("hookgate.toml"),
+        "[queue.listen]\naddress = \"127.0.0.1:0\"",
+        &listens,
+    );
+    let sql = server.database().await.unwrap();
+    sql.ask("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
+        .await;
+    let url = sql.url.replace("postgres@", "guarded@");
+    let environment = [&ENVIRONMENT[..], &[("PGPASSWORD", "hunter2")]].concat();
+    let queue = consumed.consumer();
+    for (id, more) in [("a0", &[][..]), ("a1", &["--function", "credit"])] {
+        let arguments = [&["--to", &url], more].concat();
+        let worker = Worker::start_with(directory, &arguments, &environment)
+            .await
+            .unwrap();
+        pay(&consumed, id, "a", 100).await;
+        until("the queue is empty", || async {
+            queue.depth().await == (0, 0)
+        })
+        .await;
+        worker.terminate().await.unwrap();
+        if more.is_empty() {
+            sql.ask(documented("CREATE TABLE wallets")).await;
+        }
+    }
+    let inbox = "SELECT destination, id, key, subject, content_type FROM hookgate.webhook_events";
+    assert_eq!(sql.ask(inbox).await, "app|a0|acme.orders.a|a|");
+    assert_eq!(sql.ask(TOTALS).await, "2|100");
+    let again = said(directory, &format!("migrate --to {}", sql.url), 0).await;
+    assert!(again.ends_with("is at version 1 already\n"), "{again}");
+    let refused = said(
+        directory,
+        &format!("migrate --to {}", url.replace('@', ":hunter3@")),
+        1,
+    )
+    .await;
+    assert!(
+        refused.contains("28P01") && !refused.contains("hunter"),
+        "{refused}"
+    );
+}
+
+#[tokio::test]
+async fn health_needs_no_database_even_where_that_holds_the_parking() {
+    let shop = Shop::new().await;
+    shop.configure("# database", "database");
+    let _worker = shop.worker("").await;
+    shop.configure(&shop.sql.url, "env:NOT_SET");
+    assert_eq!(said(shop.path(), "health", 0).await, "ok\n");
+}
+
+#[tokio::test]
+async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() {
+    let shop = Shop::new().await;
+    for id in ["a0", "a1"] {
+        let numeric = r#"","amount":100,"rest":""#;
+        assert_eq!(shop.consumed.deliver_noted(id, "a", numeric).await, 202);
+    }
+    // The worker stands in for a run of the example that was killed: it has the same name, and the same effect.
+    shop.configure("[destinations.wallets]", "[destinations.handler]");
+    shop.configure("[\"wallets\"]", "[\"handler\"]");
+    shop.killed_at("after-effect", 0).await;
+    let mut example = tokio::process::Command::new(built("examples/wallet"));
+    let queue = shop.consumed.consumer().url;
+    example
+        .envs(ENVIRONMENT)
+        .envs([("QUEUE_URL", &queue), ("DATABASE_URL", &shop.sql.url)]);
+    let _example = example
+        .stdout(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    shop.emptied().await;
+    assert_eq!(shop.sql.ask(TOTALS).await, "2|200");
+    let repeats = "SELECT sum(repeats) FROM hookgate.processed_events";
+    assert_eq!(shop.sql.ask(repeats).await, "1");
+}
+
+#[tokio::test]
+async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_again() {
+    let shop = Shop::new().await;
+    shop.configure("# database", "database");
+    shop.configure(
+        "[destinations",
+        "processed_ttl = '5days'\n[horizon]\nqueue_retention = '1day'\n\
+        dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
+    );
+    let told = said(shop.path(), "check", 78).await;
+    let numbers = "5days is not longer than the 30days for which an event may come again: 14days in the queue + 14days";
+    assert!(told.contains(numbers), "{told}");
+    shop.sql
+        .ask(
+            "INSERT INTO hookgate.processed_events
+             SELECT days, 'wallets', now() - make_interval(days => days) FROM unnest('{6, 38, 40}'::int[]) days;
+             INSERT INTO hookgate.parked_keys (key, since) VALUES ('a', 1000 * extract(epoch FROM now() - '10 days'::interval))",
+        )
+        .await;
+    let _worker = shop.worker("").await;
+    shop.logs("kept for longer than `processed_ttl`").await;
+    shop.logs("processed events were pruned").await;
+    let left = "SELECT effect FROM hookgate.processed_events ORDER BY effect::int";
+    assert_eq!(shop.sql.ask(left).await, "6\n38");
+}

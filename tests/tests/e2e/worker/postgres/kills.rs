@@ -1,0 +1,165 @@
+//! Payments that are each in the queue 1 to 5 times, and two workers that are killed at random, one of them behind a
+//! transaction pooler. `make chaos` runs it with 10,000 payments.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hookgate::clock::{SharedClock, Span, SystemClock};
+use hookgate::delivery::Message;
+use hookgate::embedded::Embedded;
+use hookgate::queue::EventQueue as _;
+use serde_json::json;
+
+use super::*;
+
+const KEYS: usize = 100;
+
+/// Returns a copy of payment `n`, which is of the amount `n`.
+fn message(n: usize, copy: usize) -> Message {
+    let context = json!({
+        "v": 1, "encoding": "identity", "received_at": 1, "delivery": uuid::Uuid::now_v7(), "generation": 0,
+        "plugin": { "name": "hmac", "version": "0.1.0" }, "effect": format!("payment {n}"),
+    });
+    let attributes = [
+        ("ce-id", n.to_string()),
+        ("ce-source", "/acme/orders".into()),
+        ("ce-type", "hmac.paid".into()),
+        ("ce-time", "2026-01-01T00:00:00Z".into()),
+        ("hookgate", context.to_string()),
+    ];
+    let customer = format!("k{}", n % KEYS);
+    Message {
+        deduplication_id: format!("{n}.{copy}"),
+        attributes: attributes.map(|(name, value)| (name.into(), value)).into(),
+        body: json!({ "customer": customer, "amount": n })
+            .to_string()
+            .into(),
+        group_id: customer,
+    }
+}
+
+/// Puts each payment into the queue so many times. A gateway would keep the copies out.
+async fn filled(copies: &[usize]) -> Consumed {
+    let fill = async |data: &Path| {
+        let clock: SharedClock = Arc::new(SystemClock);
+        let lease = &Span::start(&clock, Duration::from_hours(1));
+        let queue = &Embedded::open(data, clock, Duration::ZERO).expect("a queue");
+        join_all((0..KEYS).map(|key| async move {
+            for n in (key..copies.len()).step_by(KEYS) {
+                for copy in 0..copies[n] {
+                    queue
+                        .send(&message(n, copy), lease)
+                        .await
+                        .expect("it is taken");
+                }
+            }
+        }))
+        .await;
+    };
+    Consumed::filled("[queue.embedded]\nmax_receives = 1000\n", fill).await
+}
+
+#[allow(clippy::print_stdout, reason = "the figures of `make chaos`")]
+#[tokio::test]
+async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
+    let payments: usize = std::env::var("CHAOS_PAYMENTS").map_or(1_000, |n| n.parse().unwrap());
+    let mut random = fastrand::Rng::with_seed(1);
+    let copies: Vec<_> = (0..payments).map(|_| random.usize(1..=5)).collect();
+    let messages: usize = copies.iter().sum();
+    let server = Postgres::start("", &[]).unwrap();
+    let (shop, pooler) = (
+        Shop::at(&server, filled(&copies).await).await,
+        server.pooler().unwrap(),
+    );
+    let queue = shop.consumed.consumer();
+    let left = async || {
+        let (waiting, at_work) = queue.depth().await;
+        waiting + at_work
+    };
+    assert_eq!(left().await, messages);
+    shop.configure("# database", "database");
+    shop.configure("\"credit\"", "\"credit\"\ninbox = true");
+    shop.configure(&shop.sql.url, "env:DATABASE_URL");
+    shop.configure("listen = ", "listen = '127.0.0.1:0' # ");
+    let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
+    let start = async |n: usize| {
+        Worker::start(shop.path(), &[("DATABASE_URL", &urls[n])])
+            .await
+            .unwrap()
+    };
+    let (mut workers, mut kills) = ([start(0).await, start(1).await], 0);
+    while left().await > 0 {
+        let goal = left().await.saturating_sub(random.usize(1..messages / 10));
+        until("the queue shrinks", || async { left().await <= goal }).await;
+        let doomed = random.usize(..2);
+        workers[doomed]
+            .signal(rustix::process::Signal::KILL)
+            .unwrap();
+        (workers[doomed], kills) = (start(doomed).await, kills + 1);
+    }
+
+    let counts = shop.sql.ask(
+        "SELECT count(*), count(DISTINCT id), count(*) FILTER (WHERE id::int < before)
+         FROM (SELECT id, lag(id::int) OVER (PARTITION BY key ORDER BY position) before FROM hookgate.webhook_events) events",
+    );
+    let counts: Vec<usize> = counts
+        .await
+        .split('|')
+        .map(|n| n.parse().unwrap())
+        .collect();
+    let (effects, missing, doubled) = (counts[0], payments - counts[1], counts[0] - counts[1]);
+    world::tell(&format!(
+        "effects {effects} {missing} {doubled} {}",
+        counts[2]
+    ));
+    assert_eq!(counts, [payments, payments, 0]);
+    let balances = (0..KEYS).map(|key| (key..payments).step_by(KEYS).sum::<usize>().to_string());
+    let wallets = "SELECT balance FROM wallets ORDER BY substr(customer, 2)::int";
+    assert_eq!(
+        shop.sql.ask(wallets).await,
+        balances.collect::<Vec<_>>().join("\n")
+    );
+    let skipped = shop
+        .sql
+        .ask("SELECT sum(repeats) FROM hookgate.processed_events")
+        .await;
+    let by_kills = skipped.parse::<usize>().unwrap() + payments - messages;
+    println!(
+        "{payments} payments in {messages} messages, {kills} kills: {skipped} skipped, {by_kills} of them after kills"
+    );
+    assert!(by_kills > 0);
+    assert!(
+        pooler
+            .log()
+            .iter()
+            .any(|line| line.contains("login attempt"))
+    );
+    assert!(!shop.log().contains("an attempt failed"), "{}", shop.log());
+    expect_no_errors(&server, &shop).await;
+}
+
+async fn expect_no_errors(server: &Postgres, shop: &Shop) {
+    // A violation of the test's own shows that the log has all before it, and would show one.
+    let violation = "INSERT INTO wallets VALUES ('k0', 0)";
+    shop.sql
+        .client
+        .batch_execute(violation)
+        .await
+        .expect_err("it is there");
+    let log = std::cell::RefCell::new(Vec::new());
+    until("the log is read", || async {
+        log.borrow_mut().extend(server.log());
+        log.borrow().iter().any(|line| line.contains(violation))
+    })
+    .await;
+    let errors: Vec<_> = log
+        .take()
+        .into_iter()
+        .filter(|line| line.contains("ERROR"))
+        .collect();
+    assert!(
+        matches!(&errors[..], [own] if own.contains("wallets_pkey")),
+        "{errors:?}"
+    );
+}
