@@ -5,7 +5,7 @@
 //! rate (see [`open_loop`]); `ladder redis MS` and `ladder aws MS` are backends whose calls are held up so long
 //! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
 //! [`queue`]), and `ladder worker` does so by the worker (see [`worker`]); `ladder poison` and `ladder parked` measure
-//! the [`parking`].
+//! the [`parking`], and `ladder postgres` effects in a database (see [`postgres`]).
 //! The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
 
 mod crowd;
@@ -13,6 +13,7 @@ mod decision;
 mod open_loop;
 mod parking;
 mod plot;
+mod postgres;
 mod queue;
 mod stand_in;
 mod worker;
@@ -80,6 +81,7 @@ fn main() {
         ["parked", gateway, ref workers @ ..] => {
             parking::large(gateway, workers).expect("a measurement");
         }
+        ["postgres", gateway, worker] => postgres::speed([gateway, worker]).expect("a measurement"),
         ["silent"] => crowd::silent().expect("a port"),
         ["endless-plugin", file] => {
             crowd::endless_plugin(file).expect("a file that can be written");
@@ -93,7 +95,7 @@ fn main() {
              ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
              ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
-             ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.."
+             ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER"
         ),
     }
 }

@@ -85,13 +85,23 @@ impl Worker {
             TcpListener::bind("127.0.0.1:0").await?,
             Arc::new(Semaphore::new(0)),
         );
-        let (url, to) = (&queue.url, listener.local_addr()?);
+        let to = listener.local_addr()?;
         tokio::spawn(destination(listener, Arc::clone(&calls), takes, judge));
-        let config = queue.directory.path().join("worker.toml");
+        let more = format!(
+            "destinations.a.url = 'http://{to}'\ndestinations.a.allow_private = true\n\
+             destinations.a.secrets = ['env:SECRET']\n{more}"
+        );
+        let mut worker = Self::with(program, queue, &more)?;
+        worker.calls = calls;
+        Ok(worker)
+    }
+
+    /// Starts the program with these lines, which describe its destination `a`.
+    pub fn with(program: &str, queue: &Queue, more: &str) -> Result<Self> {
+        let (url, config) = (&queue.url, queue.directory.path().join("worker.toml"));
         let text = format!(
             "queue.url = '{url}'\nqueue.access_key = 'ladder'\nqueue.secret = 'env:SECRET'\n\
-             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\ndestinations.a.url = 'http://{to}'\n\
-             destinations.a.allow_private = true\ndestinations.a.secrets = ['env:SECRET']\n{more}"
+             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\n{more}"
         );
         std::fs::write(&config, text)?;
         let mut command = Command::new(program);
@@ -108,7 +118,7 @@ impl Worker {
         Ok(Self {
             process,
             admin,
-            calls,
+            calls: Arc::new(Semaphore::new(0)),
         })
     }
 
@@ -119,7 +129,7 @@ impl Worker {
         Ok(())
     }
 
-    async fn metric(&self, name: &str) -> Result<u32> {
+    pub async fn metric(&self, name: &str) -> Result<u32> {
         let (_, page) = hookgate::http::client::get(self.admin, "/metrics").await?;
         let name = format!("hookgate_worker_{name} ");
         let value = str::from_utf8(&page)?
@@ -128,7 +138,7 @@ impl Worker {
         Ok(value.ok_or("no such metric")?.parse()?)
     }
 
-    async fn idle(&self) -> Result<()> {
+    pub async fn idle(&self) -> Result<()> {
         while self.metric("in_flight").await? > 0 {
             sleep(Duration::from_millis(2)).await;
         }
