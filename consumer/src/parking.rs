@@ -11,6 +11,7 @@ pub mod postgres;
 
 use std::future::Future;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +27,12 @@ const NEXT_PLACE: char = '+';
 
 /// The events that are read at once from a key. Each may have 1 MiB.
 pub(crate) const EVENTS_PAGE: usize = 50;
+
+/// The keys that are read at once.
+pub(crate) const KEYS_PAGE: usize = 1_000;
+
+/// The pause between two pages. In DynamoDB they share a partition's capacity with the lookup of every event.
+const PAGE_REST: Duration = Duration::from_millis(100);
 
 /// Why what is parked cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -268,6 +275,26 @@ pub(crate) fn is_finished(done: &[String]) -> bool {
     done.iter().any(|done| done == FINISHED)
 }
 
+/// Goes through all parked keys. Returns how much is parked.
+pub(crate) async fn survey<F: Future<Output = ()>>(
+    parking: &impl Parking,
+    see: impl Fn(String, Key) -> F,
+) -> Result<Amount, ParkingError> {
+    let (mut amount, mut after) = (Amount::default(), None::<String>);
+    loop {
+        let page = parking.keys(after.as_deref(), KEYS_PAGE).await?;
+        after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
+        for (group, key) in page {
+            amount = amount.with(&key);
+            see(group, key).await;
+        }
+        if after.is_none() {
+            return Ok(amount);
+        }
+        tokio::time::sleep(PAGE_REST).await;
+    }
+}
+
 /// Returns a key's first event.
 pub async fn first(parking: &impl Parking, group: &str) -> Result<Option<Parked>, ParkingError> {
     Ok(parking.events(group, None, 1).await?.pop())
@@ -293,7 +320,7 @@ pub(crate) async fn find(
 }
 
 /// How long a worker has a key that it tries again, without saying so anew.
-pub const TAKEN: std::time::Duration = std::time::Duration::from_secs(15);
+pub const TAKEN: Duration = Duration::from_secs(15);
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::broker::BrokerError;
 use crate::broker::sqs::Sqs;
-use crate::parking::{Amount, Parking, ParkingError};
+use crate::parking::{self, Parking, ParkingError};
 use crate::postgres::processed::{Horizon, Processed};
 use crate::work::wall_ms;
 
@@ -18,9 +18,6 @@ const EVERY: Duration = Duration::from_hours(1);
 
 /// The pause after a round that failed.
 const REST: Duration = Duration::from_mins(1);
-
-/// The parked keys that are read at once.
-const PAGE: usize = 1_000;
 
 /// What prunes, and whom it asks.
 pub(crate) struct Pruner<P> {
@@ -80,18 +77,11 @@ impl<P: Parking> Pruner<P> {
     }
 
     async fn parking_age(&self) -> Result<Duration, ParkingError> {
-        let (mut amount, mut after) = (Amount::default(), None::<String>);
-        loop {
-            let page = self.parking.keys(after.as_deref(), PAGE).await?;
-            amount = page.iter().map(|(_, key)| key).fold(amount, Amount::with);
-            after = page.get(PAGE - 1).map(|(group, _)| group.clone());
-            if after.is_none() {
-                let age = amount
-                    .oldest
-                    .map_or(0, |since| wall_ms().saturating_sub(since));
-                return Ok(Duration::from_secs(age / 1_000));
-            }
-        }
+        let amount = parking::survey(&*self.parking, |_, _| async {}).await?;
+        let age = amount
+            .oldest
+            .map_or(0, |since| wall_ms().saturating_sub(since));
+        Ok(Duration::from_secs(age / 1_000))
     }
 }
 

@@ -13,17 +13,11 @@ use tokio_util::sync::CancellationToken;
 use super::Engine;
 use crate::broker::{Broker, REST};
 use crate::destination::Deliver;
-use crate::parking::{self, Amount, KeyState, Parking, ParkingError, TAKEN};
+use crate::parking::{self, KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
 use crate::work::{Hold, Left, wall_ms};
 
 /// The pause between two looks at the parked keys.
 const LOOK: Duration = Duration::from_millis(500);
-
-/// The keys that are read at once.
-const PAGE: usize = 1_000;
-
-/// The pause between two pages. In DynamoDB they share a partition's capacity with the lookup of every event.
-const PAGE_REST: Duration = Duration::from_millis(100);
 
 /// The time for which an event that was just read is tried without asking again.
 const FRESH: Duration = Duration::from_millis(100);
@@ -40,7 +34,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             .max_in_flight
             .min(self.limits.max_bytes / MAX_MESSAGE)
             .max(1);
-        let (found, mut asked) = mpsc::channel(PAGE);
+        let (found, mut asked) = mpsc::channel(KEYS_PAGE);
         let (mut waiting, mut at_work, mut tasks) =
             (BTreeSet::<String>::new(), HashMap::new(), JoinSet::new());
         let shared = Arc::new(Line::default());
@@ -83,22 +77,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Goes through all parked keys: sends those that are to be retried, and tells how much is parked.
     async fn look(&self, found: &mpsc::Sender<String>) -> Result<(), ParkingError> {
-        let (mut amount, mut after) = (Amount::default(), None::<String>);
-        loop {
-            let page = self.work.parking.keys(after.as_deref(), PAGE).await?;
-            after = page.get(PAGE - 1).map(|(group, _)| group.clone());
-            for (group, key) in page {
-                amount = amount.with(&key);
-                if key.state == KeyState::Retry {
-                    let _ = found.send(group).await;
-                }
+        let amount = parking::survey(&*self.work.parking, |group, key| async move {
+            if key.state == KeyState::Retry {
+                let _ = found.send(group).await;
             }
-            if after.is_none() {
-                self.work.telemetry.parked(amount, wall_ms());
-                return Ok(());
-            }
-            sleep(PAGE_REST).await;
-        }
+        });
+        self.work.telemetry.parked(amount.await?, wall_ms());
+        Ok(())
     }
 
     /// Tries a key's events again, in order, as long as the key is this worker's to try.
