@@ -29,6 +29,13 @@ impl Default for Backoff {
     }
 }
 
+/// The retries after conflicts that use no attempt. The other transaction has ended within milliseconds.
+pub(crate) const CONFLICTS: Backoff = Backoff {
+    attempts: 32,
+    first: Duration::from_millis(2),
+    most: Duration::from_millis(100),
+};
+
 impl Backoff {
     /// Returns how long to wait after so many attempts. What the destination asked for is the least.
     pub fn wait(&self, attempts: u32, asked: Option<Duration>) -> Duration {

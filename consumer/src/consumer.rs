@@ -16,13 +16,11 @@ use crate::destination::transaction::{Handling, InTransaction};
 use crate::destination::{Deliver, Destination};
 use crate::engine::Limits;
 use crate::outcome::Failure;
+use crate::parking::FINISHED;
 use crate::postgres::{DatabaseSettings, schema_name};
 use crate::route::Route;
 use crate::signals::Signals;
 use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
-
-/// The handler's name in metrics, parking records and `processed_events`.
-const HANDLER: &str = "handler";
 
 /// A consumer of one queue. Change its fields before it runs.
 ///
@@ -46,6 +44,12 @@ const HANDLER: &str = "handler";
 pub struct Consumer {
     /// The queue's URL.
     pub url: String,
+    /// The handler's name in metrics, parking records and `processed_events`. Default `handler`. Of two consumers with
+    /// one name and one schema, each skips the events that the other has had.
+    pub name: String,
+    /// For [`Self::run_in`]: the `sequence` of each key's first event. The handler then gets a key's events in the
+    /// provider's order, without gaps. Default: it gets them as they come.
+    pub first_sequence: Option<u32>,
     /// The URL of its dead-letter queue, whose messages are brought into the parking. Default: they stay there.
     pub dead_letters: Option<String>,
     /// The region. Default: the one in the URL, else `AWS_REGION`, else `us-east-1`.
@@ -71,6 +75,8 @@ impl Consumer {
     pub fn new(url: &str) -> Self {
         Self {
             url: url.to_owned(),
+            name: "handler".into(),
+            first_sequence: None,
             dead_letters: None,
             region: QueueSettings::ambient_region(url),
             key: None,
@@ -108,6 +114,10 @@ impl Consumer {
             within: self.timeout,
         };
         self.check()?;
+        if self.first_sequence.is_some() {
+            let wrong = "the sequence is kept in a database\nhint: use `run_in`";
+            return Err(StartError::Setting("first_sequence", wrong));
+        }
         self.work(call, shutdown).await
     }
 
@@ -149,7 +159,13 @@ impl Consumer {
             return Err(StartError::Ttl(reason));
         }
         self.breaker = self.breaker.within(self.backoff.attempts);
-        let call = InTransaction::new(HANDLER, database, self.timeout, handler);
+        let call = InTransaction::new(
+            &self.name,
+            database,
+            self.timeout,
+            self.first_sequence,
+            handler,
+        );
         self.work(call, shutdown).await
     }
 
@@ -176,8 +192,8 @@ impl Consumer {
             backoff: self.backoff,
             parking: self.parking,
             admin: self.admin,
-            routes: vec![Route::all_to(HANDLER)],
-            destinations: [(HANDLER.to_owned(), destination)].into(),
+            routes: vec![Route::all_to(&self.name)],
+            destinations: [(self.name, destination)].into(),
         };
         let stop = CancellationToken::new();
         let mut running = Box::pin(worker.run(stop.clone(), drop));
@@ -194,6 +210,11 @@ impl Consumer {
             (
                 "dead_letters",
                 self.dead_letters.as_deref().and_then(bounds::queue_url),
+            ),
+            (
+                "name",
+                matches!(&*self.name, "" | FINISHED)
+                    .then_some("it is no name\nhint: use a word, such as \"billing\""),
             ),
             ("timeout", bounds::timeout(self.timeout)),
             ("attempts", bounds::not_zero(&self.backoff.attempts)),

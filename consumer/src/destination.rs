@@ -42,6 +42,11 @@ pub trait Deliver: Send + Sync + 'static {
     fn processed(&self) -> Option<&Processed> {
         None
     }
+
+    /// Returns whether it takes a key's events only in the order of the provider's sequence, without gaps.
+    fn guards_sequence(&self) -> bool {
+        false
+    }
 }
 
 /// A destination of `worker.toml`.
@@ -73,6 +78,10 @@ impl Deliver for Configured {
             Self::Postgres(postgres) => postgres.processed(),
         }
     }
+
+    fn guards_sequence(&self) -> bool {
+        matches!(self, Self::Postgres(postgres) if postgres.guards_sequence())
+    }
 }
 
 /// A destination with its breaker.
@@ -92,6 +101,15 @@ impl<D: Deliver> Destination<D> {
         }
     }
 
+    /// Returns whether a failure uses up one of the event's attempts. A pause and an outage do not.
+    pub(crate) fn counts(&self, failure: &Failure) -> bool {
+        match failure {
+            Failure::Gone(_) => false,
+            Failure::Unavailable { .. } => !self.breaker.is_open(),
+            _ => true,
+        }
+    }
+
     /// Makes one attempt. A panic is a permanent failure of this event.
     pub(crate) async fn attempt(&self, event: &Received<'_>) -> Result<(), Failure> {
         let attempt = AssertUnwindSafe(async { self.call.deliver(event).await });
@@ -103,6 +121,23 @@ impl<D: Deliver> Destination<D> {
             Err(Failure::Permanent(format!("the handler panicked: {said}")))
         })
     }
+}
+
+/// Tells the breaker how an attempt went. Returns the result's name in metrics.
+pub(crate) fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'static str {
+    let (tell, result): (fn(_), _) = match outcome {
+        Ok(()) => (Leave::succeeded, "done"),
+        // The destination is well: it is this event that it refuses.
+        Err(Failure::Permanent(_)) => (Leave::succeeded, "permanent"),
+        Err(Failure::OutOfOrder(_)) => (Leave::succeeded, "out-of-order"),
+        Err(Failure::Conflict(_)) => (Leave::succeeded, "conflict"),
+        Err(Failure::Transient { .. } | Failure::Unavailable { .. }) => {
+            (Leave::failed, "transient")
+        }
+        Err(Failure::Gone(_)) => (Leave::pause, "gone"),
+    };
+    tell(leave);
+    result
 }
 
 /// All destinations by their names.

@@ -158,7 +158,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
         let mut by_key: HashMap<String, (Vec<Held>, Vec<Receipt>)> = HashMap::new();
-        for Pulled { event, receipt } in pulled {
+        for Pulled { mut event, receipt } in pulled {
+            if let Some(place) = self.work.guarded_place(&event) {
+                event.sequence = place;
+            }
             let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
             events.push(self.room.hold(event));
             receipts.push(receipt);

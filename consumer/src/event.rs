@@ -12,7 +12,7 @@ pub struct Event {
     pub message: Message,
     /// Its body.
     pub body: String,
-    /// Its place in the queue: text that compares as the number does.
+    /// Its place in the queue, or in the provider's order where that is guarded: text that compares as the number does.
     pub sequence: String,
     /// How often it was received.
     pub receives: u32,

@@ -20,6 +20,7 @@
 //! | [`event`] | a message that was pulled, and what is known of it |
 //! | [`engine`], [`work`] | order, bounds, attempts, acknowledgement |
 //! | [`destination`] | where effects happen, and at what pace |
+//! | [`guard`] | adjacent versions, and optimistic concurrency |
 //! | [`outcome`], [`backoff`], [`breaker`] | what a failure means, and how long to wait |
 //! | [`parking`] | the seam to what failed and what is done, in a file, DynamoDB or PostgreSQL |
 //! | [`aws`] | how SQS and DynamoDB are called |
@@ -43,6 +44,7 @@ pub mod destination;
 pub mod engine;
 pub mod event;
 pub mod failpoint;
+pub mod guard;
 pub mod outcome;
 pub mod parking;
 pub mod postgres;

@@ -16,10 +16,11 @@ pub enum Failure {
         /// How long the destination asks to be left alone.
         after: Option<Duration>,
     },
-    /// An event before it is missing. Tried again as a transient failure is, never skipped.
-    #[error("an event before it has no effect yet: {0}")]
+    /// It is not the next of its key. Tried again as a transient failure is, never skipped.
+    #[error("it is out of order: {0}")]
     OutOfOrder(String),
-    /// Another transaction was in the way. Tried again as a transient failure is, but the destination counts as well.
+    /// Another transaction was in the way. Tried again at once for some times, then as a transient failure is. The
+    /// destination counts as well.
     #[error("{0}")]
     Conflict(String),
     /// The destination takes no events now, so this one is not to blame. Transient, but it uses up no attempt while the

@@ -6,6 +6,7 @@
 mod failure;
 pub mod processed;
 mod schema;
+pub(crate) mod session;
 mod settings;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -21,6 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::outcome::Failure;
 pub use schema::Migrated;
+pub(crate) use schema::Needs;
 pub use settings::{DatabaseSettings, UrlError};
 pub(crate) use settings::{function_name, is_url, schema_name};
 
@@ -41,12 +43,14 @@ struct Link {
 
 struct Connector {
     settings: DatabaseSettings,
+    needs: Needs,
     tls: MakeRustlsConnect,
 }
 
 impl Connector {
-    fn new(settings: DatabaseSettings) -> Self {
+    fn new(settings: DatabaseSettings, needs: Needs) -> Self {
         Self {
+            needs,
             tls: MakeRustlsConnect::new(settings.tls()),
             settings,
         }
@@ -89,7 +93,11 @@ impl Manager for Connector {
         let link = Box::pin(self.connect()).await?;
         within(
             STATEMENT,
-            Box::pin(schema::expect(&link.client, &self.settings.schema)),
+            Box::pin(schema::expect(
+                &link.client,
+                &self.settings.schema,
+                self.needs,
+            )),
         )
         .await
         .map_err(|failure| Failure::unavailable(failure.to_string()))?;
@@ -110,8 +118,12 @@ pub(crate) struct Database(Pool<Connector>);
 
 impl Database {
     pub fn new(settings: DatabaseSettings) -> Self {
+        Self::needing(settings, Needs::Inbox)
+    }
+
+    pub fn needing(settings: DatabaseSettings, needs: Needs) -> Self {
         let size = settings.max_connections;
-        let pool = Pool::builder(Connector::new(settings)).max_size(size);
+        let pool = Pool::builder(Connector::new(settings, needs)).max_size(size);
         Self(pool.build().expect("only a pool with timeouts is refused"))
     }
 
@@ -183,15 +195,25 @@ impl Drop for Connection {
         };
         // After a failover the idle connections lead to the old primary too.
         pool.retain(|_, _| false);
-        let link = Object::take(link);
+        let (token, link) = (link.client.cancel_token(), Doomed(Some(link)));
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             // PostgreSQL goes on with a statement whose connection is closed, and holds its locks meanwhile.
             runtime.spawn(async move {
-                let (connector, token) = (pool.manager(), link.client.cancel_token());
+                let connector = pool.manager();
                 let cancel = token.cancel_query(connector.tls.clone());
                 let _ = timeout(connector.settings.connect_timeout, cancel).await;
+                drop(link);
             });
         }
+    }
+}
+
+/// A connection that is never used again, but has its place in the pool for as long as it is open.
+struct Doomed(Option<Object<Connector>>);
+
+impl Drop for Doomed {
+    fn drop(&mut self) {
+        drop(self.0.take().map(Object::take));
     }
 }
 

@@ -5,6 +5,8 @@
 //! attempts. What fails for good is parked with its key, durably, before anything is acknowledged. While the
 //! parking fails the event is held: giving it back would count as a receive, and end with the next of its key overtaking it.
 
+mod sequence;
+
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,9 +14,8 @@ use hookgate_message::Received;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::backoff::Backoff;
-use crate::breaker::Leave;
-use crate::destination::{Deliver, Destination, Destinations};
+use crate::backoff::{Backoff, CONFLICTS};
+use crate::destination::{Deliver, Destination, Destinations, report};
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
@@ -98,6 +99,9 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             .await?
         {
             failpoint::here(failpoint::AFTER_PARK);
+            let is_itself = |first: &Event| first.known_by() == event.known_by();
+            self.insist(event, hold, || Box::pin(self.resume(event, is_itself)))
+                .await?;
             self.telemetry.event("followed");
             return Ok(Ended::Parked);
         }
@@ -214,6 +218,11 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
                 self.insist(&parked.event, hold, || self.parking.fail_again(&parked))
                     .await?;
+                // That has also stopped a retry for a predecessor that came during the attempt.
+                let event = &parked.event;
+                let is_before = |first: &Event| first.sequence < event.sequence;
+                self.insist(event, hold, || Box::pin(self.resume(event, is_before)))
+                    .await?;
                 Ok(false)
             }
         }
@@ -283,7 +292,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         hold: &impl Hold,
     ) -> Result<(), Option<Failed>> {
         let first_at = wall_ms();
-        let mut attempts = 0;
+        let (mut attempts, mut conflicts) = (0, 0);
         loop {
             let turn = hold.over().run_until_cancelled(destination.turn()).await;
             let (leave, place) = turn.ok_or(None)?;
@@ -313,14 +322,20 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 );
                 continue;
             }
-            let is_outage =
-                matches!(failure, Failure::Unavailable { .. }) && destination.breaker.is_open();
-            attempts += u32::from(!is_outage);
+            if matches!(failure, Failure::Conflict(_)) && conflicts < CONFLICTS.attempts {
+                conflicts += 1;
+                tracing::debug!(id = event.id, destination = name, error = %failure, "a conflict");
+                sleep(CONFLICTS.wait(conflicts, None)).await;
+                continue;
+            }
+            attempts += u32::from(destination.counts(&failure));
             tracing::warn!(
                 id = event.id, destination = name, attempts, error = %failure, result,
                 "an attempt failed"
             );
-            if !failure.may_pass() || attempts >= self.backoff.attempts {
+            let is_stuck =
+                matches!(failure, Failure::OutOfOrder(_)) && destination.call.guards_sequence();
+            if !failure.may_pass() || is_stuck || attempts >= self.backoff.attempts {
                 let mut error = failure.to_string();
                 error.truncate(error.floor_char_boundary(MAX_ERROR));
                 return Err(Some(Failed {
@@ -360,23 +375,6 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 .ok_or(error)?;
         }
     }
-}
-
-/// Tells the breaker how an attempt went. Returns the result's name in metrics.
-fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'static str {
-    let (tell, result): (fn(_), _) = match outcome {
-        Ok(()) => (Leave::succeeded, "done"),
-        // The destination is well: it is this event that it refuses.
-        Err(Failure::Permanent(_)) => (Leave::succeeded, "permanent"),
-        Err(Failure::OutOfOrder(_)) => (Leave::succeeded, "out-of-order"),
-        Err(Failure::Conflict(_)) => (Leave::succeeded, "conflict"),
-        Err(Failure::Transient { .. } | Failure::Unavailable { .. }) => {
-            (Leave::failed, "transient")
-        }
-        Err(Failure::Gone(_)) => (Leave::pause, "gone"),
-    };
-    tell(leave);
-    result
 }
 
 /// Returns the time in ms since 1970.

@@ -152,7 +152,7 @@ worker_keys = {
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
     # The module sets up no database.
-    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox"},
+    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox", "first_sequence"},
     "routes": keys_of("Route", shapes),
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)

@@ -86,6 +86,7 @@ pub(super) fn postgres(
         database: database?,
         function,
         inbox,
+        first_sequence: written.first_sequence,
         timeout: written.timeout,
         max_concurrent: written.max_concurrent,
         max_per_second: written.max_per_second,
@@ -106,6 +107,7 @@ pub(super) fn http(
     for (key, is_given) in [
         ("function", written.function.is_some()),
         ("inbox", written.inbox.is_some()),
+        ("first_sequence", written.first_sequence.is_some()),
     ] {
         if is_given {
             reading.error(

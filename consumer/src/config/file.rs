@@ -192,6 +192,9 @@ pub(super) struct Destination {
     /// With `database`: whether each event becomes a row of `webhook_events`. Default: `true` unless there is a
     /// `function`.
     pub inbox: Option<bool>,
+    /// With `database`: the `sequence` of each key's first event. A key's events then have their effect in the
+    /// provider's order, without gaps. Default: as they come.
+    pub first_sequence: Option<u32>,
     /// With `url`: where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
     /// Default: none, and requests are not signed.
     pub secrets: Vec<SecretRef>,
@@ -222,6 +225,7 @@ impl Default for Destination {
             database: None,
             function: None,
             inbox: None,
+            first_sequence: None,
             secrets: Vec::new(),
             timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),

@@ -94,7 +94,7 @@ fn kind(of: &str) -> &'static str {
         "SocketAddr" => "address and port",
         "PathBuf" | "Option<PathBuf>" => "path",
         "Option<Vec<String>>" | "Vec<SecretRef>" => "list of text",
-        "usize" | "u32" => "number",
+        "usize" | "u32" | "Option<u32>" => "number",
         "bool" | "Option<bool>" => "`true` or `false`",
         other => panic!("{other} has no name in the reference"),
     }

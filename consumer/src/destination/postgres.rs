@@ -13,9 +13,10 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::Deliver;
 use super::pace::Pace;
+use crate::guard;
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
-use crate::postgres::{Database, DatabaseSettings, STATEMENT, within};
+use crate::postgres::{Database, DatabaseSettings, Needs, STATEMENT, within};
 
 /// A destination's settings, all of them within their bounds.
 pub(crate) struct PostgresSettings {
@@ -25,6 +26,8 @@ pub(crate) struct PostgresSettings {
     /// The function, as `function_name` writes it.
     pub function: Option<String>,
     pub inbox: bool,
+    /// The sequence of each key's first event, where the sequence is guarded.
+    pub first_sequence: Option<u32>,
     pub timeout: Duration,
     pub max_concurrent: usize,
     pub max_per_second: u32,
@@ -35,6 +38,7 @@ pub struct Postgres {
     processed: Processed,
     function: Option<String>,
     inbox: bool,
+    guards_sequence: bool,
     statement: String,
     timeout: Duration,
     pace: Pace,
@@ -45,12 +49,15 @@ impl Postgres {
         let at_once = settings
             .max_concurrent
             .min(settings.database.max_connections);
-        let database = Database::new(settings.database);
+        let database = guarded(settings.database, settings.first_sequence);
+        let guard = settings.first_sequence.map_or(String::new(), |first| {
+            format!("WHERE {{schema}}.take_sequence($1, event.key, $14, {first})")
+        });
         let call = settings.function.as_ref();
         let call = call.map_or(String::new(), |function| format!("{function}(event)"));
         let statement = database.sql(&format!(
             "SELECT {call} FROM {{schema}}.take_event({}, $1, $2, $3, $4, $5, $6, $7, $8::timestamptz, $9, $10, $11, \
-             $12::jsonb, $13) event",
+             $12::jsonb, $13) event {guard}",
             settings.inbox
         ));
         Self {
@@ -60,6 +67,7 @@ impl Postgres {
             },
             function: settings.function,
             inbox: settings.inbox,
+            guards_sequence: settings.first_sequence.is_some(),
             statement,
             timeout: settings.timeout,
             pace: Pace::new(at_once, settings.max_per_second),
@@ -69,8 +77,10 @@ impl Postgres {
     /// Asks whether schema, rights and function are there. Calls nothing.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let database = &self.processed.database;
-        let tables = ["processed_events", "webhook_events"];
-        database.check(&tables[..=usize::from(self.inbox)]).await?;
+        let mut tables = vec!["processed_events"];
+        tables.extend(self.inbox.then_some("webhook_events"));
+        tables.extend(self.guards_sequence.then_some("key_sequences"));
+        database.check(&tables).await?;
         let Some(function) = &self.function else {
             return Ok(());
         };
@@ -93,7 +103,11 @@ impl Postgres {
 impl Deliver for Postgres {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let (effect, context) = (event.effect(), json(&event.context)?);
-        let parameters: [(&(dyn ToSql + Sync), Type); 13] = [
+        let sequence = self
+            .guards_sequence
+            .then(|| guard::sequence(event))
+            .transpose()?;
+        let parameters: [(&(dyn ToSql + Sync), Type); 14] = [
             (&self.processed.destination, Type::TEXT),
             (&effect, Type::TEXT),
             (&event.group, Type::TEXT),
@@ -107,6 +121,7 @@ impl Deliver for Postgres {
             (&event.traceparent, Type::TEXT),
             (&context, Type::TEXT),
             (&event.body, Type::BYTEA),
+            (&sequence, Type::INT8),
         ];
         let connection = self.processed.database.connection().await?;
         let effect = connection.execute_typed(&self.statement, &parameters);
@@ -121,10 +136,22 @@ impl Deliver for Postgres {
     fn processed(&self) -> Option<&Processed> {
         Some(&self.processed)
     }
+
+    fn guards_sequence(&self) -> bool {
+        self.guards_sequence
+    }
+}
+
+/// Makes a destination's pool, which needs the later schema only to guard the sequence.
+pub(super) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
+    match first_sequence {
+        Some(_) => Database::needing(settings, Needs::Outbox),
+        None => Database::new(settings),
+    }
 }
 
 /// Writes the context as JSON that `jsonb` takes: with U+FFFD in the place of U+0000, which a provider's id may hold.
-fn json(context: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn json(context: &Context<'_>) -> Result<String, Failure> {
     let text = serde_json::to_string(context);
     let text = text.map_err(|error| Failure::Permanent(error.to_string()))?;
     Ok(match text.contains(r"\u0000") {

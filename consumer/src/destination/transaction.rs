@@ -17,9 +17,11 @@ use tokio_postgres::{Client, Transaction};
 use super::Deliver;
 use super::handler::Webhook;
 use super::pace::Pace;
+use super::postgres::guarded;
+use crate::guard;
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
-use crate::postgres::{Database, DatabaseSettings, within};
+use crate::postgres::{DatabaseSettings, within};
 
 /// The future of a handler in a transaction: what `Box::pin(async move { … })` returns.
 pub type Handling<'a> = BoxFuture<'a, Result<(), Failure>>;
@@ -31,6 +33,8 @@ pub(crate) struct InTransaction<H> {
     within: Duration,
     first: String,
     last: String,
+    /// The statement that guards the sequence.
+    guard: Option<String>,
     pace: Pace,
 }
 
@@ -38,9 +42,15 @@ impl<H> InTransaction<H>
 where
     H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a>,
 {
-    pub fn new(name: &str, database: DatabaseSettings, within: Duration, handle: H) -> Self {
+    pub fn new(
+        name: &str,
+        database: DatabaseSettings,
+        within: Duration,
+        first_sequence: Option<u32>,
+        handle: H,
+    ) -> Self {
         let pace = Pace::new(database.max_connections, 0);
-        let database = Database::new(database);
+        let database = guarded(database, first_sequence);
         // The server ends the transaction of a worker that is frozen or cut off, whose locks would stay for hours.
         let first = format!(
             "SELECT {{schema}}.is_first($1, $2), set_config('idle_in_transaction_session_timeout', '{}', true)",
@@ -50,6 +60,11 @@ where
         Self {
             first: database.sql(&first),
             last: database.sql(last),
+            guard: first_sequence.map(|first| {
+                database.sql(&format!(
+                    "SELECT {{schema}}.take_sequence($1, $2, $3, {first})"
+                ))
+            }),
             processed: Processed {
                 database,
                 destination: name.to_owned(),
@@ -60,7 +75,12 @@ where
         }
     }
 
-    async fn transact(&self, client: &mut Client, event: &Received<'_>) -> Result<(), Failure> {
+    /// Returns, as `Ok`, also a transient failure of the handler after which the connection has answered.
+    async fn transact(
+        &self,
+        client: &mut Client,
+        event: &Received<'_>,
+    ) -> Result<Result<(), Failure>, Failure> {
         let effect = event.effect();
         let row = [
             (&effect as _, Type::TEXT),
@@ -69,7 +89,21 @@ where
         let transaction = client.transaction().await?;
         let first = transaction.query_typed_one(&self.first, &row).await?;
         if first.try_get(0)? {
-            (self.handle)(event.into(), &transaction).await?;
+            if let Some(guard) = &self.guard {
+                let sequence = guard::sequence(event)?;
+                let key = [
+                    row[1].clone(),
+                    (&event.group as _, Type::TEXT),
+                    (&sequence as _, Type::INT8),
+                ];
+                transaction.execute_typed(guard, &key).await?;
+            }
+            match (self.handle)(event.into(), &transaction).await {
+                own @ Err(Failure::Transient { .. }) => {
+                    return Ok(transaction.rollback().await.map(|()| own)?);
+                }
+                handled => handled?,
+            }
             // COMMIT of a transaction that has failed rolls back, and reports no error.
             match transaction.execute_typed(&self.last, &row).await {
                 Ok(0) => return Err(undone("rolled the transaction back")),
@@ -79,7 +113,7 @@ where
                 found => found?,
             };
         }
-        Ok(transaction.commit().await?)
+        Ok(Ok(transaction.commit().await?))
     }
 }
 
@@ -97,7 +131,7 @@ where
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let mut connection = self.processed.database.connection().await?;
         let ended = within(self.within, self.transact(&mut connection, event)).await;
-        connection.end(ended)
+        connection.end(ended)?
     }
 
     fn pace(&self) -> Option<&Pace> {
@@ -106,5 +140,9 @@ where
 
     fn processed(&self) -> Option<&Processed> {
         Some(&self.processed)
+    }
+
+    fn guards_sequence(&self) -> bool {
+        self.guard.is_some()
     }
 }

@@ -83,7 +83,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         after: Option<String>,
     ) -> Result<(), ParkingError> {
         let parking = &*self.work.parking;
-        event.sequence = place(parking, event, after).await?;
+        event.sequence = match self.work.guarded_place(event) {
+            Some(place) => place,
+            None => place(parking, event, after).await?,
+        };
         let done = parking.done(event.known_by()).await?;
         if is_finished(&done) {
             return Ok(());

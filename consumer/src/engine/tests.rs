@@ -143,6 +143,7 @@ struct Effects {
     failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
     slow: Duration,
     pace: Option<Arc<Pace>>,
+    guards_sequence: bool,
 }
 
 impl Effects {
@@ -161,6 +162,10 @@ impl Effects {
 }
 
 impl Deliver for Effects {
+    fn guards_sequence(&self) -> bool {
+        self.guards_sequence
+    }
+
     fn pace(&self) -> Option<&Pace> {
         self.pace.as_deref()
     }

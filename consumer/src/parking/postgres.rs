@@ -3,16 +3,15 @@
 //! Each change is one transaction that locks its key's row first, so a key is unparked with its last event and never
 //! before.
 
-mod session;
-
 use tokio_postgres::Row;
 
 use super::command::{Audit, Change};
 use super::{FINISHED, Key, KeyState, NEXT_PLACE, Parked, Parking, ParkingError, TAKEN};
 use crate::event::Event;
 use crate::failpoint;
+use crate::outcome::Failure;
+use crate::postgres::session::{Parameter, Session};
 use crate::postgres::{Database, DatabaseSettings};
-use session::{Parameter, Session};
 
 const TABLES: [&str; 4] = [
     "parked_keys",
@@ -45,11 +44,11 @@ impl PostgresParking {
     async fn read(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, ParkingError> {
         let session = Session::open(&self.database).await?;
         let rows = session.rows(sql, with).await?;
-        session.close(rows)
+        Ok(session.close(rows)?)
     }
 
     async fn begin(&self) -> Result<Session<'_>, ParkingError> {
-        Session::begin(&self.database).await
+        Ok(Session::begin(&self.database).await?)
     }
 }
 
@@ -74,7 +73,7 @@ impl Session<'_> {
     /// Locks a key. Returns `false` if it is not parked.
     async fn lock(&self, group: &str) -> Result<bool, ParkingError> {
         let lock = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
-        self.any(lock, &[&group]).await
+        Ok(self.any(lock, &[&group]).await?)
     }
 
     /// Returns an event's place, and whether the event is stored there.
@@ -138,7 +137,7 @@ impl Session<'_> {
             return Ok(false);
         }
         let unpark = "DELETE FROM {schema}.parked_keys WHERE key = $1 RETURNING 1";
-        self.any(unpark, &[&group]).await
+        Ok(self.any(unpark, &[&group]).await?)
     }
 
     async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
@@ -150,12 +149,12 @@ impl Session<'_> {
     async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         let note = "
             INSERT INTO {schema}.parking_progress VALUES ($1, $2) ON CONFLICT (effect) DO UPDATE SET done = $2";
-        self.rows(note, &[&known_by, &done]).await.map(drop)
+        Ok(self.rows(note, &[&known_by, &done]).await.map(drop)?)
     }
 
     async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
         let forget = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
-        self.rows(forget, &[&known_by]).await.map(drop)
+        Ok(self.rows(forget, &[&known_by]).await.map(drop)?)
     }
 }
 
@@ -171,7 +170,7 @@ impl Parking for PostgresParking {
                 "UPDATE {schema}.parked_keys SET is_retried = false, rate = 0 WHERE key = $1";
             session.rows(stop, &[&group]).await?;
         }
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
@@ -191,7 +190,7 @@ impl Parking for PostgresParking {
             };
             session.add(parked).await?;
         }
-        session.commit(is_parked).await
+        Ok(session.commit(is_parked).await?)
     }
 
     async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
@@ -249,7 +248,7 @@ impl Parking for PostgresParking {
     async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let session = self.begin().await?;
         let is_unparked = session.finish(group, sequence).await?;
-        session.commit(is_unparked).await
+        Ok(session.commit(is_unparked).await?)
     }
 
     async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {
@@ -262,7 +261,7 @@ impl Parking for PostgresParking {
             // Finished meanwhile.
             session.forget(event.known_by()).await?;
         }
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn fail_again(&self, parked: &Parked) -> Result<(), ParkingError> {
@@ -279,25 +278,25 @@ impl Parking for PostgresParking {
             session.rows(stop, &[&group]).await?;
             session.forget(event.known_by()).await?;
         }
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
         let session = Session::open(&self.database).await?;
         let done = session.done(known_by).await?;
-        session.close(done)
+        Ok(session.close(done)?)
     }
 
     async fn progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
         let session = self.begin().await?;
         session.progress(known_by, done).await?;
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
         let session = self.begin().await?;
         session.forget(known_by).await?;
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn change(&self, change: &Change) -> Result<(), ParkingError> {
@@ -318,7 +317,7 @@ impl Parking for PostgresParking {
         let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
         let record = serde_json::to_string(&change.audit)?;
         session.rows(audit, &[&record]).await?;
-        session.commit(()).await
+        Ok(session.commit(()).await?)
     }
 
     async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
@@ -329,5 +328,11 @@ impl Parking for PostgresParking {
             .iter()
             .map(|row| Ok(serde_json::from_str(row.try_get(0)?)?));
         latest.collect()
+    }
+}
+
+impl From<tokio_postgres::Error> for ParkingError {
+    fn from(error: tokio_postgres::Error) -> Self {
+        Failure::from(error).into()
     }
 }

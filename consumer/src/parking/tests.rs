@@ -58,6 +58,7 @@ mod shared;
 mod table;
 
 everywhere! {
+    guarded_events_stand_by_their_sequence_before_all_others
     another_event_with_the_same_sequence_is_kept_too
     a_key_is_emptied_while_its_events_keep_coming
     later_events_of_a_parked_key_follow_it_once_and_in_order
@@ -287,4 +288,40 @@ async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &
     parking.acknowledged(&other).await.unwrap();
     parking.finish("a", &other.sequence).await.unwrap();
     assert!(parking.done(other.known_by()).await.unwrap().is_empty());
+}
+
+async fn guarded_events_stand_by_their_sequence_before_all_others(parking: &impl Parking) {
+    let guarded = |n: i64| Event {
+        sequence: crate::guard::place(n),
+        ..sample("a", &format!("g{n}"), 0)
+    };
+    parking.park(&failed(guarded(10)), NOON).await.unwrap();
+    for event in [
+        sample("a", "plain", 1),
+        guarded(11),
+        guarded(9),
+        guarded(0),
+        guarded(9),
+    ] {
+        assert!(parking.follow(&event, NOON).await.unwrap());
+    }
+    let events = parking.events("a", None, 9).await.unwrap();
+    let ids: Vec<_> = events.iter().map(|parked| parked.event.id()).collect();
+    assert_eq!(ids, ["g0", "g9", "g10", "g11", "plain"]);
+}
+
+#[tokio::test]
+async fn a_key_is_parked_only_once_a_synchronous_standby_has_it() {
+    let lone = "synchronous_commit = off\nsynchronous_standby_names = '*'";
+    let server = hookgate_backends::postgres::Postgres::start(lone, &[]).unwrap();
+    let (sql, settings) = crate::postgres::tests::migrated_at(&server).await;
+    let (parking, event) = (PostgresParking::new(settings), failed(sample("a", "a1", 1)));
+    let mut parked = Box::pin(parking.park(&event, NOON));
+    let waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    tokio::select! {
+        ended = &mut parked => panic!("{ended:?}"),
+        () = crate::postgres::tests::until(&sql, waits, "1") => {}
+    }
+    let _standby = server.standby().unwrap();
+    parked.await.unwrap();
 }

@@ -19,6 +19,8 @@ impl From<Error> for Failure {
         match error.code().map(tokio_postgres::error::SqlState::code) {
             // Serialization failure, deadlock, lock not available.
             Some("40001" | "40P01" | "55P03") => Self::Conflict(reason),
+            // The guards' own.
+            Some("HG001") => Self::OutOfOrder(reason),
             // Cancelled, as by `statement_timeout`; idle in a transaction for too long.
             Some("57014" | "25P03") => Self::transient(reason),
             // Read-only.

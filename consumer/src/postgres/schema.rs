@@ -13,10 +13,22 @@ use super::{Connector, DatabaseSettings, schema_name};
 use crate::outcome::Failure;
 
 /// Each version's statements, and the oldest version whose workers can still use the result.
-pub(super) const MIGRATIONS: [(&str, i32); 1] = [(include_str!("migrations/1.sql"), 1)];
+pub(super) const MIGRATIONS: [(&str, i32); 2] = [
+    (include_str!("migrations/1.sql"), 1),
+    (include_str!("migrations/2.sql"), 1),
+];
 
-/// The version that this worker needs.
-const VERSION: i32 = 1;
+/// The latest version that this worker knows.
+const VERSION: i32 = 2;
+
+/// The version that a user of the schema needs. After an upgrade, all that worked goes on without a migration.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Needs {
+    /// `processed_events`, inbox and parking.
+    Inbox = 1,
+    /// Outbox and guards.
+    Outbox = 2,
+}
 
 /// The first half of the advisory lock that keeps migrations apart: `hook` in ASCII.
 const LOCK: i32 = 0x686f_6f6b;
@@ -58,7 +70,7 @@ impl DatabaseSettings {
     /// number of times, also at once.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
-        let mut link = Connector::new(self.clone()).connect().await?;
+        let mut link = Connector::new(self.clone(), Needs::Inbox).connect().await?;
         let transaction = link.client.transaction().await?;
         let lock = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
@@ -118,10 +130,11 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
 }
 
 /// Fails unless this worker can use the schema as it is.
-pub(super) async fn expect(client: &Client, schema: &str) -> Result<(), Failure> {
+pub(super) async fn expect(client: &Client, schema: &str, needs: Needs) -> Result<(), Failure> {
+    let needs = needs as i32;
     match version(client, schema).await? {
-        version if version < VERSION => Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, and this worker needs {VERSION}\n\
+        version if version < needs => Err(Failure::unavailable(format!(
+            "the schema `{schema}` is at version {version}, and this worker needs {needs}\n\
              hint: run `hookgate-worker migrate`"
         ))),
         _ => Ok(()),

@@ -208,7 +208,38 @@ fn a_released_migration_never_changes() {
         let digest = ring::digest::digest(&ring::digest::SHA256, statements.as_bytes());
         data_encoding::HEXLOWER.encode(&digest.as_ref()[..8])
     });
-    assert_eq!(digests, ["9d12520d38714733"], "add a migration instead");
+    assert_eq!(
+        digests,
+        ["9d12520d38714733", "5e8b716a041784ab"],
+        "add a migration instead"
+    );
+}
+
+#[tokio::test]
+async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() {
+    let sql = Postgres::shared().database().await.unwrap();
+    let first = [
+        "CREATE SCHEMA {schema}",
+        "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
+        schema::MIGRATIONS[0].0,
+        "SELECT {schema}.is_first('e1', 'a')",
+    ];
+    sql.ask(&schema::named(&first.join(";"), "hookgate")).await;
+    let settings = DatabaseSettings::from_url(&sql.url).unwrap();
+    Database::new(settings.clone())
+        .check(&["webhook_events"])
+        .await
+        .unwrap();
+    let later = Database::needing(settings.clone(), Needs::Outbox);
+    let said = later.check(&[]).await.unwrap_err().to_string();
+    assert!(
+        said.contains("is at version 1, and this worker needs 2"),
+        "{said}"
+    );
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 2 }));
+    later.check(&["outbox"]).await.unwrap();
+    let kept = "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
+    assert_eq!(sql.ask(kept).await, "f|1");
 }
 
 #[tokio::test]
@@ -224,7 +255,7 @@ async fn of_migrations_at_once_one_applies() {
         .map(|done| (done.from, done.to))
         .collect();
     all.sort_unstable();
-    assert_eq!(all, [(0, 1), (1, 1), (1, 1), (1, 1)]);
+    assert_eq!(all, [(0, 2), (2, 2), (2, 2), (2, 2)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await
@@ -257,15 +288,15 @@ async fn a_migration_that_fails_leaves_nothing() {
 #[tokio::test]
 async fn a_later_schema_is_used_unless_it_has_left_this_worker_behind() {
     let (sql, settings) = migrated().await;
-    sql.ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 2, to: 2 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.ask("INSERT INTO hookgate.schema_versions VALUES (3, 2)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 3, to: 3 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.ask("INSERT INTO hookgate.schema_versions VALUES (4, 3)")
         .await;
     let said = refusal(&sql.url).await;
     assert!(
-        said.contains("is at version 3, which needs a worker of version 2"),
+        said.contains("is at version 4, which needs a worker of version 3"),
         "{said}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), said);

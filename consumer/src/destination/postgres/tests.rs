@@ -15,6 +15,7 @@ fn inbox(database: DatabaseSettings) -> PostgresSettings {
         database,
         function: None,
         inbox: true,
+        first_sequence: None,
         timeout: Duration::from_secs(30),
         max_concurrent: 32,
         max_per_second: 0,

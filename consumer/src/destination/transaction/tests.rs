@@ -12,6 +12,7 @@ async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Fai
     transaction.execute(credit, &[&100]).await?;
     match &*event.id {
         "refuses" => return Err(Failure::Permanent("no".into())),
+        "defers" => return Err(Failure::transient("later")),
         "panics" => panic!("no"),
         "hangs" => std::future::pending().await,
         "fails" => transaction.batch_execute("SELECT 1 / 0").await?,
@@ -26,7 +27,7 @@ async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Fai
 fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver> {
     let within = Duration::from_secs(seconds);
     Destination {
-        call: InTransaction::new("wallet", database, within, |event, transaction| {
+        call: InTransaction::new("wallet", database, within, None, |event, transaction| {
             Box::pin(credit(event, transaction))
         }),
         breaker: Breaker::new(Limits::default()),
@@ -103,4 +104,49 @@ async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
     // Nothing polls it any more, so its own time limit does not end it.
     attempt(&other, "e1").await.unwrap();
     assert_eq!(sql.ask(STATE).await, "100|1");
+}
+
+#[tokio::test]
+async fn a_handlers_own_transient_failure_closes_no_connection() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let others = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
+        AND pid <> pg_backend_pid()";
+    let to = wallet(database, 30);
+    attempt(&to, "e1").await.unwrap();
+    let before = sql.ask(others).await;
+    assert_eq!(
+        attempt(&to, "defers").await,
+        Err(Failure::transient("later"))
+    );
+    attempt(&to, "e2").await.unwrap();
+    assert_eq!(sql.ask(others).await, before);
+    assert_eq!(sql.ask(STATE).await, "200|2");
+}
+
+#[tokio::test]
+async fn a_guarded_handler_is_called_for_the_next_sequence_alone() {
+    let (sql, database) = migrated().await;
+    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    let to = InTransaction::new(
+        "wallet",
+        database,
+        Duration::from_secs(30),
+        Some(0),
+        |event, transaction| Box::pin(credit(event, transaction)),
+    );
+    assert!(to.guards_sequence());
+    for (id, sequence, expected, state) in [
+        ("e1", "1", "Err(OutOfOrder", "0|0"),
+        ("refuses", "0", "Err(Permanent", "0|0"),
+        ("e0", "0", "Ok", "100|1"),
+        ("e0", "0", "Ok", "100|1"),
+        ("other", "0", "Err(OutOfOrder", "100|1"),
+        ("e1", "1", "Ok", "200|2"),
+    ] {
+        let whole = guard::tests::numbered(id, sequence, 1).whole();
+        let ended = format!("{:?}", to.deliver(&Event::read(&whole).unwrap()).await);
+        assert!(ended.starts_with(expected), "{id}: {ended}");
+        assert_eq!(sql.ask(STATE).await, state, "{id}");
+    }
 }

@@ -110,3 +110,24 @@ async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue
         assert!(rig.dead.is_empty());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_predecessor_that_comes_during_an_attempt_of_its_successor_is_not_forgotten() {
+    use crate::guard::tests::numbered;
+    let mut rig = Rig::new();
+    (rig.effects.guards_sequence, rig.effects.slow) = (true, seconds(4));
+    rig.effects.fail("a3", Failure::OutOfOrder("a2".into()), 2);
+    rig.queue.send(numbered("a3", "3", 1));
+    rig.queue.send(numbered("a1", "1", 2));
+    rig.during(async |_| {
+        while rig.effects.seen().is_empty() {
+            sleep(seconds(1)).await;
+        }
+        sleep(seconds(1)).await;
+        rig.queue.send(numbered("a2", "2", 3));
+        sleep(seconds(60)).await;
+    })
+    .await;
+    assert_eq!(rig.effects.seen(), ["a1", "a2", "a3"]);
+    assert_eq!(rig.amount().await.events, 0);
+}

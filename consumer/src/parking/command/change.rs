@@ -64,6 +64,19 @@ impl Change {
         }
     }
 
+    /// Makes the change by which the worker itself has a key retried.
+    pub(crate) fn retry(group: &str, reason: String, now: u64) -> Self {
+        let command = Command {
+            what: What::Retry,
+            who: "hookgate-worker".into(),
+            reason,
+            ..Command::default()
+        };
+        let mut change = Self::new(&command, now);
+        change.add(group, Vec::new(), KeyState::Retry);
+        change
+    }
+
     /// Adds a step that removes these events, each given by sequence and id.
     pub(super) fn add(&mut self, group: &str, events: Vec<(String, String)>, state: KeyState) {
         let (remove, ids): (_, Vec<_>) = events.into_iter().unzip();

@@ -50,14 +50,14 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     shop.expect_to_wait(old).await.terminate().await.unwrap();
     shop.migrate().await;
     shop.sql
-        .ask("INSERT INTO hookgate.schema_versions VALUES (2, 2)")
+        .ask("INSERT INTO hookgate.schema_versions VALUES (3, 3)")
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("is at version 2, which needs a worker of version 2")
+    shop.logs("is at version 3, which needs a worker of version 3")
         .await;
     assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
     shop.sql
-        .ask("DELETE FROM hookgate.schema_versions WHERE version = 2")
+        .ask("DELETE FROM hookgate.schema_versions WHERE version = 3")
         .await;
     shop.expect_to_go_on().await;
 }
@@ -167,7 +167,11 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
         .ask("BEGIN; INSERT INTO wallets VALUES ('a', 1)")
         .await;
     shop.pay(&["a0"]).await;
-    let worker = shop.worker("").await;
+    let mut command = worker::command(shop.path());
+    command
+        .arg("run")
+        .env("HOOKGATE_LOG", "info,hookgate_consumer::work=debug");
+    let worker = Worker::spawn(command, shop.path()).await.unwrap();
     let waits = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
     until("it waits for the row", || async {
         shop.sql.ask(waits).await == "1"

@@ -1,0 +1,101 @@
+//! Guards for a handler's writes: against an event that is out of order, and against a lost update.
+//!
+//! ```no_run
+//! use hookgate_consumer::{Failure, Transaction, guard};
+//!
+//! async fn ship(order: &str, version: i64, transaction: &Transaction<'_>) -> Result<(), Failure> {
+//!     let row = transaction.query_opt("SELECT version FROM orders WHERE id = $1", &[&order]).await?;
+//!     let has = row.map_or(0, |row| row.get(0));
+//!     guard::expect_next(has, version)?;
+//!     let ship = "UPDATE orders SET state = 'shipped', version = $3 WHERE id = $1 AND version = $2";
+//!     guard::expect_unchanged(transaction.execute(ship, &[&order, &has, &version]).await?)
+//! }
+//! ```
+
+use hookgate_message::Received;
+
+use crate::outcome::Failure;
+
+/// Fails with [`Failure::OutOfOrder`] unless the version that comes is the one after that which the row has.
+pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
+    match has.checked_add(1) == Some(comes) {
+        true => Ok(()),
+        false => Err(Failure::OutOfOrder(format!(
+            "version {comes} does not follow version {has}"
+        ))),
+    }
+}
+
+/// Fails with [`Failure::Conflict`] if an `UPDATE … WHERE version = $n` has found no row.
+pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
+    match rows {
+        0 => Err(Failure::Conflict(
+            "the row has changed since it was read".into(),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the provider's number of an event within its key.
+pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
+    let written = event.context.sequence.as_deref();
+    let wrong = match written.map(|text| text.trim().parse()) {
+        _ if event.subject.is_none() => "it has no ordering key",
+        Some(Ok(number @ 0..)) => return Ok(number),
+        Some(_) => "its sequence is no whole number from 0 to 2^63 - 1",
+        None => "it has no sequence",
+    };
+    Err(Failure::Permanent(format!(
+        "{wrong}\nhint: `first_sequence` needs a source that numbers each key's events; route the others elsewhere"
+    )))
+}
+
+/// Returns the place of a numbered event in its parked key: by its number, and before all that the queue has placed.
+pub(crate) fn place(sequence: i64) -> String {
+    format!("-{sequence:020}")
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::event::{Event, sample};
+
+    /// Returns an event of the key `a` that its provider has given this sequence.
+    pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
+        let with = format!(r#""sequence":"{sequence}","generation""#);
+        let mut event = sample("a", id, in_queue).with("\"generation\"", &with);
+        let subject = ("ce-subject".into(), "a".into());
+        event.message.attributes.push(subject);
+        event
+    }
+
+    #[test]
+    fn only_the_next_version_passes() {
+        assert_eq!(expect_next(1, 2), Ok(()));
+        for (has, comes) in [(1, 3), (1, 1), (2, 1), (i64::MAX, i64::MIN)] {
+            let said = format!("version {comes} does not follow version {has}");
+            assert_eq!(expect_next(has, comes), Err(Failure::OutOfOrder(said)));
+        }
+        assert!(matches!(expect_unchanged(0), Err(Failure::Conflict(_))));
+        assert_eq!(expect_unchanged(1), Ok(()));
+    }
+
+    #[test]
+    fn an_event_without_key_or_number_is_told_what_it_lacks() {
+        let of = |event: Event| sequence(&Event::read(&event.whole()).unwrap());
+        assert_eq!(of(numbered("e", " 007", 1)), Ok(7));
+        for (event, expected) in [
+            (sample("a", "e", 1), "no ordering key"),
+            (numbered("e", "1", 1).with("sequence", "x"), "no sequence"),
+            (numbered("e", "1700000000.000200", 1), "no whole number"),
+            (numbered("e", "-1", 1), "no whole number"),
+            (numbered("e", "9223372036854775808", 1), "no whole number"),
+        ] {
+            let said = of(event).unwrap_err();
+            assert!(
+                !said.may_pass() && said.to_string().contains(expected),
+                "{said}"
+            );
+        }
+    }
+}

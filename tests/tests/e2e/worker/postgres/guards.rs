@@ -1,0 +1,168 @@
+//! The guards of the manual: the provider's sequence, a version column, and a hot row.
+
+use super::*;
+
+const PAGE: &str = include_str!("../../../../../docs/guards.md");
+
+/// The sequences of the key `a` that had their effect, in that order.
+const APPLIED: &str = "SELECT string_agg(context->>'sequence', ' ' ORDER BY position) FROM hookgate.webhook_events WHERE subject = 'a'";
+
+impl Shop {
+    /// Makes one whose events have their amount as their sequence, which is guarded.
+    async fn numbered() -> Self {
+        let consumed = Consumed::start("").await;
+        let file = consumed.directory.path().join("hookgate.toml");
+        replace(
+            &file,
+            "options.id",
+            "options.sequence = 'json:/amount'\noptions.id",
+        );
+        let shop = Self::at(Postgres::shared(), consumed.restart().await).await;
+        let guard = world::blocks(PAGE, "toml")[0];
+        shop.configure("\"credit\"", &format!("'credit'\ninbox = true\n{guard}"));
+        shop
+    }
+
+    async fn number(&self, customer: &str, sequences: &[usize]) {
+        for n in sequences {
+            pay(&self.consumed, &format!("{customer}{n}"), customer, *n).await;
+        }
+    }
+
+    async fn answers(&self, query: &str, answer: &str) {
+        until(answer, || async { self.sql.ask(query).await == answer }).await;
+    }
+
+    /// Makes one whose function is that of the manual's block of SQL with this number.
+    async fn calling(function: &str, block: usize) -> Self {
+        let shop = Self::new().await;
+        shop.sql.ask(world::blocks(PAGE, "sql")[block]).await;
+        shop.configure("credit", function);
+        shop
+    }
+}
+
+#[tokio::test]
+async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
+    let shop = Shop::numbered().await;
+    shop.configure("# database", "database");
+    shop.configure("listen = ", "listen = '127.0.0.1:0' # ");
+    let _workers = [shop.worker("").await, shop.worker("").await];
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut all: Vec<_> = (0..96)
+        .map(|n| (["a", "b", "c", "d"][n % 4], 1 + n / 4))
+        .collect();
+    random.shuffle(&mut all);
+    for (customer, n) in all {
+        shop.number(customer, &[n]).await;
+    }
+    shop.answers(TOTALS, "96|1200").await;
+    let misplaced = "SELECT count(*) FILTER (WHERE (context->>'sequence')::int <> place) FROM (
+        SELECT context, row_number() OVER (PARTITION BY key ORDER BY position) place FROM hookgate.webhook_events) events";
+    assert_eq!(shop.sql.ask(misplaced).await, "0");
+    shop.answers("SELECT count(*) FROM hookgate.parked_keys", "0")
+        .await;
+}
+
+#[tokio::test]
+async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_parked() {
+    let shop = Shop::numbered().await;
+    // An early event does not wait for its next attempt.
+    shop.configure("\"10ms\"", "'1h'");
+    shop.configure("most = \"50ms\"", "most = '1h'");
+    shop.number("a", &[1, 3, 2, 4]).await;
+    shop.killed_at("after-park", 1).await;
+    let _worker = shop.worker("").await;
+    shop.answers(APPLIED, "1 2 3 4").await;
+    let audit = said(shop.path(), "parked audit", 0).await;
+    assert!(audit.contains("the earlier event a2 has come"), "{audit}");
+}
+
+#[tokio::test]
+async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decides() {
+    let shop = Shop::numbered().await;
+    let _worker = shop.worker("").await;
+    shop.number("a", &[1, 42, 43]).await;
+    shop.emptied().await;
+    let shown = said(shop.path(), "parked show", 0).await;
+    let gap = "it is out of order: its sequence is 42, and the key goes on with 2";
+    assert!(
+        shown.contains(gap) && shown.contains("set the key to 41"),
+        "{shown}"
+    );
+    assert_eq!(shop.sql.ask(APPLIED).await, "1");
+    shop.sql.ask(world::blocks(PAGE, "sql")[0]).await;
+    said(shop.path(), "replay --all", 0).await;
+    assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
+
+    pay(&shop.consumed, "another", "a", 43).await;
+    shop.number("a", &[44]).await;
+    shop.emptied().await;
+    shop.logs("another event has had that place").await;
+    assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
+    said(shop.path(), "parked skip --key acme.orders.a", 0).await;
+    shop.answers(APPLIED, "1 42 43 44").await;
+}
+
+#[tokio::test]
+async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
+    let shop = Shop::calling("advance", 1).await;
+    let change = async |id: &str, state: &str, version: u32| {
+        let fields = format!(r#"","order":"o1","state":"{state}","version":"{version}"#);
+        assert_eq!(shop.consumed.deliver_noted(id, id, &fields).await, 202);
+    };
+    let state = "SELECT state, version FROM orders";
+    shop.configure("attempts = 3", "attempts = 100000");
+    let worker = shop.worker("").await;
+    change("a", "shipped", 2).await;
+    shop.logs("version 2 does not follow version 0").await;
+    assert_eq!(shop.sql.ask(state).await, "");
+    change("b", "paid", 1).await;
+    shop.answers(state, "shipped|2").await;
+    worker.terminate().await.unwrap();
+
+    shop.configure("attempts = 100000", "attempts = 3");
+    let _worker = shop.worker("").await;
+    change("c", "returned", 4).await;
+    shop.emptied().await;
+    let shown = said(shop.path(), "parked show", 0).await;
+    assert!(
+        shown.contains("version 4 does not follow version 2"),
+        "{shown}"
+    );
+    assert_eq!(shop.sql.ask(state).await, "shipped|2");
+}
+
+#[tokio::test]
+async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_key() {
+    let shop = Shop::calling("sell", 2).await;
+    shop.sql
+        .ask("INSERT INTO stock VALUES ('ticket', 0, 0)")
+        .await;
+    shop.sql.ask("BEGIN; UPDATE stock SET version = 1").await;
+    for n in 0..50 {
+        pay(&shop.consumed, &format!("e{n}"), &format!("k{n}"), 1).await;
+    }
+    let worker = shop.worker("").await;
+    let waiting = "SELECT pg_stat_clear_snapshot();
+        SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    shop.answers(waiting, "\n10").await;
+    shop.sql.ask("COMMIT").await;
+    shop.emptied().await;
+    assert_eq!(shop.sql.ask("SELECT sold FROM stock").await, "50");
+    let metrics = page(&worker, "/metrics").await;
+    assert!(metrics.contains("result=\"conflict\""), "{metrics}");
+
+    let never = "CREATE SEQUENCE tries;
+        CREATE FUNCTION never() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM nextval('tries'); RETURN NULL; END $$;
+        CREATE TRIGGER never BEFORE UPDATE ON stock FOR EACH ROW EXECUTE FUNCTION never()";
+    shop.sql.ask(never).await;
+    shop.pay(&["a0"]).await;
+    shop.emptied().await;
+    let shown = said(shop.path(), "parked show", 0).await;
+    assert!(
+        shown.contains("the row has changed since it was read"),
+        "{shown}"
+    );
+    assert_eq!(shop.sql.ask("SELECT last_value FROM tries").await, "35");
+}
