@@ -7,13 +7,18 @@ mod parked;
 mod source;
 
 use std::io::{IsTerminal as _, Write};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum};
+use hookgate_config::problem::Problems;
 use http::Method;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
+use crate::config;
 use crate::signals::Signals;
+use crate::worker::StartError;
 use ask::{SOON, ask};
 use migrate::Migrate;
 use parked::{ParkedCommand, Replay};
@@ -66,6 +71,12 @@ enum Command {
     /// Work until told to stop
     #[command(after_help = EXAMPLES)]
     Run(Source),
+    /// Publish the rows of the outbox to HTTP and SQS, until told to stop
+    Relay {
+        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
+        #[arg(long, value_name = "FILE", default_value = "relay.toml")]
+        config: PathBuf,
+    },
     /// Ask whether the running worker lives, for health checks in images without a shell: not whether its queue answers,
     /// which no restart mends
     Health(ConfigFile),
@@ -121,15 +132,16 @@ impl Cli {
             Command::Check { source, offline } => check::run(source, *offline, out, err),
             Command::Migrate(migrate) => migrate.run(out),
             Command::Run(source) => run(source, out),
+            Command::Relay { config } => relay(config, out),
             // Container engines know no other codes than 0 and 1.
             Command::Health(file) => {
-                relay(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
+                forward(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
             }
             Command::Destinations(DestinationsCommand::List(file)) => {
-                relay(file, Method::GET, "/destinations", "", out)
+                forward(file, Method::GET, "/destinations", "", out)
             }
             Command::Destinations(DestinationsCommand::Resume { name, file }) => {
-                relay(file, Method::POST, "/destinations/resume", name, out)
+                forward(file, Method::POST, "/destinations/resume", name, out)
             }
             Command::Parked(command) => command.run(out, err),
             Command::Replay(replay) => replay.run(out, err),
@@ -159,7 +171,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, Refusal> {
 }
 
 /// Asks the running worker, and prints its answer.
-fn relay(
+fn forward(
     file: &ConfigFile,
     method: Method,
     path: &str,
@@ -174,23 +186,55 @@ fn relay(
     }
 }
 
-/// Works until the first signal and drains. A second signal ends it at once.
 fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
     let loaded = source.load()?;
-    for problem in loaded.problems.iter() {
+    let (worker, stop, runtime) = (loaded.settings, CancellationToken::new(), runtime()?);
+    warn_of(&loaded.problems);
+    if source.to.is_some() {
+        // Without a worker.toml it is a developer's database, and one command is enough.
+        for table in worker.processed() {
+            let migrated = runtime
+                .block_on(table.database.settings().migrate())
+                .map_err(failed)?;
+            tracing::info!("the schema `hookgate` {migrated}");
+        }
+    }
+    let queue = worker.queue.url.clone();
+    let running = worker.run(stop.clone(), |at| {
+        tracing::info!(queue, "taking events");
+        ready(at, out);
+    });
+    until_signalled(runtime, &stop, running)
+}
+
+fn relay(path: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+    let loaded = config::load_relay(path).map_err(|problems| (CONFIG, problems.to_string()))?;
+    warn_of(&loaded.problems);
+    let stop = loaded.settings.stop.clone();
+    let running = loaded.settings.run(|at| {
+        tracing::info!("publishing the outbox");
+        ready(at, out);
+    });
+    until_signalled(runtime()?, &stop, running)
+}
+
+fn warn_of(problems: &Problems) {
+    for problem in problems.iter() {
         tracing::warn!(%problem, hint = problem.hint, "the configuration has a problem");
     }
-    let (worker, stop) = (loaded.settings, CancellationToken::new());
-    let queue = worker.queue.url.clone();
-    let runtime = runtime()?;
+}
+
+fn ready(admin: SocketAddr, out: &mut dyn Write) {
+    let _ = writeln!(out, "ready: admin http://{admin}").and_then(|()| out.flush());
+}
+
+/// Works until the first signal and drains. A second signal ends it at once.
+fn until_signalled(
+    runtime: tokio::runtime::Runtime,
+    stop: &CancellationToken,
+    running: impl Future<Output = Result<(), StartError>>,
+) -> Result<(), Refusal> {
     let ended = runtime.block_on(async {
-        if source.to.is_some() {
-            // Without a worker.toml it is a developer's database, and one command is enough.
-            for table in worker.processed() {
-                let migrated = table.database.settings().migrate().await.map_err(failed)?;
-                tracing::info!("the schema `hookgate` {migrated}");
-            }
-        }
         let mut signals = Signals::new().map_err(failed)?;
         let twice = async {
             signals.next().await;
@@ -198,12 +242,8 @@ fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
             stop.cancel();
             signals.next().await;
         };
-        let ready = |at| {
-            tracing::info!(queue, "taking events");
-            let _ = writeln!(out, "ready: admin http://{at}").and_then(|()| out.flush());
-        };
         tokio::select! {
-            ended = worker.run(stop.clone(), ready) => ended.map_err(failed),
+            ended = running => ended.map_err(failed),
             () = twice => Err(failed("ended by a second signal: what was at work comes again")),
         }
     });

@@ -10,6 +10,7 @@ pub mod gateway;
 mod reading;
 #[cfg(test)]
 mod reference;
+mod relay;
 #[cfg(test)]
 mod tests;
 
@@ -27,9 +28,10 @@ use crate::destination::{Configured, Destinations};
 use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
 use crate::postgres::DatabaseSettings;
+use crate::relay::Relay;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
-use file::{File, Queue};
+use file::{File, Queue, Retry};
 use reading::Reading;
 
 /// A file without errors.
@@ -40,6 +42,12 @@ pub struct Loaded<T = Worker<Configured>> {
     pub problems: Problems,
     /// The lines of its keys.
     pub document: Document,
+}
+
+/// What a file describes.
+pub(crate) enum Program {
+    Worker(Box<Worker<Configured>>),
+    Relay(Box<Relay>),
 }
 
 /// The way to a running worker.
@@ -54,68 +62,120 @@ pub(crate) struct Listener {
 /// Reads a file, or the environment variable that `env:NAME` names.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     Reading::load(path, |file: File, reading| {
-        let (queue, retry, at) = (&file.queue, &file.retry, KeyPath::new(&["queue"]));
-        let limits = Limits {
-            max_in_flight: queue.max_in_flight,
-            max_bytes: queue.max_bytes.0,
-            visibility: queue.visibility,
-            drain: queue.drain,
-        };
-        for (key, wrong) in bounds::limits(&limits) {
-            reading.refuse(at.then(key), wrong);
+        if file.outbox.is_some() {
+            let what = "it makes this file a relay's\nhint: start it by `hookgate-worker relay`; a worker needs its own file";
+            reading.error(KeyPath::new(&["outbox"]), what);
+            return None;
         }
-        reading.refuse(
-            KeyPath::new(&["retry", "attempts"]),
-            bounds::not_zero(&retry.attempts),
-        );
-        if queue.url.is_none() {
-            reading.error(
-                at.then("url"),
-                "it is missing\nhint: `hookgate queue keys new` prints it as QUEUE_URL",
-            );
-        }
-        let [events, dead_letters] = [("url", &queue.url), ("dead_letters", &queue.dead_letters)]
-            .map(|(key, url)| {
-                let url = url.as_deref()?;
-                reading.refuse(at.then(key), bounds::queue_url(url));
-                Some(
-                    QueueSettings::at(url, queue.visibility)
-                        .with(queue.region.clone(), queue.endpoint.clone()),
-                )
-            });
-        Some(Worker {
-            destinations: destinations(&file, reading),
-            routes: routes(&file, reading),
-            key: access_key(queue, reading),
-            backoff: Backoff {
-                attempts: retry.attempts,
-                first: retry.first,
-                most: retry.most,
-            },
-            admin: Some(file.admin.listen),
-            limits,
-            dead_letters,
-            parking: parking(&file, reading)?,
-            queue: events?,
+        worker(&file, reading)
+    })
+}
+
+/// Reads a relay's file.
+pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
+    Reading::load(path, |file: File, reading| {
+        let missing = "it is missing\nhint: give the relay a file of its own, with [outbox] and its `database`";
+        let outbox = reading.take(
+            &KeyPath::new(&["outbox"]),
+            file.outbox.as_ref().ok_or(missing),
+        )?;
+        relay::read(&file, outbox, reading)
+    })
+}
+
+/// Reads a worker's file or a relay's.
+pub(crate) fn load_either(path: &Path) -> Result<Loaded<Program>, Problems> {
+    Reading::load(path, |file: File, reading| {
+        Some(match &file.outbox {
+            Some(outbox) => Program::Relay(relay::read(&file, outbox, reading)?.into()),
+            None => Program::Worker(worker(&file, reading)?.into()),
         })
     })
 }
 
+fn worker(file: &File, reading: &mut Reading<'_>) -> Option<Worker<Configured>> {
+    let (queue, at) = (&file.queue, KeyPath::new(&["queue"]));
+    let limits = Limits {
+        max_in_flight: queue.max_in_flight,
+        max_bytes: queue.max_bytes.0,
+        visibility: queue.visibility,
+        drain: queue.drain,
+    };
+    for (key, wrong) in bounds::limits(&limits) {
+        reading.refuse(at.then(key), wrong);
+    }
+    if queue.url.is_none() {
+        reading.error(
+            at.then("url"),
+            "it is missing\nhint: `hookgate queue keys new` prints it as QUEUE_URL",
+        );
+    }
+    let [events, dead_letters] =
+        [("url", &queue.url), ("dead_letters", &queue.dead_letters)].map(|(key, url)| {
+            let url = url.as_deref()?;
+            reading.refuse(at.then(key), bounds::queue_url(url));
+            Some(
+                QueueSettings::at(url, queue.visibility)
+                    .with(queue.region.clone(), queue.endpoint.clone()),
+            )
+        });
+    Some(Worker {
+        destinations: destinations(file, reading),
+        routes: routes(file, reading),
+        key: access_key(queue, reading),
+        backoff: backoff(&file.retry, reading),
+        admin: Some(file.admin.listen),
+        limits,
+        dead_letters,
+        parking: parking(file, reading)?,
+        queue: events?,
+    })
+}
+
+fn backoff(retry: &Retry, reading: &mut Reading<'_>) -> Backoff {
+    reading.refuse(
+        KeyPath::new(&["retry", "attempts"]),
+        bounds::not_zero(&retry.attempts),
+    );
+    Backoff {
+        attempts: retry.attempts,
+        first: retry.first,
+        most: retry.most,
+    }
+}
+
 /// Reads where the parking is, for which no secret is needed but that of its database.
 pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
-    Ok(Reading::load(path, |file: File, reading| parking(&file, reading))?.settings)
+    let loaded = Reading::load(path, |file: File, reading| {
+        let what = "a relay has no parking\nhint: look at the table `outbox`, for rows whose `due_at` is null";
+        reading.refuse(
+            KeyPath::new(&["outbox"]),
+            file.outbox.as_ref().map(|_| what),
+        );
+        parking(&file, reading)
+    });
+    Ok(loaded?.settings)
 }
 
 /// Reads where the running worker is, for which no secret is needed.
 pub(crate) fn load_listener(path: &Path) -> Result<Listener, Problems> {
-    let loaded = Reading::load(path, |File { parking, admin, .. }, reading| {
-        let is_file = parking.table.is_none() && parking.database.is_none();
-        let path = parking.path.unwrap_or(PARKING.into());
-        Some(Listener {
-            admin: admin.listen,
-            directory: is_file.then(|| reading.directory.join(path)),
-        })
-    });
+    let loaded = Reading::load(
+        path,
+        |File {
+             parking,
+             admin,
+             outbox,
+             ..
+         },
+         reading| {
+            let is_file = parking.table.is_none() && parking.database.is_none() && outbox.is_none();
+            let path = parking.path.unwrap_or(PARKING.into());
+            Some(Listener {
+                admin: admin.listen,
+                directory: is_file.then(|| reading.directory.join(path)),
+            })
+        },
+    );
     Ok(loaded?.settings)
 }
 
@@ -142,6 +202,11 @@ fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configur
         let table = KeyPath::new(&["destinations", name]);
         let at = |key: &str| table.then(key);
         destination::warn_of_endless_attempts(written, &file.retry, &table, reading);
+        let what = "only a relay sends to a queue\nhint: write rows of the outbox, or name a `url`";
+        if written.queue.is_some() {
+            reading.error(at("queue"), what);
+            return None;
+        }
         let destination = match &written.database {
             Some(named) => {
                 let database = database::named(file, named, at("database"), reading);
@@ -152,8 +217,17 @@ fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configur
         Some((name.clone(), destination?))
     });
     let destinations = destinations.collect();
+    refuse_unused(file, reading);
+    destinations
+}
+
+fn refuse_unused(file: &File, reading: &mut Reading<'_>) {
     let users = file.destinations.values().map(|written| &written.database);
-    let used: Vec<_> = users.chain([&file.parking.database]).flatten().collect();
+    let used: Vec<_> = users
+        .chain([&file.parking.database])
+        .chain(file.outbox.iter().map(|outbox| &outbox.database))
+        .flatten()
+        .collect();
     // After a name that is misspelt, the database that was meant is no second problem.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
@@ -161,7 +235,6 @@ fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configur
             reading.error(KeyPath::new(&["databases", name]), what);
         }
     }
-    destinations
 }
 
 fn parking(file: &File, reading: &mut Reading<'_>) -> Option<ParkingSettings> {

@@ -5,6 +5,7 @@ pub mod handler;
 pub mod http;
 pub mod pace;
 pub mod postgres;
+pub mod sqs;
 pub mod transaction;
 
 use std::collections::BTreeMap;
@@ -55,6 +56,8 @@ pub enum Configured {
     Http(Box<http::Http>),
     /// A database.
     Postgres(Box<postgres::Postgres>),
+    /// A queue, for the relay.
+    Queue(Box<sqs::Queue>),
 }
 
 impl Deliver for Configured {
@@ -62,6 +65,7 @@ impl Deliver for Configured {
         match self {
             Self::Http(http) => http.deliver(event).await,
             Self::Postgres(postgres) => postgres.deliver(event).await,
+            Self::Queue(queue) => Box::pin(queue.deliver(event)).await,
         }
     }
 
@@ -69,13 +73,14 @@ impl Deliver for Configured {
         match self {
             Self::Http(http) => http.pace(),
             Self::Postgres(postgres) => postgres.pace(),
+            Self::Queue(queue) => queue.pace(),
         }
     }
 
     fn processed(&self) -> Option<&Processed> {
         match self {
-            Self::Http(http) => http.processed(),
             Self::Postgres(postgres) => postgres.processed(),
+            _ => None,
         }
     }
 

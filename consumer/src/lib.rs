@@ -25,6 +25,7 @@
 //! | [`parking`] | the seam to what failed and what is done, in a file, DynamoDB or PostgreSQL |
 //! | [`aws`] | how SQS and DynamoDB are called |
 //! | [`postgres`] | connections, migrations, and the time for which an effect is remembered |
+//! | `relay` | the outbox, from PostgreSQL to HTTP and SQS |
 //! | [`config`], [`route`] | `worker.toml` |
 //! | [`admin`], [`telemetry`], [`cli`] | health, metrics, commands |
 //!
@@ -49,6 +50,7 @@ pub mod outcome;
 pub mod parking;
 pub mod postgres;
 mod prune;
+mod relay;
 pub mod route;
 mod signals;
 pub mod telemetry;

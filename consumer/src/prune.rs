@@ -29,9 +29,7 @@ pub(crate) struct Pruner<P> {
 
 impl<P: Parking> Pruner<P> {
     pub async fn run(self) {
-        loop {
-            sleep(if self.round().await { EVERY } else { REST }).await;
-        }
+        again_and_again(|| self.round()).await;
     }
 
     /// Prunes every table. Returns whether all went well.
@@ -43,26 +41,7 @@ impl<P: Parking> Pruner<P> {
                 return false;
             }
         };
-        let mut is_well = true;
-        for table in &self.tables {
-            let destination = &table.destination;
-            if let Some(reason) = table.objection(&seen) {
-                tracing::warn!(
-                    destination,
-                    reason,
-                    "processed events are kept for longer than `processed_ttl`"
-                );
-            }
-            match table.prune(&seen).await {
-                Ok(0) => {}
-                Ok(rows) => tracing::info!(destination, rows, "processed events were pruned"),
-                Err(error) => {
-                    is_well = false;
-                    tracing::warn!(destination, %error, "processed events are not pruned yet");
-                }
-            }
-        }
-        is_well
+        tables(&self.tables, &seen).await
     }
 
     async fn seen(&self) -> Result<Horizon, String> {
@@ -83,6 +62,37 @@ impl<P: Parking> Pruner<P> {
             .map_or(0, |since| wall_ms().saturating_sub(since));
         Ok(Duration::from_secs(age / 1_000))
     }
+}
+
+/// Runs a round now and every hour, or sooner after one that returns `false`.
+pub(crate) async fn again_and_again<F: Future<Output = bool>>(round: impl Fn() -> F) {
+    loop {
+        sleep(if round().await { EVERY } else { REST }).await;
+    }
+}
+
+/// Prunes these tables. Returns whether all went well.
+pub(crate) async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
+    let mut is_well = true;
+    for table in tables {
+        let destination = &table.destination;
+        if let Some(reason) = table.objection(seen) {
+            tracing::warn!(
+                destination,
+                reason,
+                "processed events are kept for longer than `processed_ttl`"
+            );
+        }
+        match table.prune(seen).await {
+            Ok(0) => {}
+            Ok(rows) => tracing::info!(destination, rows, "processed events were pruned"),
+            Err(error) => {
+                is_well = false;
+                tracing::warn!(destination, %error, "processed events are not pruned yet");
+            }
+        }
+    }
+    is_well
 }
 
 /// Asks the queues for their part of the horizon.

@@ -1,5 +1,6 @@
 //! Every metric, as a typed function: no metric's name stands anywhere else.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -27,6 +28,15 @@ struct DestinationLabels {
     destination: String,
 }
 
+/// One destination's rows of the outbox.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Backlog {
+    pub rows: i64,
+    pub parked: i64,
+    /// The age of the oldest, in seconds.
+    pub oldest: i64,
+}
+
 /// All metrics, and whether the worker is ready.
 pub struct Telemetry {
     registry: Registry,
@@ -42,6 +52,9 @@ pub struct Telemetry {
     parked_keys: Gauge,
     parked_events: Gauge,
     parked_oldest: Gauge,
+    outbox_rows: Family<DestinationLabels, Gauge>,
+    outbox_parked: Family<DestinationLabels, Gauge>,
+    outbox_oldest: Family<DestinationLabels, Gauge>,
     is_ready: AtomicBool,
 }
 
@@ -61,9 +74,13 @@ impl Default for Telemetry {
             parked_keys: Gauge::default(),
             parked_events: Gauge::default(),
             parked_oldest: Gauge::default(),
+            outbox_rows: Family::default(),
+            outbox_parked: Family::default(),
+            outbox_oldest: Family::default(),
             is_ready: AtomicBool::new(false),
         };
         all.register();
+        all.register_outbox();
         all
     }
 }
@@ -135,6 +152,26 @@ impl Telemetry {
         );
     }
 
+    fn register_outbox(&mut self) {
+        let to = &mut self.registry;
+        to.register(
+            "outbox_rows",
+            "Rows that wait in the outbox",
+            self.outbox_rows.clone(),
+        );
+        to.register(
+            "outbox_parked",
+            "Rows of the outbox that failed for good",
+            self.outbox_parked.clone(),
+        );
+        to.register_with_unit(
+            "outbox_oldest",
+            "The age of the oldest row of the outbox",
+            Unit::Seconds,
+            self.outbox_oldest.clone(),
+        );
+    }
+
     /// Writes all metrics as OpenMetrics text.
     pub fn encode(&self) -> String {
         let mut text = String::new();
@@ -198,6 +235,31 @@ impl Telemetry {
         self.in_flight
             .set(i64::try_from(events).unwrap_or(i64::MAX));
         self.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    /// Sets what the outbox holds. Of the destinations without rows, only the `known` ones are told.
+    pub(crate) fn outbox<'a>(
+        &self,
+        known: impl Iterator<Item = &'a String>,
+        backlogs: &'a BTreeMap<String, Backlog>,
+    ) {
+        let families = [&self.outbox_rows, &self.outbox_parked, &self.outbox_oldest];
+        for family in families {
+            family.clear();
+        }
+        for name in known.chain(backlogs.keys()) {
+            let Backlog {
+                rows,
+                parked,
+                oldest,
+            } = backlogs.get(name).copied().unwrap_or_default();
+            // Any role that writes the outbox chooses these names, and a label's value is written as it is.
+            let destination = name.replace(|c: char| c.is_control() || c == '"' || c == '\\', "?");
+            let of = DestinationLabels { destination };
+            for (family, value) in families.into_iter().zip([rows, parked, oldest]) {
+                family.get_or_create(&of).set(value);
+            }
+        }
     }
 
     /// So much is parked.

@@ -5,11 +5,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::Admin;
+use crate::admin::{self, Admin};
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::broker::sqs::{QueueSettings, Sqs};
@@ -160,9 +159,7 @@ impl<D: Deliver> Worker<D> {
         };
         let engine = Engine::new(broker, dead, work, self.limits);
         if let Some(at) = self.admin {
-            let refused = |error| StartError::Listen(at, error);
-            let listener = TcpListener::bind(at).await.map_err(refused)?;
-            listens(listener.local_addr().map_err(refused)?);
+            let listener = admin::listen(at, listens).await?;
             let admin = Admin {
                 work: engine.work(),
             };

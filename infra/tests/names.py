@@ -151,8 +151,8 @@ worker_keys = {
     "retry": keys_of("Retry", shapes),
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
-    # The module sets up no database.
-    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox", "first_sequence"},
+    # The module sets up no database and no relay.
+    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox", "first_sequence", "queue"},
     "routes": keys_of("Route", shapes),
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)
@@ -171,7 +171,8 @@ for field in ["destinations", "routes", "queue", "retry", "thresholds"]:
         problems.append(f"infra/variables.tf: `worker.{field}` has other fields than in modules/worker")
 # The variable that says what is logged.
 sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
-worker_code = "".join(file.read_text() for file in sources_of_worker)
+# Only a relay sends to a queue, and the module runs none.
+worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destination/sqs.rs"))
 log_variable = re.search(r'try_from_env[(]"(.*?)"[)]', worker_code)
 if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")

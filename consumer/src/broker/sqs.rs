@@ -236,7 +236,7 @@ fn answers<'a>(
 }
 
 /// Returns what a failed call means. Nothing of the request is told: a receipt is as good as a key.
-fn failed<E, R>(error: &SdkError<E, R>) -> BrokerError
+pub(crate) fn failed<E, R>(error: &SdkError<E, R>) -> BrokerError
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
     R: std::fmt::Debug,

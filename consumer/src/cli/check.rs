@@ -8,11 +8,13 @@ use super::source::Source;
 use super::{CONFIG, Refusal, failed, runtime};
 use crate::broker::MOST_HIDDEN;
 use crate::broker::sqs::{Redrive, Sqs};
-use crate::config::Loaded;
+use crate::config::{Loaded, Program};
 use crate::destination::{Configured, Deliver as _};
+use crate::outcome::Failure;
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::postgres::PostgresParking;
 use crate::prune;
+use crate::relay::Relay;
 use crate::worker::{ParkingSettings, Worker};
 
 /// The restarts of workers that a waiting event should outlive.
@@ -28,11 +30,16 @@ pub(super) fn run(
         settings,
         mut problems,
         document,
-    } = source.load()?;
+    } = source.load_either()?;
     if !offline {
         let runtime = runtime()?;
-        problems.add_all(runtime.block_on(ask(&settings)));
-        problems.add_all(runtime.block_on(ask_databases(&settings)));
+        match &settings {
+            Program::Worker(worker) => {
+                problems.add_all(runtime.block_on(ask(worker)));
+                problems.add_all(runtime.block_on(ask_databases(worker)));
+            }
+            Program::Relay(relay) => problems.add_all(runtime.block_on(ask_relay(relay))),
+        }
         document.locate(&mut problems);
     }
     if problems.has_errors() {
@@ -93,6 +100,25 @@ async fn ask(worker: &Worker<Configured>) -> Vec<Problem> {
         ));
     }
     problems
+}
+
+async fn ask_relay(relay: &Relay) -> Vec<Problem> {
+    let mut answers = vec![(
+        KeyPath::new(&["outbox", "database"]),
+        relay.outbox.check().await,
+    )];
+    for (name, destination) in &relay.destinations {
+        if let Configured::Queue(queue) = &destination.call {
+            answers.push((
+                KeyPath::new(&["destinations", name, "queue"]),
+                queue.check().await,
+            ));
+        }
+    }
+    let problem = |(at, answer): (_, Result<(), Failure>)| {
+        Some(Problem::error(at, answer.err()?.to_string()))
+    };
+    answers.into_iter().filter_map(problem).collect()
 }
 
 /// Asks the destinations' databases, and compares their TTL with what the queues really keep.

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::{CONFIG, Refusal};
 use crate::config::gateway::{self, To};
-use crate::config::{self, Listener, Loaded};
+use crate::config::{self, Listener, Loaded, Program};
 use crate::worker::{PARKING, ParkingSettings};
 
 pub(super) const WORKER: &str = "worker.toml";
@@ -35,7 +35,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub fn load(&self) -> Result<Loaded, Refusal> {
+    fn path(&self) -> Result<&Path, Refusal> {
         let (default, hint) = match self.to {
             Some(_) => (GATEWAY, "run this beside the one that has [queue.listen]"),
             None => (WORKER, "beside a hookgate.toml, `--to URL` needs none"),
@@ -47,6 +47,29 @@ impl Source {
             );
             return Err((CONFIG, what));
         }
+        Ok(path)
+    }
+
+    /// Reads a worker's configuration or a relay's.
+    pub fn load_either(&self) -> Result<Loaded<Program>, Refusal> {
+        if self.to.is_none() {
+            return config::load_either(self.path()?)
+                .map_err(|problems| (CONFIG, problems.to_string()));
+        }
+        let Loaded {
+            settings,
+            problems,
+            document,
+        } = self.load()?;
+        Ok(Loaded {
+            settings: Program::Worker(settings.into()),
+            problems,
+            document,
+        })
+    }
+
+    pub fn load(&self) -> Result<Loaded, Refusal> {
+        let path = self.path()?;
         let loaded = match &self.to {
             Some(url) => gateway::load(
                 path,

@@ -10,9 +10,14 @@ use crate::breaker::{self, Breaker};
 use crate::broker::MOST_HIDDEN;
 use crate::destination::address::is_local;
 use crate::destination::http::{Http, HttpSettings, Secret};
+use crate::destination::pace::Pace;
 use crate::destination::postgres::{Postgres, PostgresSettings};
+use crate::destination::sqs::Queue;
 use crate::destination::{Configured, Destination};
 use crate::postgres::{self, DatabaseSettings};
+
+const HTTP: &str = "HTTP";
+const DATABASE: &str = "a database";
 
 /// Checks the limits that every destination has. Returns its breaker's.
 fn limits(
@@ -40,6 +45,54 @@ fn limits(
     }
 }
 
+/// Refuses the keys that are for another kind of destination.
+fn refuse_others(
+    kind: &str,
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    reading: &mut Reading<'_>,
+) {
+    let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
+    for (key, is_given, of) in [
+        ("url", written.url.is_some(), HTTP),
+        ("secrets", !written.secrets.is_empty(), HTTP),
+        ("connect_timeout", waits_otherwise, HTTP),
+        ("function", written.function.is_some(), DATABASE),
+        ("inbox", written.inbox.is_some(), DATABASE),
+        ("first_sequence", written.first_sequence.is_some(), DATABASE),
+    ] {
+        let hint = match key {
+            "url" => "make two destinations of them",
+            "connect_timeout" if written.database.is_some() => {
+                "add `connect_timeout=SECONDS` to the database's URL"
+            }
+            _ => "remove it",
+        };
+        if is_given && of != kind {
+            let kind = if kind == HTTP { "none" } else { kind };
+            reading.error(
+                at(key),
+                format!("it is for {of}, and this destination is {kind}\nhint: {hint}"),
+            );
+        }
+    }
+}
+
+/// Makes a destination that is a queue.
+pub(super) fn queue(
+    url: &str,
+    written: &Written,
+    at: impl Fn(&str) -> KeyPath,
+    reading: &mut Reading<'_>,
+) -> Destination<Configured> {
+    refuse_others("a queue", written, &at, reading);
+    let pace = Pace::new(written.max_concurrent, written.max_per_second);
+    Destination {
+        call: Configured::Queue(Box::new(Queue::new(url, written.timeout, pace))),
+        breaker: Breaker::new(limits(written, &at, reading)),
+    }
+}
+
 /// Makes a destination in a database, which is `None` after an error of its own. `at` tells where each key was written.
 pub(super) fn postgres(
     (name, written): (&str, &Written),
@@ -49,27 +102,7 @@ pub(super) fn postgres(
     reading: &mut Reading<'_>,
 ) -> Option<Destination<Configured>> {
     let limits = limits(written, &at, reading);
-    let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
-    for (key, is_given, hint) in [
-        (
-            "url",
-            written.url.is_some(),
-            "make two destinations of them",
-        ),
-        ("secrets", !written.secrets.is_empty(), "remove it"),
-        (
-            "connect_timeout",
-            waits_otherwise,
-            "add `connect_timeout=SECONDS` to the database's URL",
-        ),
-    ] {
-        if is_given {
-            reading.error(
-                at(key),
-                format!("it is for HTTP, and this destination is a database\nhint: {hint}"),
-            );
-        }
-    }
+    refuse_others(DATABASE, written, &at, reading);
     let inbox = written.inbox.unwrap_or(written.function.is_none());
     let function = match written.function.as_deref() {
         Some(name) => Some(reading.take(&at("function"), postgres::function_name(name))?),
@@ -104,18 +137,7 @@ pub(super) fn http(
     reading: &mut Reading<'_>,
 ) -> Option<Destination<Configured>> {
     let limits = limits(written, &at, reading);
-    for (key, is_given) in [
-        ("function", written.function.is_some()),
-        ("inbox", written.inbox.is_some()),
-        ("first_sequence", written.first_sequence.is_some()),
-    ] {
-        if is_given {
-            reading.error(
-                at(key),
-                "it is for a database, and this destination is none\nhint: remove it",
-            );
-        }
-    }
+    refuse_others(HTTP, written, &at, reading);
     let secrets = written.secrets.iter().filter_map(|place| {
         let value = reading.secret(&at("secrets"), place)?;
         reading.take(&at("secrets"), Secret::new(value.expose()))

@@ -53,13 +53,21 @@ pub(super) struct File {
     pub routes: Vec<Route>,
     pub databases: BTreeMap<String, Database>,
     pub horizon: Horizon,
+    pub outbox: Option<Outbox>,
 }
 
 impl Shape for File {
     fn is_table(keys: &[&str]) -> bool {
         matches!(
             keys,
-            ["queue" | "parking" | "admin" | "retry" | "destinations" | "databases" | "horizon"]
+            ["queue"
+                | "parking"
+                | "admin"
+                | "retry"
+                | "destinations"
+                | "databases"
+                | "horizon"
+                | "outbox"]
                 | ["destinations" | "databases", _]
         )
     }
@@ -178,7 +186,7 @@ impl Default for Retry {
     }
 }
 
-/// An HTTP endpoint or a database that has effects.
+/// A place where events have their effect.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Destination {
@@ -186,6 +194,8 @@ pub(super) struct Destination {
     pub url: Option<String>,
     /// The name of one of `[databases]`, in which events have their effect. Needed, or `url`.
     pub database: Option<String>,
+    /// For a relay, instead of `url`: the URL of a FIFO queue of SQS. Default: none.
+    pub queue: Option<String>,
     /// With `database`: the function that is called with each event, as `NAME` (of `public`) or `SCHEMA.NAME`. Default:
     /// none.
     pub function: Option<String>,
@@ -204,7 +214,7 @@ pub(super) struct Destination {
     /// With `url`: how long connecting may take. Default `"5s"`.
     #[serde(deserialize_with = "time")]
     pub connect_timeout: Duration,
-    /// The most attempts at once. Default 32.
+    /// The most attempts at once; for a relay up to 1000. Default 32.
     pub max_concurrent: usize,
     /// The most attempts a second. Default 0: as many as there are.
     pub max_per_second: u32,
@@ -223,6 +233,7 @@ impl Default for Destination {
         Self {
             url: None,
             database: None,
+            queue: None,
             function: None,
             inbox: None,
             first_sequence: None,
@@ -253,7 +264,7 @@ pub(super) struct Route {
     pub to: Option<Vec<String>>,
 }
 
-/// A database of PostgreSQL, for destinations and the parking.
+/// A database of PostgreSQL, for destinations, the parking and the outbox.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Database {
@@ -264,7 +275,7 @@ pub(super) struct Database {
     pub password: Option<SecretRef>,
     /// The schema of Hookgate's tables; each queue needs its own. Default `"hookgate"`.
     pub schema: String,
-    /// The most connections of each destination, and of the parking, up to 10000. Default 10.
+    /// The most connections of each destination, of the parking and of a relay, up to 10000. Default 10.
     pub max_connections: usize,
     /// The age at which rows of `processed_events` are pruned; longer than all of `[horizon]` together. Default
     /// `"90days"`.
@@ -310,6 +321,26 @@ impl Default for Horizon {
             dead_letter_retention: horizon.dead_letter_retention,
             parking_age: horizon.parking_age,
             retry_window: horizon.retry_window,
+        }
+    }
+}
+
+/// The outbox. It makes the file [a relay's](outbox.md), which has no `[queue]`, `[[routes]]` or `[parking]`.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Outbox {
+    /// The name of one of `[databases]`. Needed.
+    pub database: Option<String>,
+    /// The wait after a look that found no row to send, up to 1 minute. Default `"200ms"`.
+    #[serde(deserialize_with = "time")]
+    pub poll: Duration,
+}
+
+impl Default for Outbox {
+    fn default() -> Self {
+        Self {
+            database: None,
+            poll: Duration::from_millis(200),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 const SOURCE: &str = include_str!("file.rs");
 
 /// The tables of the file, each with the struct that it is read into.
-const TABLES: [(&str, &str); 8] = [
+const TABLES: [(&str, &str); 9] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
@@ -15,6 +15,7 @@ const TABLES: [(&str, &str); 8] = [
     ("[databases.NAME]", "Database"),
     ("[horizon]", "Horizon"),
     ("[parking]", "Parking"),
+    ("[outbox]", "Outbox"),
     ("[admin]", "Admin"),
 ];
 

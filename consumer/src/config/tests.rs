@@ -342,3 +342,59 @@ fn a_databases_url_may_be_in_a_file_however_that_is_saved() {
         ParkingSettings::Database(expected)
     );
 }
+
+#[test]
+fn what_does_not_fit_a_relay_is_told() {
+    let good = "[outbox]\ndatabase = 'a'\n[databases.a]\nurl = 'postgres://localhost/a'\n\
+        [destinations.b]\nqueue = 'https://sqs.eu-west-1.amazonaws.com/1/b.fifo'\n";
+    let said = |text: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        load_relay(file.path())
+            .err()
+            .map(|problems| problems.to_string())
+    };
+    assert_eq!(
+        said(&format!("\u{feff}{}", good.replace('\n', " \r\n"))),
+        None
+    );
+    for (from, to, expected) in [
+        ("database = 'a'", "", "name the one of [databases]"),
+        (
+            "database = 'a'",
+            "database = 'b'",
+            "there is no such database",
+        ),
+        (
+            "[databases",
+            "poll = '0'\n[databases",
+            "not within 1 ms and 1 minute",
+        ),
+        (".fifo", "", "it is no FIFO queue's"),
+        (
+            "queue",
+            "secrets = ['env:A']\nqueue",
+            "it is for HTTP, and this destination is a queue",
+        ),
+        (
+            "queue",
+            "max_concurrent = 1001\nqueue",
+            "it is more than 1000",
+        ),
+        ("queue", "database = 'a' #", "a relay sends to HTTP and SQS"),
+        ("[destinations.b]\nqueue", "#", "add [destinations.NAME]"),
+        (
+            "[destinations.b]",
+            "[[routes]]\n[destinations.b]",
+            "give each its own file",
+        ),
+    ] {
+        let said = said(&good.replace(from, to)).expect(expected);
+        assert!(said.contains(expected), "{said}");
+    }
+    let said = report(loaded(
+        &GOOD.replace("allow_private = true", "queue = 'a'"),
+        &[],
+    ));
+    assert!(said.contains("only a relay sends to a queue"), "{said}");
+}

@@ -29,7 +29,7 @@ macro_rules! parameters {
     };
 }
 
-parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, i64 => INT8, f64 => FLOAT8, bool => BOOL);
+parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, i64 => INT8, f64 => FLOAT8, Option<f64> => FLOAT8, bool => BOOL);
 
 pub(crate) struct Session<'a> {
     database: &'a Database,

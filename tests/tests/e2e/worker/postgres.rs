@@ -3,6 +3,7 @@
 
 mod guards;
 mod kills;
+mod relay;
 mod troubles;
 
 use hookgate_backends::postgres::Sql;
@@ -87,6 +88,10 @@ impl Shop {
         for id in ids {
             pay(&self.consumed, id, &id[..1], 100).await;
         }
+    }
+
+    async fn answers(&self, query: &str, answer: &str) {
+        until(answer, || async { self.sql.ask(query).await == answer }).await;
     }
 
     async fn expect_nothing_parked(&self) {

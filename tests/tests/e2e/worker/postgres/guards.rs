@@ -29,10 +29,6 @@ impl Shop {
         }
     }
 
-    async fn answers(&self, query: &str, answer: &str) {
-        until(answer, || async { self.sql.ask(query).await == answer }).await;
-    }
-
     /// Makes one whose function is that of the manual's block of SQL with this number.
     async fn calling(function: &str, block: usize) -> Self {
         let shop = Self::new().await;

@@ -1,0 +1,84 @@
+//! From a file with `[outbox]` to a relay.
+
+use hookgate_config::problem::KeyPath;
+use tokio_util::sync::CancellationToken;
+
+use super::file::{File, Outbox};
+use super::reading::Reading;
+use super::{backoff, database, destination, refuse_unused};
+use crate::bounds;
+use crate::destination::Destinations;
+use crate::relay::{self, Lane, Relay};
+use crate::telemetry::Telemetry;
+
+/// The rows of one destination that are held at once, each of up to 1 MiB.
+const MAX_AT_ONCE: usize = 1_000;
+
+pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Reading<'_>) -> Option<Relay> {
+    let at = |key| KeyPath::new(&["outbox", key]);
+    let parking = &file.parking;
+    for (table, is_given) in [
+        ("queue", file.queue.url.is_some()),
+        ("routes", !file.routes.is_empty()),
+        (
+            "parking",
+            parking.path.is_some() || parking.table.is_some() || parking.database.is_some(),
+        ),
+    ] {
+        let what =
+            "it is a worker's, and a file with [outbox] is a relay's\nhint: give each its own file";
+        reading.refuse(KeyPath::new(&[table]), is_given.then_some(what));
+    }
+    let none = "there are none\nhint: add [destinations.NAME] for each `destination` of the outbox";
+    reading.refuse(
+        KeyPath::new(&["destinations"]),
+        file.destinations.is_empty().then_some(none),
+    );
+    let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
+    reading.refuse(
+        at("poll"),
+        (!is_within).then_some("it is not within 1 ms and 1 minute"),
+    );
+
+    let (mut destinations, mut lanes) = (Destinations::new(), Vec::new());
+    for (name, written) in &file.destinations {
+        let at = |key: &str| KeyPath::new(&["destinations", name, key]);
+        let many = "it is more than 1000\nhint: lower it, and run more relays";
+        reading.refuse(
+            at("max_concurrent"),
+            (written.max_concurrent > MAX_AT_ONCE).then_some(many),
+        );
+        let made = match (&written.database, &written.queue) {
+            (Some(_), _) => {
+                let what = "a relay sends to HTTP and SQS\nhint: name a `url` or a `queue`";
+                reading.error(at("database"), what);
+                None
+            }
+            (None, Some(url)) => {
+                reading.refuse(at("queue"), bounds::queue_url(url.trim()));
+                Some(destination::queue(url.trim(), written, at, reading))
+            }
+            (None, None) => destination::http(written, at, reading),
+        };
+        destinations.extend(made.map(|made| (name.clone(), made)));
+        lanes.push(Lane {
+            name: name.as_str().into(),
+            at_once: written.max_concurrent,
+            timeout: written.timeout,
+        });
+    }
+    let backoff = backoff(&file.retry, reading);
+    let missing = "it is missing\nhint: name the one of [databases] that has the outbox";
+    let named = reading.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
+    refuse_unused(file, reading);
+    Some(Relay {
+        outbox: relay::Outbox::new(database::named(file, named, at("database"), reading)?),
+        poll: outbox.poll,
+        backoff,
+        admin: file.admin.listen,
+        destinations,
+        lanes,
+        telemetry: Telemetry::default(),
+        stop: CancellationToken::new(),
+    })
+}

@@ -1,0 +1,151 @@
+//! A FIFO queue of SQS as a destination of the relay. Its messages are as the gateway's, so a worker can consume them.
+
+use std::time::Duration;
+
+use aws_config::retry::RetryConfig;
+use aws_sdk_sqs::Client;
+use aws_sdk_sqs::error::ProvideErrorMetadata as _;
+use aws_sdk_sqs::types::MessageAttributeValue;
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use hookgate_message::{
+    Context, Encoding, MAX_BROKER_ID, MAX_MESSAGE, Message, Received, attribute,
+};
+use ring::digest::{SHA256, digest};
+use tokio::sync::OnceCell;
+
+use super::Deliver;
+use super::pace::Pace;
+use crate::aws::Calls;
+use crate::broker::sqs::{QueueSettings, failed};
+use crate::outcome::Failure;
+
+/// The codes by which SQS refuses one message. Any other error would hit every message.
+const REFUSALS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
+
+/// A queue that events are sent to.
+pub struct Queue {
+    settings: QueueSettings,
+    timeout: Duration,
+    client: OnceCell<Client>,
+    pace: Pace,
+}
+
+impl Queue {
+    pub(crate) fn new(url: &str, timeout: Duration, pace: Pace) -> Self {
+        Self {
+            settings: QueueSettings::at(url, Duration::ZERO)
+                .with(QueueSettings::ambient_region(url), None),
+            timeout,
+            client: OnceCell::new(),
+            pace,
+        }
+    }
+
+    async fn client(&self) -> &Client {
+        let calls = Calls {
+            region: self.settings.region.as_deref(),
+            endpoint: self.settings.endpoint.as_deref(),
+            key: None,
+            timeout: self.timeout,
+            retry: RetryConfig::disabled(),
+        };
+        self.client
+            .get_or_init(|| async { Client::new(&Box::pin(calls.config()).await) })
+            .await
+    }
+
+    /// Asks whether the queue is there.
+    pub(crate) async fn check(&self) -> Result<(), Failure> {
+        let asked = self
+            .client()
+            .await
+            .get_queue_attributes()
+            .queue_url(&self.settings.url);
+        let refused = |error| {
+            let hint = "check the URL, and that the environment's credentials allow sqs:GetQueueAttributes";
+            Failure::unavailable(format!("{}\nhint: {hint}", failed(&error)))
+        };
+        asked.send().await.map(drop).map_err(refused)
+    }
+}
+
+impl Deliver for Queue {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        let message = message(event)?;
+        let attributes = message.attributes.into_iter().filter_map(|(name, value)| {
+            let value = MessageAttributeValue::builder()
+                .data_type("String")
+                .string_value(value);
+            Some((name.into_owned(), value.build().ok()?))
+        });
+        let send = self
+            .client()
+            .await
+            .send_message()
+            .queue_url(&self.settings.url)
+            .message_group_id(message.group_id)
+            .message_deduplication_id(message.deduplication_id)
+            .set_message_attributes(Some(attributes.collect()))
+            .message_body(String::from_utf8_lossy(&message.body));
+        Box::pin(send.send()).await.map(drop).map_err(|error| {
+            let reason = failed(&error).to_string();
+            match error
+                .code()
+                .is_some_and(|code| REFUSALS.iter().any(|refusal| code.starts_with(refusal)))
+            {
+                true => Failure::Permanent(reason),
+                false => Failure::unavailable(reason),
+            }
+        })
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        Some(&self.pace)
+    }
+}
+
+fn message(event: &Received<'_>) -> Result<Message, Failure> {
+    let (body, encoding) = Encoding::encode(Bytes::copy_from_slice(&event.body));
+    let context = Context {
+        encoding,
+        ..event.context.clone()
+    };
+    let context =
+        serde_json::to_string(&context).map_err(|error| Failure::Permanent(error.to_string()))?;
+    let source = format!("/{}/{}", event.tenant, event.source);
+    let attributes = [
+        (attribute::SPECVERSION, Some("1.0")),
+        (attribute::ID, Some(event.id)),
+        (attribute::SOURCE, Some(&source)),
+        (attribute::TYPE, Some(event.kind)),
+        (attribute::TIME, Some(event.time)),
+        (attribute::SUBJECT, event.subject),
+        (attribute::CONTENT_TYPE, event.content_type),
+        (attribute::TRACEPARENT, event.traceparent),
+        (attribute::HOOKGATE, Some(&context)),
+    ];
+    let attributes = attributes
+        .into_iter()
+        .filter_map(|(name, value)| Some((name.into(), value?.to_owned())));
+    let message = Message {
+        deduplication_id: id(&event.effect()),
+        group_id: id(event.group),
+        attributes: attributes.collect(),
+        body,
+    };
+    match message.check(MAX_MESSAGE) {
+        Ok(()) => Ok(message),
+        Err(error) => Err(Failure::Permanent(format!(
+            "{error}\nhint: shorten the row, or take control characters out of its texts"
+        ))),
+    }
+}
+
+/// Returns a text if SQS takes it as an id, and else its SHA-256.
+fn id(text: &str) -> String {
+    match text.len() <= MAX_BROKER_ID && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => text.to_owned(),
+        false => HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref()),
+    }
+}

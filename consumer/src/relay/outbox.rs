@@ -1,0 +1,220 @@
+//! The table `outbox`, and a row as the event that is published.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hookgate_message::{CONTEXT_VERSION, Context, Encoding, Plugin, Received};
+use ring::digest::{SHA256, digest};
+
+use crate::outcome::Failure;
+use crate::postgres::processed::Processed;
+use crate::postgres::session::{Parameter, Session};
+use crate::postgres::{Database, DatabaseSettings, Needs};
+use crate::telemetry::Backlog;
+
+/// Leases the first rows of the keys after `$2`. It steps through the index from key to key, so the rows that wait behind
+/// a first one cost nothing.
+const TAKE: &str = r#"
+    WITH RECURSIVE firsts AS (
+        (SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
+        UNION ALL
+        SELECT next.* FROM firsts, LATERAL (
+            SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > firsts.key
+            ORDER BY key, position LIMIT 1
+        ) next
+    )
+    UPDATE {schema}.outbox SET due_at = now() + make_interval(secs => $4), leases = leases + 1
+    WHERE position = ANY (ARRAY(
+        SELECT position FROM {schema}.outbox
+        WHERE position = ANY (ARRAY(SELECT position FROM firsts WHERE due_at <= now() LIMIT $3)) AND due_at <= now()
+        FOR UPDATE SKIP LOCKED
+    ))
+    RETURNING position, leases, attempts, key, effect, type, content_type, traceparent, body,
+        to_char(created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') AS time,
+        (extract(epoch FROM created_at) * 1000)::bigint AS millis"#;
+
+const BACKLOGS: &str = "
+    SELECT destination, count(*), count(*) FILTER (WHERE due_at IS NULL), extract(epoch FROM now() - min(created_at))::bigint
+    FROM {schema}.outbox GROUP BY destination";
+
+/// A row that is leased.
+pub(super) struct Row {
+    pub position: i64,
+    lease: i64,
+    pub attempts: u32,
+    pub key: String,
+    effect: String,
+    kind: String,
+    content_type: Option<String>,
+    traceparent: Option<String>,
+    body: Vec<u8>,
+    time: String,
+    millis: u64,
+}
+
+impl Row {
+    fn read(row: &tokio_postgres::Row) -> Result<Self, Failure> {
+        let optional = |name| {
+            row.try_get::<_, Option<String>>(name)
+                .map(|text| text.filter(|text| !text.is_empty()))
+        };
+        Ok(Self {
+            position: row.try_get("position")?,
+            lease: row.try_get("leases")?,
+            attempts: row
+                .try_get::<_, i64>("attempts")?
+                .try_into()
+                .unwrap_or_default(),
+            key: row.try_get("key")?,
+            effect: row.try_get("effect")?,
+            kind: row.try_get("type")?,
+            content_type: optional("content_type")?,
+            traceparent: optional("traceparent")?,
+            body: row.try_get("body")?,
+            time: row.try_get("time")?,
+            millis: row
+                .try_get::<_, i64>("millis")?
+                .try_into()
+                .unwrap_or_default(),
+        })
+    }
+
+    /// Returns it as an event of the source `/SCHEMA/outbox`, which is the same at every attempt.
+    pub fn event<'a>(&'a self, schema: &'a str) -> Received<'a> {
+        let hash = digest(&SHA256, self.effect.as_bytes());
+        let delivery = hash.as_ref().first_chunk().copied().unwrap_or_default();
+        Received {
+            id: &self.effect,
+            tenant: schema,
+            source: "outbox",
+            kind: &self.kind,
+            time: &self.time,
+            subject: Some(&self.key),
+            group: &self.key,
+            content_type: self.content_type.as_deref(),
+            traceparent: self.traceparent.as_deref(),
+            body: (&self.body).into(),
+            context: Context {
+                v: CONTEXT_VERSION,
+                encoding: Encoding::Identity,
+                received_at: self.millis,
+                delivery: uuid::Builder::from_custom_bytes(delivery).into_uuid(),
+                plugin: Plugin {
+                    name: "outbox".into(),
+                    version: env!("CARGO_PKG_VERSION").into(),
+                },
+                generation: 0,
+                effect: (&self.effect).into(),
+                sequence: None,
+                id: None,
+                unsigned: Vec::new(),
+                method: None,
+                path: "".into(),
+                query: None,
+                headers: Vec::new(),
+                flags: Vec::new(),
+            },
+        }
+    }
+}
+
+/// The outbox of one schema.
+pub(crate) struct Outbox(Database);
+
+impl Outbox {
+    pub fn new(settings: DatabaseSettings) -> Self {
+        Self(Database::needing(settings, Needs::Outbox))
+    }
+
+    pub fn schema(&self) -> &str {
+        &self.0.settings().schema
+    }
+
+    /// Asks whether schema and rights are there.
+    pub async fn check(&self) -> Result<(), Failure> {
+        self.0.check(&["outbox", "processed_events"]).await
+    }
+
+    /// Returns the rows of `processed_events` that count each event's rows for a destination.
+    pub(super) fn counts(&self, destination: &str) -> Processed {
+        Processed {
+            database: self.0.clone(),
+            destination: format!("outbox/{destination}"),
+        }
+    }
+
+    /// Runs a statement in a transaction of its own, so that the role's isolation level does not apply.
+    async fn run(
+        &self,
+        sql: &str,
+        with: &[&dyn Parameter],
+    ) -> Result<Vec<tokio_postgres::Row>, Failure> {
+        let session = Session::begin(&self.0).await?;
+        let rows = session.rows(sql, with).await?;
+        session.commit(rows).await
+    }
+
+    /// Leases up to `most` rows that are due and first in a key after `after`.
+    pub(super) async fn take(
+        &self,
+        destination: &str,
+        after: &str,
+        most: usize,
+        lease: Duration,
+    ) -> Result<Vec<Row>, Failure> {
+        let most = i64::try_from(most).unwrap_or(i64::MAX);
+        let rows = self
+            .run(TAKE, &[&destination, &after, &most, &lease.as_secs_f64()])
+            .await?;
+        rows.iter().map(Row::read).collect()
+    }
+
+    pub(super) async fn delete(&self, row: &Row) -> Result<(), Failure> {
+        let delete = "DELETE FROM {schema}.outbox WHERE position = $1";
+        self.run(delete, &[&row.position]).await.map(drop)
+    }
+
+    /// Ends a lease, unless another has followed it.
+    pub(super) async fn release(&self, row: &Row) -> Result<(), Failure> {
+        let release =
+            "UPDATE {schema}.outbox SET due_at = now() WHERE position = $1 AND leases = $2";
+        self.run(release, &[&row.position, &row.lease])
+            .await
+            .map(drop)
+    }
+
+    /// Ends a lease with an error, unless another has followed it. Without a wait, the row is parked.
+    pub(super) async fn fail(
+        &self,
+        row: &Row,
+        attempts: u32,
+        error: &str,
+        wait: Option<Duration>,
+    ) -> Result<(), Failure> {
+        let fail = "
+            UPDATE {schema}.outbox SET attempts = $3, error = $4, due_at = now() + make_interval(secs => $5)
+            WHERE position = $1 AND leases = $2";
+        let (attempts, wait) = (i64::from(attempts), wait.map(|wait| wait.as_secs_f64()));
+        let error = error.replace('\0', " ");
+        self.run(fail, &[&row.position, &row.lease, &attempts, &error, &wait])
+            .await
+            .map(drop)
+    }
+
+    /// Counts each destination's rows.
+    pub(super) async fn backlogs(&self) -> Result<BTreeMap<String, Backlog>, Failure> {
+        let rows = self.run(BACKLOGS, &[]).await?;
+        let backlog = |row: &tokio_postgres::Row| {
+            let backlog = Backlog {
+                rows: row.try_get(1)?,
+                parked: row.try_get(2)?,
+                oldest: row.try_get(3)?,
+            };
+            Ok((row.try_get(0)?, backlog))
+        };
+        rows.iter().map(backlog).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,341 @@
+//! The outbox of the manual, and relays that publish it.
+
+use hookgate_message::Received;
+
+use super::*;
+use crate::consume::client::Consumer;
+
+const PAGE: &str = include_str!("../../../../../docs/outbox.md");
+const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
+
+/// A shop with the manual's `relay.toml`, whose destinations are the site's and a queue of the stand-in for AWS.
+struct Relayed {
+    shop: Shop,
+    ledger: Consumer,
+}
+
+impl std::ops::Deref for Relayed {
+    type Target = Shop;
+
+    fn deref(&self) -> &Shop {
+        &self.shop
+    }
+}
+
+impl Relayed {
+    async fn at(server: &Postgres) -> Self {
+        let shop = Shop::at(server, Consumed::start("").await).await;
+        let mut ledger = Consumer::new(
+            ([127, 0, 0, 1], stand_in().port()).into(),
+            &shop.account,
+            "secret",
+        );
+        ledger.url = format!("{}/{}/ledger.fifo", stand_in().endpoint(), shop.account);
+        let relayed = Self { shop, ledger };
+        let retry = "[retry]\nattempts = 3\nfirst = '10ms'\n";
+        std::fs::write(
+            relayed.file(),
+            world::blocks(PAGE, "toml")[0].to_owned() + retry,
+        )
+        .expect("a file");
+        let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
+        let mail = format!("'{}'\nallow_private = true\n{limits}", relayed.url);
+        let ledger = format!("'{}'\n{limits}", relayed.ledger.url);
+        for (from, to) in [
+            ("env:DATABASE_URL", &*relayed.sql.url),
+            ("\"https://mail.example.com/send\"", &mail),
+            (
+                "\"https://sqs.eu-west-1.amazonaws.com/123456789012/ledger.fifo\"",
+                &ledger,
+            ),
+            ("8091", &port().to_string()),
+        ] {
+            replace(&relayed.file(), from, to);
+        }
+        relayed
+    }
+
+    fn file(&self) -> std::path::PathBuf {
+        self.path().join("relay.toml")
+    }
+
+    fn command(&self, arguments: &str) -> tokio::process::Command {
+        let mut command = worker::command(self.path());
+        command
+            .args(arguments.split(' '))
+            .envs(self.environment(""))
+            .env("AWS_REGION", "eu-central-1");
+        command
+    }
+
+    async fn relay(&self, more: &[(&str, &str)]) -> Worker {
+        let mut command = self.command("relay");
+        command.envs(more.iter().copied());
+        Worker::spawn(command, self.path())
+            .await
+            .unwrap_or_else(|error| panic!("{error}: {}", self.log()))
+    }
+
+    async fn check(&self) -> String {
+        let ran = self
+            .command("check --config relay.toml")
+            .output()
+            .await
+            .expect("it runs");
+        String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into()
+    }
+
+    /// Writes a row for each effect, whose first letter is its key.
+    async fn write(&self, destination: &str, effects: &[String]) {
+        let effects = effects.join(",");
+        self.sql
+            .ask(&format!(
+                "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
+                 SELECT '{destination}', left(effect, 1), effect, 'sent', '{{}}' FROM unnest('{{{effects}}}'::text[]) effect"
+            ))
+            .await;
+    }
+
+    /// Returns the rows of a key that had their effect over HTTP, in their order.
+    fn mailed(&self, key: &str) -> Vec<String> {
+        let all = self.destination.effects().into_iter();
+        let all = all.filter_map(|event| Some(event.strip_prefix("/hookgate/outbox ")?.to_owned()));
+        all.filter(|effect| effect.starts_with(key)).collect()
+    }
+}
+
+async fn shows(relay: &Worker, metric: &str) {
+    until(metric, || async {
+        page(relay, "/metrics").await.contains(metric)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_back_is_not() {
+    let shop = Relayed::at(Postgres::shared()).await;
+    shop.sql.ask(world::blocks(PAGE, "sql")[0]).await;
+    shop.configure("credit", "credit_and_thank");
+    shop.sql
+        .ask(
+            "CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
+             CREATE CONSTRAINT TRIGGER no AFTER INSERT ON wallets INITIALLY DEFERRED
+                FOR EACH ROW WHEN (new.customer = 'b') EXECUTE FUNCTION no()",
+        )
+        .await;
+    shop.pay(&["a0"]).await;
+    shop.killed_at("after-effect", 0).await;
+    shop.pay(&["b0"]).await;
+    let _worker = shop.worker("").await;
+    shop.emptied().await;
+    let relay = shop.relay(&[]).await;
+    shop.answers(LEFT, "0").await;
+    assert_eq!(shop.destination.calls(), 1);
+    let (headers, body) = shop.destination.latest().unwrap();
+    let effect = shop
+        .sql
+        .ask("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
+        .await;
+    let told = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
+        .map(|name| headers[name].to_str().unwrap());
+    assert_eq!(
+        told,
+        [
+            &effect,
+            "payment.credited",
+            "acme.orders.a",
+            "application/json"
+        ]
+    );
+    assert!(body.starts_with(br#"{"id":"a0""#));
+    assert_eq!(
+        said(shop.path(), "health --config relay.toml", 0).await,
+        "ok\n"
+    );
+    assert!(relay.terminate().await.unwrap().success());
+}
+
+#[tokio::test]
+async fn relays_that_are_killed_publish_every_row_in_order() {
+    let server = Postgres::start("default_transaction_isolation = serializable", &[]).unwrap();
+    let (shop, pooler) = (Relayed::at(&server).await, server.pooler().unwrap());
+    let keys: Vec<_> = ('a'..='t').map(String::from).collect();
+    for key in &keys {
+        shop.write("mail", &numbered(key, 50)).await;
+    }
+    replace(&shop.file(), &shop.sql.url, "env:DATABASE_URL");
+    replace(&shop.file(), "listen = ", "listen = '127.0.0.1:0' # ");
+    replace(
+        &shop.file(),
+        "allow_private",
+        "max_concurrent = 3\nallow_private",
+    );
+    let kills = async |url: &str| {
+        for place in ["after-effect", "before-effect", "after-effect"] {
+            let failpoint = format!("{place}=20*off->return");
+            let doomed = shop
+                .relay(&[("DATABASE_URL", url), ("FAILPOINTS", &failpoint)])
+                .await;
+            let doomed = std::cell::RefCell::new(doomed);
+            until(place, || async { doomed.borrow_mut().has_ended() }).await;
+        }
+    };
+    let urls = [shop.sql.url.clone(), pooler.url(&shop.sql.name)];
+    tokio::join!(kills(&urls[0]), kills(&urls[1]));
+    let _relays = [
+        shop.relay(&[("DATABASE_URL", &urls[0])]).await,
+        shop.relay(&[("DATABASE_URL", &urls[1])]).await,
+    ];
+    shop.answers(LEFT, "0").await;
+    for key in &keys {
+        assert_eq!(shop.mailed(key), numbered(key, 50));
+    }
+    // A kill repeats at most the rows that were at work.
+    let repeats = shop.destination.calls() - 1_000;
+    assert!((4..=18).contains(&repeats), "{repeats}");
+    assert!(!shop.log().contains("SQLSTATE"), "{}", shop.log());
+}
+
+#[tokio::test]
+async fn a_row_that_fails_holds_back_its_key_alone_until_it_is_sent_again() {
+    let shop = Relayed::at(Postgres::shared()).await;
+    for key in ["a", "b", "c"] {
+        shop.write("mail", &numbered(key, 3)).await;
+    }
+    shop.write("misspelt", &numbered("d", 1)).await;
+    shop.destination.refuse("/hookgate/outbox a1", 422);
+    shop.destination.refuse("/hookgate/outbox b0", 500);
+    let relay = shop.relay(&[]).await;
+    let parked = world::blocks(PAGE, "sql")[1].replace(';', " ORDER BY 1");
+    shop.answers(
+        &parked,
+        "2|mail|a|1|422 Unprocessable Entity\n4|mail|b|3|500 Internal Server Error",
+    )
+    .await;
+    shows(&relay, "outbox_parked{destination=\"mail\"} 2\n").await;
+    shows(&relay, "outbox_rows{destination=\"misspelt\"} 1\n").await;
+    shop.logs("a destination that this relay does not have")
+        .await;
+    shop.answers(LEFT, "6").await;
+    assert_eq!([shop.mailed("a").len(), shop.mailed("b").len()], [1, 0]);
+
+    shop.destination.heal();
+    shop.destination.refuse("/hookgate/outbox b2", 410);
+    shop.sql.ask(world::blocks(PAGE, "sql")[2]).await;
+    shows(&relay, "destination_paused{destination=\"mail\"} 1\n").await;
+    shop.destination.heal();
+    said(
+        shop.path(),
+        "destinations resume mail --config relay.toml",
+        0,
+    )
+    .await;
+    shows(&relay, "outbox_rows{destination=\"mail\"} 0\n").await;
+    for key in ["a", "b", "c"] {
+        assert_eq!(shop.mailed(key), numbered(key, 3));
+    }
+}
+
+#[tokio::test]
+async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
+    let shop = Relayed::at(Postgres::shared()).await;
+    assert!(shop.check().await.contains("destinations.ledger.queue"));
+    shop.sql
+        .ask(
+            r"INSERT INTO hookgate.outbox (destination, key, effect, type, body) VALUES
+             ('ledger', 'änn b', 'e 1', 'booked', '\x00ff'), ('ledger', 'änn b', 'e 1', 'booked', ''),
+             ('ledger', 'änn b', 'e2', 'booked', '{}'), ('ledger', 'large', 'e3', 'booked', repeat('b', 1048576)::bytea)",
+        )
+        .await;
+    let mut doomed = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
+    until("more attempts than a row has", || async {
+        shop.log().matches("an attempt failed").count() > 5
+    })
+    .await;
+    let create = shop.ledger.sqs.create_queue().queue_name("ledger.fifo");
+    create
+        .attributes("FifoQueue".into(), "true")
+        .send()
+        .await
+        .unwrap();
+    until("it is killed", || std::future::ready(doomed.has_ended())).await;
+    assert_eq!(shop.check().await, "ok\n");
+    let _relay = shop.relay(&[]).await;
+    shop.answers(LEFT, "1").await;
+    let error = shop
+        .sql
+        .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
+        .await;
+    assert!(
+        error.contains("the queue takes 1048576\nhint: shorten the row"),
+        "{error}"
+    );
+
+    let read = shop.ledger.receive(10).await.into_iter().map(|message| {
+        let attributes = message.message_attributes.unwrap().into_iter();
+        let message = hookgate_message::Message {
+            deduplication_id: String::new(),
+            group_id: String::new(),
+            attributes: attributes
+                .map(|(name, value)| (name.into(), value.string_value.unwrap()))
+                .collect(),
+            body: message.body.unwrap().into(),
+        };
+        let event = Received::read(&message).unwrap();
+        format!(
+            "{} {} {} {:?}",
+            event.source,
+            event.effect(),
+            event.subject.unwrap(),
+            event.body
+        )
+    });
+    let expected = [
+        "outbox e 1 änn b [0, 255]",
+        "outbox e 1#2 änn b []",
+        "outbox e2 änn b [123, 125]",
+    ];
+    assert_eq!(read.collect::<Vec<_>>(), expected);
+}
+
+#[tokio::test]
+async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file() {
+    let shop = Relayed::at(Postgres::shared()).await;
+    shop.write("mail", &numbered("a", 1)).await;
+    shop.sql
+        .ask("DELETE FROM hookgate.schema_versions WHERE version = 2")
+        .await;
+    assert!(
+        shop.check()
+            .await
+            .contains("hint: run `hookgate-worker migrate`")
+    );
+    let relay = shop.relay(&[]).await;
+    shop.logs("is at version 1, and this worker needs 2").await;
+    assert_eq!(
+        page(&relay, "/readyz").await,
+        "the database does not answer\n"
+    );
+    shop.sql
+        .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
+        .await;
+    shop.answers(LEFT, "0").await;
+    assert_eq!(page(&relay, "/readyz").await, "ready\n");
+    for (arguments, hint) in [
+        (
+            "run --config relay.toml",
+            "hint: start it by `hookgate-worker relay`",
+        ),
+        (
+            "relay --config worker.toml",
+            "hint: give the relay a file of its own, with [outbox]",
+        ),
+        (
+            "parked list --config relay.toml",
+            "hint: look at the table `outbox`",
+        ),
+    ] {
+        let told = said(shop.path(), arguments, 78).await;
+        assert!(told.contains(hint), "{told}");
+    }
+}
