@@ -15,7 +15,7 @@ help: ## List the targets
 setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
 	@plugins/setup.sh
 
-backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, and a stand-in for AWS
+backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, DuckDB, and a stand-in for AWS
 	@tests/setup.sh
 
 build: setup ## Build gateway, worker and demo (one development build serves demo and tests)

@@ -11,12 +11,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum};
-use hookgate_config::problem::Problems;
+use hookgate_config::problem::{Problems, nearest};
 use http::Method;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config;
+use crate::destination::Configured;
 use crate::signals::Signals;
 use crate::worker::StartError;
 use ask::{SOON, ask};
@@ -68,6 +69,14 @@ enum Command {
     },
     /// Make Hookgate's tables in each database, or bring them to this release's version
     Migrate(Migrate),
+    /// Print the table and the MERGE of a destination with `merge`
+    Statements {
+        /// The destination's name
+        name: String,
+        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
+        #[arg(long, value_name = "FILE", default_value = source::WORKER)]
+        config: PathBuf,
+    },
     /// Work until told to stop
     #[command(after_help = EXAMPLES)]
     Run(Source),
@@ -131,6 +140,7 @@ impl Cli {
         let ran = match &self.command {
             Command::Check { source, offline } => check::run(source, *offline, out, err),
             Command::Migrate(migrate) => migrate.run(out),
+            Command::Statements { name, config } => statements(name, config, out),
             Command::Run(source) => run(source, out),
             Command::Relay { config } => relay(config, out),
             // Container engines know no other codes than 0 and 1.
@@ -184,6 +194,29 @@ fn forward(
         true => out.write_all(&says).map_err(failed),
         false => Err(failed(String::from_utf8_lossy(&says))),
     }
+}
+
+fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+    let loaded = config::load(path).map_err(|problems| (CONFIG, problems.to_string()))?;
+    let merges = loaded
+        .settings
+        .destinations
+        .iter()
+        .filter_map(|(name, to)| match &to.call {
+            Configured::Merge(merge) => Some((name.as_str(), merge)),
+            _ => None,
+        });
+    let Some((_, merge)) = merges.clone().find(|(other, _)| *other == name) else {
+        let hint = nearest(
+            name,
+            "destinations with `merge`",
+            merges.map(|(name, _)| name),
+        );
+        return Err(failed(format!(
+            "there is no destination {name:?} with `merge`\nhint: {hint}"
+        )));
+    };
+    write!(out, "{}", merge.statements()).map_err(failed)
 }
 
 fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {

@@ -7,6 +7,7 @@ pub(crate) mod database;
 mod destination;
 mod file;
 pub mod gateway;
+mod merge;
 mod reading;
 #[cfg(test)]
 mod reference;
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::document::Document;
 use hookgate_config::problem::{KeyPath, Problems, nearest};
+use hookgate_config::secret::SecretRef;
 
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
@@ -31,7 +33,7 @@ use crate::postgres::DatabaseSettings;
 use crate::relay::Relay;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
-use file::{File, Queue, Retry};
+use file::{File, Retry};
 use reading::Reading;
 
 /// A file without errors.
@@ -122,7 +124,12 @@ fn worker(file: &File, reading: &mut Reading<'_>) -> Option<Worker<Configured>> 
     Some(Worker {
         destinations: destinations(file, reading),
         routes: routes(file, reading),
-        key: access_key(queue, reading),
+        key: access_key(
+            &at,
+            queue.access_key.as_deref(),
+            queue.secret.as_ref(),
+            reading,
+        ),
         backoff: backoff(&file.retry, reading),
         admin: Some(file.admin.listen),
         limits,
@@ -207,12 +214,13 @@ fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configur
             reading.error(at("queue"), what);
             return None;
         }
-        let destination = match &written.database {
-            Some(named) => {
+        let destination = match (&written.merge, &written.database) {
+            (Some(merge), _) => merge::read(file, (written, merge), &table, reading),
+            (None, Some(named)) => {
                 let database = database::named(file, named, at("database"), reading);
                 destination::postgres((name, written), database, file.retry.attempts, at, reading)
             }
-            None => destination::http(written, at, reading),
+            (None, None) => destination::http(written, at, reading),
         };
         Some((name.clone(), destination?))
     });
@@ -321,9 +329,15 @@ fn routes(file: &File, reading: &mut Reading<'_>) -> Vec<Route> {
     routes
 }
 
-fn access_key(queue: &Queue, reading: &mut Reading<'_>) -> Option<AccessKey> {
-    let at = |key| KeyPath::new(&["queue", key]);
-    let (missing, given) = match (&queue.access_key, &queue.secret) {
+/// Reads `access_key` and `secret` of a table.
+fn access_key(
+    table: &KeyPath,
+    id: Option<&str>,
+    secret: Option<&SecretRef>,
+    reading: &mut Reading<'_>,
+) -> Option<AccessKey> {
+    let at = |key| table.then(key);
+    let (missing, given) = match (id, secret) {
         (None, None) => return None,
         (Some(id), Some(secret)) => return reading.access_key(&at("secret"), id, secret),
         (Some(_), None) => ("secret", "access_key"),

@@ -3,6 +3,7 @@
 pub mod address;
 pub mod handler;
 pub mod http;
+pub mod merge;
 pub mod pace;
 pub mod postgres;
 pub mod sqs;
@@ -56,6 +57,8 @@ pub enum Configured {
     Http(Box<http::Http>),
     /// A database.
     Postgres(Box<postgres::Postgres>),
+    /// A table of a warehouse.
+    Merge(Box<merge::Merge>),
     /// A queue, for the relay.
     Queue(Box<sqs::Queue>),
 }
@@ -65,6 +68,7 @@ impl Deliver for Configured {
         match self {
             Self::Http(http) => http.deliver(event).await,
             Self::Postgres(postgres) => postgres.deliver(event).await,
+            Self::Merge(merge) => merge.deliver(event).await,
             Self::Queue(queue) => Box::pin(queue.deliver(event)).await,
         }
     }
@@ -73,6 +77,7 @@ impl Deliver for Configured {
         match self {
             Self::Http(http) => http.pace(),
             Self::Postgres(postgres) => postgres.pace(),
+            Self::Merge(merge) => merge.pace(),
             Self::Queue(queue) => queue.pace(),
         }
     }

@@ -8,7 +8,7 @@
 //!                     │
 //!                   work        the key is parked? store the event behind it. Else route, attempt, back off
 //!                     │
-//!                destination    a signed POST, a transaction in PostgreSQL, or a Rust handler
+//!                destination    a signed POST, a transaction in PostgreSQL, a batch for a warehouse, or a Rust handler
 //!                     │
 //!                   parking     what failed for good, and all that follows it by key; retried in order
 //! ```

@@ -24,7 +24,7 @@ use crate::outcome::Failure;
 pub use schema::Migrated;
 pub(crate) use schema::Needs;
 pub use settings::{DatabaseSettings, UrlError};
-pub(crate) use settings::{function_name, is_url, schema_name};
+pub(crate) use settings::{function_name, is_plain, is_url, schema_name};
 
 /// The age at which a connection is replaced. Its successor looks up the host's name and the schema's version anew.
 const LIFETIME: Duration = Duration::from_mins(10);

@@ -151,8 +151,8 @@ worker_keys = {
     "retry": keys_of("Retry", shapes),
     "parking": keys_of("Parking", shapes),
     "admin": keys_of("Admin", shapes),
-    # The module sets up no database and no relay.
-    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox", "first_sequence", "queue"},
+    # The module sets up no database, warehouse or relay.
+    "destinations": keys_of("Destination", shapes) - {"database", "function", "inbox", "first_sequence", "merge", "queue"},
     "routes": keys_of("Route", shapes),
 }
 same("modules/worker: sections", set(re.findall(r'"(\w+)"', re.search(r"order = \[(.*?)\]", text("infra/modules/worker/configuration.tf")).group(1))), keys_of("File", shapes), shapes)

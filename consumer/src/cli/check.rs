@@ -9,8 +9,7 @@ use super::{CONFIG, Refusal, failed, runtime};
 use crate::broker::MOST_HIDDEN;
 use crate::broker::sqs::{Redrive, Sqs};
 use crate::config::{Loaded, Program};
-use crate::destination::{Configured, Deliver as _};
-use crate::outcome::Failure;
+use crate::destination::{Configured, Deliver as _, Destinations};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::postgres::PostgresParking;
 use crate::prune;
@@ -37,6 +36,7 @@ pub(super) fn run(
             Program::Worker(worker) => {
                 problems.add_all(runtime.block_on(ask(worker)));
                 problems.add_all(runtime.block_on(ask_databases(worker)));
+                problems.add_all(runtime.block_on(ask_others(&worker.destinations)));
             }
             Program::Relay(relay) => problems.add_all(runtime.block_on(ask_relay(relay))),
         }
@@ -103,22 +103,32 @@ async fn ask(worker: &Worker<Configured>) -> Vec<Problem> {
 }
 
 async fn ask_relay(relay: &Relay) -> Vec<Problem> {
-    let mut answers = vec![(
-        KeyPath::new(&["outbox", "database"]),
-        relay.outbox.check().await,
-    )];
-    for (name, destination) in &relay.destinations {
-        if let Configured::Queue(queue) = &destination.call {
-            answers.push((
-                KeyPath::new(&["destinations", name, "queue"]),
-                queue.check().await,
-            ));
-        }
+    let refused = relay.outbox.check().await.err();
+    let refused = refused
+        .map(|failure| Problem::error(KeyPath::new(&["outbox", "database"]), failure.to_string()));
+    refused
+        .into_iter()
+        .chain(ask_others(&relay.destinations).await)
+        .collect()
+}
+
+/// Asks the destinations that are queues or warehouses.
+async fn ask_others(destinations: &Destinations<Configured>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (name, destination) in destinations {
+        let (key, answer) = match &destination.call {
+            Configured::Queue(queue) => ("queue", queue.check().await),
+            Configured::Merge(merge) => ("merge", merge.check().await),
+            Configured::Http(_) | Configured::Postgres(_) => continue,
+        };
+        let at = KeyPath::new(&["destinations", name, key]);
+        problems.extend(
+            answer
+                .err()
+                .map(|failure| Problem::error(at, failure.to_string())),
+        );
     }
-    let problem = |(at, answer): (_, Result<(), Failure>)| {
-        Some(Problem::error(at, answer.err()?.to_string()))
-    };
-    answers.into_iter().filter_map(problem).collect()
+    problems
 }
 
 /// Asks the destinations' databases, and compares their TTL with what the queues really keep.

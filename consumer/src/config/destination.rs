@@ -18,9 +18,10 @@ use crate::postgres::{self, DatabaseSettings};
 
 const HTTP: &str = "HTTP";
 const DATABASE: &str = "a database";
+pub(super) const MERGE: &str = "a merge";
 
 /// Checks the limits that every destination has. Returns its breaker's.
-fn limits(
+pub(super) fn limits(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
     reading: &mut Reading<'_>,
@@ -46,7 +47,7 @@ fn limits(
 }
 
 /// Refuses the keys that are for another kind of destination.
-fn refuse_others(
+pub(super) fn refuse_others(
     kind: &str,
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
@@ -59,13 +60,20 @@ fn refuse_others(
         ("connect_timeout", waits_otherwise, HTTP),
         ("function", written.function.is_some(), DATABASE),
         ("inbox", written.inbox.is_some(), DATABASE),
+        ("merge", written.merge.is_some(), MERGE),
+        (
+            "max_concurrent",
+            kind == MERGE && written.max_concurrent != Written::default().max_concurrent,
+            "single attempts",
+        ),
         ("first_sequence", written.first_sequence.is_some(), DATABASE),
     ] {
         let hint = match key {
-            "url" => "make two destinations of them",
+            "url" | "function" | "inbox" if kind != HTTP => "make two destinations of them",
             "connect_timeout" if written.database.is_some() => {
                 "add `connect_timeout=SECONDS` to the database's URL"
             }
+            "max_concurrent" => "set `merge.max_events` instead",
             _ => "remove it",
         };
         if is_given && of != kind {

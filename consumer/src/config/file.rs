@@ -69,6 +69,7 @@ impl Shape for File {
                 | "horizon"
                 | "outbox"]
                 | ["destinations" | "databases", _]
+                | ["destinations", _, "merge"]
         )
     }
 }
@@ -190,7 +191,7 @@ impl Default for Retry {
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Destination {
-    /// Where events are posted to, by `http` or `https`. Needed, or `database`. Redirects are not followed.
+    /// Where events are posted to, by `http` or `https`. Needed, or `database` or `merge`. Redirects are not followed.
     pub url: Option<String>,
     /// The name of one of `[databases]`, in which events have their effect. Needed, or `url`.
     pub database: Option<String>,
@@ -205,16 +206,18 @@ pub(super) struct Destination {
     /// With `database`: the `sequence` of each key's first event. A key's events then have their effect in the
     /// provider's order, without gaps. Default: as they come.
     pub first_sequence: Option<u32>,
+    /// A table that events are merged into: see below. Default: none.
+    pub merge: Option<Merge>,
     /// With `url`: where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
     /// Default: none, and requests are not signed.
     pub secrets: Vec<SecretRef>,
-    /// How long a transaction may take, or a request until its status is here; at most 12 hours. Default `"30s"`.
+    /// How long a transaction or a batch may take, or a request until its status is here; at most 12 hours. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub timeout: Duration,
     /// With `url`: how long connecting may take. Default `"5s"`.
     #[serde(deserialize_with = "time")]
     pub connect_timeout: Duration,
-    /// The most attempts at once; for a relay up to 1000. Default 32.
+    /// Without `merge`: the most attempts at once; for a relay up to 1000. Default 32.
     pub max_concurrent: usize,
     /// The most attempts a second. Default 0: as many as there are.
     pub max_per_second: u32,
@@ -237,6 +240,7 @@ impl Default for Destination {
             function: None,
             inbox: None,
             first_sequence: None,
+            merge: None,
             secrets: Vec::new(),
             timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
@@ -245,6 +249,53 @@ impl Default for Destination {
             allow_private: false,
             breaker_failures: breaker.failures,
             breaker_rest: breaker.rest,
+        }
+    }
+}
+
+/// A table of [a warehouse](warehouse.md). It is in the destination's `database`, in `duckdb`, or behind a `stage`.
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Merge {
+    /// The table, as `NAME` or `SCHEMA.NAME`. Default `"events"`.
+    pub table: String,
+    /// The most events of a batch, up to 100000. Default 1000.
+    pub max_events: usize,
+    /// The time for which a batch that is not full waits for more, up to 1 minute. Default `"10ms"`.
+    #[serde(deserialize_with = "time")]
+    pub linger: Duration,
+    /// The file of DuckDB. Default: none.
+    pub duckdb: Option<PathBuf>,
+    /// With `duckdb`: its program. Default `"duckdb"`, found by `PATH`.
+    pub program: Option<PathBuf>,
+    /// The place of the staged files, as `"s3://BUCKET/DIRECTORY"` or `"gs://BUCKET/DIRECTORY"`. Default: none.
+    pub stage: Option<String>,
+    /// `"snowflake"` or `"bigquery"`. Needed with `stage`.
+    pub warehouse: Option<String>,
+    /// The bucket's region. Default: the environment's.
+    pub region: Option<String>,
+    /// The store's endpoint. Default: Amazon's or Google's own.
+    pub endpoint: Option<String>,
+    /// The id of an access key for the bucket. Needed for `gs://`. Default: the environment's credentials.
+    pub access_key: Option<String>,
+    /// Where its secret is, as `"env:NAME"` or `"file:PATH"`. Needed with `access_key`.
+    pub secret: Option<SecretRef>,
+}
+
+impl Default for Merge {
+    fn default() -> Self {
+        Self {
+            table: "events".into(),
+            max_events: 1_000,
+            linger: Duration::from_millis(10),
+            duckdb: None,
+            program: None,
+            stage: None,
+            warehouse: None,
+            region: None,
+            endpoint: None,
+            access_key: None,
+            secret: None,
         }
     }
 }

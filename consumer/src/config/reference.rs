@@ -7,10 +7,11 @@ use std::path::Path;
 const SOURCE: &str = include_str!("file.rs");
 
 /// The tables of the file, each with the struct that it is read into.
-const TABLES: [(&str, &str); 9] = [
+const TABLES: [(&str, &str); 10] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
+    ("[destinations.NAME.merge]", "Merge"),
     ("[[routes]]", "Route"),
     ("[databases.NAME]", "Database"),
     ("[horizon]", "Horizon"),
@@ -90,6 +91,7 @@ fn described(name: &str) -> (String, Vec<Field>) {
 fn kind(of: &str) -> &'static str {
     match of {
         "Duration" => "duration",
+        "Option<Merge>" => "table",
         "Size" => "size",
         "Option<SecretRef>" | "Option<String>" | "String" => "text",
         "SocketAddr" => "address and port",
@@ -159,7 +161,7 @@ fn every_key_is_in_the_reference_with_its_default() {
         // The deserializer's own list of keys, as an unknown one makes it tell.
         let odd = match example.contains(table) {
             true => example.replacen(&format!("{table}\n"), &format!("{table}\nx = 1\n"), 1),
-            false if table.contains("destinations") => example.replacen(
+            false if table == "[destinations.NAME]" => example.replacen(
                 "[destinations.billing]\n",
                 "[destinations.billing]\nx = 1\n",
                 1,

@@ -398,3 +398,48 @@ fn what_does_not_fit_a_relay_is_told() {
     ));
     assert!(said.contains("only a relay sends to a queue"), "{said}");
 }
+
+#[test]
+fn what_does_not_fit_a_merge_is_told() {
+    let said = |keys: &str| {
+        let http = "url = \"http://127.0.0.1:1/\"\nallow_private = true";
+        report(loaded(&GOOD.replace(http, keys), &[("key", "a-secret")]))
+    };
+    let google = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
+    let good = format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
+    assert!(said(&good).starts_with("no problems"), "{}", said(&good));
+    for (keys, expected) in [
+        ("", "it needs exactly one place"),
+        (
+            "duckdb = 'a', stage = 's3://a'",
+            "it needs exactly one place",
+        ),
+        ("duckdb = 'a', table = 'a; b'", "it is no table's name"),
+        ("duckdb = 'a', max_events = 0", "not within 1 and 100000"),
+        ("duckdb = 'a', linger = '61s'", "it is more than 1 minute"),
+        ("duckdb = 'a', region = 'a'", "there is no `merge.stage`"),
+        ("stage = \"s3://a/it's\"", "it is no bucket's URL"),
+        ("stage = 's3://a/../b'", "it is no bucket's URL"),
+        ("stage = 's3://a', endpoint = 'a'", "it is no URL"),
+        ("stage = 's3://a'", "it is neither \"snowflake\" nor"),
+        (
+            "stage = 's3://a', warehouse = 'bigquery'",
+            "begins with gs://",
+        ),
+        (
+            "stage = 'gs://a', warehouse = 'snowflake'",
+            "make an HMAC key",
+        ),
+        (&format!("{google}, warehouse = 'bigquery'"), "DATASET.NAME"),
+    ] {
+        let said = said(&format!("merge = {{ {keys} }}"));
+        assert!(said.contains(expected), "{keys}: {said}");
+    }
+    for (key, expected) in [
+        ("function = 'a'", "make two destinations"),
+        ("max_concurrent = 1", "set `merge.max_events`"),
+    ] {
+        let said = said(&format!("merge.duckdb = 'a'\n{key}"));
+        assert!(said.contains(expected), "{said}");
+    }
+}

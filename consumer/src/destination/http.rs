@@ -98,7 +98,26 @@ impl Secret {
     }
 }
 
-type Caller = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
+pub(super) type Caller = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
+
+/// Makes a client that keeps its connections.
+pub(super) fn caller(connect_timeout: Duration, allow_private: bool) -> Caller {
+    let mut connector = HttpConnector::new_with_resolver(Resolver {
+        allows_private: allow_private,
+    });
+    connector.enforce_http(false);
+    connector.set_nodelay(true);
+    connector.set_connect_timeout(Some(connect_timeout));
+    let connector = HttpsConnectorBuilder::new()
+        .with_tls_config(tls::trusting(tls::system_roots()))
+        .https_or_http()
+        .enable_http1()
+        .wrap_connector(connector);
+    Client::builder(TokioExecutor::new())
+        .pool_timer(TokioTimer::new())
+        .pool_idle_timeout(IDLE)
+        .build(connector)
+}
 
 /// A destination over HTTP.
 pub struct Http {
@@ -119,26 +138,11 @@ impl Http {
         {
             return Err(HttpError::Private(host.to_owned()));
         }
-        let mut connector = HttpConnector::new_with_resolver(Resolver {
-            allows_private: settings.allow_private,
-        });
-        connector.enforce_http(false);
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(settings.connect_timeout));
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls::trusting(tls::system_roots()))
-            .https_or_http()
-            .enable_http1()
-            .wrap_connector(connector);
-        let client = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(IDLE)
-            .build(connector);
         Ok(Self {
             pace: Pace::new(settings.max_concurrent, settings.max_per_second),
+            client: caller(settings.connect_timeout, settings.allow_private),
             settings,
             secrets,
-            client,
         })
     }
 
@@ -240,7 +244,7 @@ fn header_text(text: &str) -> String {
     clippy::disallowed_methods,
     reason = "it is compared with the destination's clock"
 )]
-fn now() -> SystemTime {
+pub(super) fn now() -> SystemTime {
     SystemTime::now()
 }
 

@@ -218,7 +218,7 @@ pub(super) fn place(config: &Config) -> String {
     format!("{host}:{}", config.get_ports().first().unwrap_or(&5432))
 }
 
-fn is_plain(name: &str) -> bool {
+pub(crate) fn is_plain(name: &str) -> bool {
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     (1..=MAX_NAME).contains(&name.len())
         && name.chars().all(is_of_name)

@@ -1,8 +1,6 @@
 //! The stand-in for DynamoDB and SQS: one process on a free port. Accounts do not see each other, and an
 //! access key of twelve digits is an account, so that tests share it without meeting.
 
-use std::path::{Path, PathBuf};
-
 use crate::process::{Process, StartError, free_port};
 
 const BY_HAND: &str = "or: pip install ministack, in the virtual environment target/venv";
@@ -22,7 +20,7 @@ impl Aws {
             reason,
         };
         let port = free_port().map_err(system)?;
-        let program = installed().ok_or_else(|| StartError::Missing {
+        let program = crate::in_venv("ministack").ok_or_else(|| StartError::Missing {
             program: "ministack".into(),
             by_hand: BY_HAND,
         })?;
@@ -30,7 +28,7 @@ impl Aws {
             format!("GATEWAY_PORT={port}"),
             "BIND_HOST=127.0.0.1".into(),
             "MINISTACK_HOST=127.0.0.1".into(),
-            "SERVICES=dynamodb,sqs".into(),
+            "SERVICES=dynamodb,sqs,s3".into(),
             program.display().to_string(),
         ];
         let process = Process::start("env", &arguments, BY_HAND)?;
@@ -57,13 +55,4 @@ impl Aws {
     pub fn account() -> String {
         format!("{:012}", fastrand::u64(1..1_000_000_000_000))
     }
-}
-
-/// Beside what cargo builds, of which the running program is a part.
-fn installed() -> Option<PathBuf> {
-    let program = std::env::current_exe().ok()?;
-    let mut found = program
-        .ancestors()
-        .map(|above| above.join("venv/bin/ministack"));
-    found.find(|path: &PathBuf| Path::is_file(path))
 }

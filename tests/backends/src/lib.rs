@@ -5,7 +5,17 @@
 //! never a test that is left out.
 
 pub mod aws;
+pub mod duckdb;
 pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod redis;
+
+/// Returns a program that `make backends` has installed beside what cargo builds, of which the running one is a part.
+pub fn in_venv(name: &str) -> Option<std::path::PathBuf> {
+    let running = std::env::current_exe().ok()?;
+    let mut found = running
+        .ancestors()
+        .map(|above| above.join("venv/bin").join(name));
+    found.find(|path| path.is_file())
+}

@@ -3,6 +3,7 @@
 
 mod guards;
 mod kills;
+mod merge;
 mod relay;
 mod troubles;
 

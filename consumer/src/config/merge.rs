@@ -1,0 +1,155 @@
+//! From a destination with `merge` to one that can be called.
+
+use std::path::Path;
+
+use hookgate_config::problem::KeyPath;
+
+use super::file::{Destination as Written, File, Merge as Table};
+use super::reading::Reading;
+use super::{access_key, database, destination};
+use crate::breaker::Breaker;
+use crate::destination::merge::{
+    Dialect, DuckDb, Location, Merge, MergeSettings, Stage, StageSettings, Statements, Target,
+    table_name,
+};
+use crate::destination::{Configured, Destination};
+use crate::postgres::Database;
+
+pub(super) fn read(
+    file: &File,
+    (written, merge): (&Written, &Table),
+    destination: &KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<Destination<Configured>> {
+    let at = &destination.then("merge");
+    let limits = destination::limits(written, |key| destination.then(key), reading);
+    destination::refuse_others(
+        destination::MERGE,
+        written,
+        |key| destination.then(key),
+        reading,
+    );
+    refuse_misplaced(merge, at, reading);
+    let is_within = (1..=100_000).contains(&merge.max_events);
+    reading.refuse(
+        at.then("max_events"),
+        (!is_within).then_some("it is not within 1 and 100000"),
+    );
+    let long = "it is more than 1 minute, for which each event would hold back its key";
+    reading.refuse(
+        at.then("linger"),
+        (merge.linger.as_millis() > 60_000).then_some(long),
+    );
+    let table = reading.take(&at.then("table"), table_name(&merge.table))?;
+    let (target, statements) = match (&written.database, &merge.duckdb, &merge.stage) {
+        (Some(name), None, None) => {
+            let settings = database::named(file, name, destination.then("database"), reading)?;
+            (
+                Target::Postgres(Database::new(settings)),
+                Statements::new(Dialect::Postgres, table),
+            )
+        }
+        (None, Some(path), None) => {
+            let file = reading.take(
+                &at.then("duckdb"),
+                std::path::absolute(reading.directory.join(path)),
+            )?;
+            let program = merge.program.as_deref().unwrap_or(Path::new("duckdb"));
+            let program = match program.components().count() {
+                1 => program.to_owned(),
+                _ => reading.directory.join(program),
+            };
+            (
+                Target::DuckDb(DuckDb { program, file }),
+                Statements::new(Dialect::DuckDb, table),
+            )
+        }
+        (None, None, Some(url)) => stage(url, merge, table, at, reading)?,
+        _ => {
+            let what = "it needs exactly one place\nhint: name the destination's `database`, `merge.duckdb` or `merge.stage`";
+            reading.error(at.clone(), what);
+            return None;
+        }
+    };
+    let call = Merge::new(MergeSettings {
+        target,
+        statements,
+        max_events: merge.max_events,
+        linger: merge.linger,
+        timeout: written.timeout,
+        max_per_second: written.max_per_second,
+    });
+    Some(Destination {
+        call: Configured::Merge(Box::new(call)),
+        breaker: Breaker::new(limits.within(file.retry.attempts)),
+    })
+}
+
+fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Reading<'_>) {
+    let (duckdb, stage) = (
+        ("duckdb", merge.duckdb.is_some()),
+        ("stage", merge.stage.is_some()),
+    );
+    for (key, is_given, (needed, is_there)) in [
+        ("program", merge.program.is_some(), duckdb),
+        ("warehouse", merge.warehouse.is_some(), stage),
+        ("region", merge.region.is_some(), stage),
+        ("endpoint", merge.endpoint.is_some(), stage),
+        ("access_key", merge.access_key.is_some(), stage),
+        ("secret", merge.secret.is_some(), stage),
+    ] {
+        if is_given && !is_there {
+            reading.error(
+                at.then(key),
+                format!("there is no `merge.{needed}` that it could be of\nhint: remove it"),
+            );
+        }
+    }
+}
+
+fn stage(
+    url: &str,
+    merge: &Table,
+    table: &str,
+    at: &KeyPath,
+    reading: &mut Reading<'_>,
+) -> Option<(Target, Statements)> {
+    let key = access_key(
+        at,
+        merge.access_key.as_deref(),
+        merge.secret.as_ref(),
+        reading,
+    );
+    let endpoint = merge.endpoint.as_deref();
+    let endpoint =
+        endpoint.and_then(|url| reading.take(&at.then("endpoint"), destination::parse_url(url)));
+    let location = reading.take(&at.then("stage"), Location::read(url))?;
+    // The environment's credentials are Amazon's, and must not go to Google.
+    let keyless = "it is missing\nhint: make an HMAC key of Cloud Storage, and name it as `access_key` and `secret`";
+    reading.refuse(
+        at.then("access_key"),
+        (location.is_google && merge.access_key.is_none()).then_some(keyless),
+    );
+    let warehouse = merge.warehouse.as_deref().unwrap_or_default();
+    let dialect = match &*warehouse.trim().to_ascii_lowercase() {
+        "snowflake" => Ok(Dialect::Snowflake(&location)),
+        "bigquery" if !location.is_google => {
+            Err("BigQuery reads from Cloud Storage\nhint: name a `stage` that begins with gs://")
+        }
+        "bigquery" if !table.contains('.') => {
+            Err("BigQuery needs the table's dataset\nhint: set `table` to DATASET.NAME")
+        }
+        "bigquery" => Ok(Dialect::BigQuery(&location)),
+        _ => Err(
+            "it is neither \"snowflake\" nor \"bigquery\"\nhint: name the one that reads the stage",
+        ),
+    };
+    let statements = Statements::new(reading.take(&at.then("warehouse"), dialect)?, table);
+    let stage = Stage::new(StageSettings {
+        location,
+        region: merge.region.clone(),
+        endpoint: endpoint.map(|url| url.to_string()),
+        key,
+    });
+    Some((Target::Stage(Box::new(stage)), statements))
+}

@@ -1,0 +1,208 @@
+//! A table of a warehouse as a destination: events that wait at the same time go there in one batch, by MERGE on their
+//! `effect`. Each waits for its batch, so it is acknowledged only after the batch is durable.
+//!
+//! One batch is written at a time, and the next gathers meanwhile. It holds at most one event of each key.
+
+mod duckdb;
+mod postgres;
+mod stage;
+mod statements;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
+
+use data_encoding::BASE64;
+use hookgate_message::Received;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use super::Deliver;
+use super::pace::Pace;
+use crate::outcome::Failure;
+use crate::postgres::Database;
+use crate::work::wall_ms;
+pub(crate) use duckdb::DuckDb;
+pub(crate) use stage::{Location, Stage, StageSettings};
+pub(crate) use statements::{Dialect, Statements, table_name};
+
+/// The place where batches go.
+pub(crate) enum Target {
+    Postgres(Database),
+    DuckDb(DuckDb),
+    Stage(Box<Stage>),
+}
+
+/// A destination's settings, all of them within their bounds.
+pub(crate) struct MergeSettings {
+    pub target: Target,
+    pub statements: Statements,
+    pub max_events: usize,
+    /// The time for which a batch that is not full waits for more.
+    pub linger: Duration,
+    pub timeout: Duration,
+    pub max_per_second: u32,
+}
+
+/// An event as a line of JSON, and the way to answer its attempt.
+type Entry = (String, oneshot::Sender<Result<(), Failure>>);
+
+/// A table that events are merged into.
+pub struct Merge {
+    settings: Arc<MergeSettings>,
+    /// It holds no more than the events in flight. Its task starts with the first event, when there is a runtime.
+    waiting: OnceLock<mpsc::UnboundedSender<Entry>>,
+    pace: Pace,
+}
+
+impl Merge {
+    pub(crate) fn new(settings: MergeSettings) -> Self {
+        Self {
+            pace: Pace::new(
+                settings.max_events.saturating_mul(2),
+                settings.max_per_second,
+            ),
+            settings: Arc::new(settings),
+            waiting: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn statements(&self) -> &Statements {
+        &self.settings.statements
+    }
+
+    /// Asks whether a batch could be written. Changes nothing.
+    pub(crate) async fn check(&self) -> Result<(), Failure> {
+        let MergeSettings {
+            target,
+            statements,
+            timeout,
+            ..
+        } = &*self.settings;
+        let check = async {
+            match target {
+                Target::Postgres(database) => postgres::check(database, statements).await,
+                Target::DuckDb(duckdb) => duckdb.check(statements).await,
+                Target::Stage(stage) => stage.check().await,
+            }
+        };
+        within(*timeout, check).await
+    }
+}
+
+impl Deliver for Merge {
+    async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
+        let waiting = self.waiting.get_or_init(|| {
+            let (waiting, entries) = mpsc::unbounded_channel();
+            tokio::spawn(Arc::clone(&self.settings).batches(entries));
+            waiting
+        });
+        let (attempt, answer) = oneshot::channel();
+        let _ = waiting.send((line(event, wall_ms())?, attempt));
+        answer
+            .await
+            .unwrap_or_else(|_| Err(Failure::unavailable("its batch was not written")))
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        Some(&self.pace)
+    }
+}
+
+impl MergeSettings {
+    async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<Entry>) {
+        while let Some(first) = entries.recv().await {
+            let (mut batch, mut over) = (vec![first], std::pin::pin!(sleep(self.linger)));
+            while batch.len() < self.max_events {
+                tokio::select! {
+                    biased;
+                    Some(entry) = entries.recv() => batch.push(entry),
+                    () = &mut over => break,
+                }
+            }
+            // An attempt that was called off has given its event to another worker.
+            batch.retain(|(_, attempt)| !attempt.is_closed());
+            let (lines, attempts): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+            for (attempt, answer) in attempts.into_iter().zip(self.answers(&lines).await) {
+                let _ = attempt.send(answer);
+            }
+        }
+    }
+
+    /// Writes a batch, and returns each line's result. One that is refused is halved until the culprits stand alone.
+    async fn answers(&self, lines: &[String]) -> Vec<Result<(), Failure>> {
+        let (mut answers, mut parts) = (Vec::new(), vec![lines]);
+        while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
+            match within(self.timeout, self.write(part)).await {
+                Err(Failure::Permanent(_)) if part.len() > 1 => {
+                    let (first, second) = part.split_at(part.len() / 2);
+                    parts.extend([second, first]);
+                }
+                answer => answers.resize(answers.len() + part.len(), answer),
+            }
+        }
+        answers
+    }
+
+    async fn write(&self, lines: &[String]) -> Result<(), Failure> {
+        match &self.target {
+            Target::Postgres(database) => {
+                postgres::write(database, &self.statements, lines, self.timeout).await
+            }
+            Target::DuckDb(duckdb) => duckdb.write(&self.statements, lines).await,
+            Target::Stage(stage) => stage.write(lines).await,
+        }
+    }
+}
+
+/// Gives a batch its time limit. None of its events is to blame for a slow warehouse.
+async fn within(
+    limit: Duration,
+    work: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let late = |_| {
+        Failure::unavailable(format!(
+            "the batch was not written within {limit:?}\nhint: raise `timeout`, or lower `merge.max_events`"
+        ))
+    };
+    timeout(limit, Box::pin(work)).await.map_err(late)?
+}
+
+/// An event as a line of JSON, in which every value is text or null.
+#[derive(serde::Serialize)]
+struct Line<'a> {
+    effect: &'a str,
+    key: &'a str,
+    tenant: &'a str,
+    source: &'a str,
+    id: &'a str,
+    r#type: &'a str,
+    time: &'a str,
+    subject: Option<&'a str>,
+    content_type: Option<&'a str>,
+    context: String,
+    body: String,
+    seen_at: String,
+}
+
+fn line(event: &Received<'_>, now: u64) -> Result<String, Failure> {
+    let seen_at = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(now));
+    let line = Line {
+        effect: &event.effect(),
+        key: event.group,
+        tenant: event.tenant,
+        source: event.source,
+        id: event.id,
+        r#type: event.kind,
+        time: event.time,
+        subject: event.subject,
+        content_type: event.content_type,
+        context: super::postgres::json(&event.context)?,
+        body: BASE64.encode(&event.body),
+        seen_at: seen_at.to_string(),
+    };
+    let text =
+        serde_json::to_string(&line).map_err(|error| Failure::Permanent(error.to_string()))?;
+    Ok(text + "\n")
+}

@@ -1,0 +1,115 @@
+//! A batch into a file of DuckDB 1.4 or later, by one run of its program. The file is free for others between batches.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+
+use super::Statements;
+use crate::outcome::Failure;
+
+/// The beginnings of the errors that one line's values cause. Any other would hit every batch.
+const REFUSALS: [&str; 3] = ["Conversion Error", "Constraint Error", "Out of Range Error"];
+
+/// Hints for errors, by DuckDB's words.
+const HINTS: [(&str, &str); 3] = [
+    (
+        "Could not set lock",
+        "close the program that has the file open",
+    ),
+    (
+        "Cannot open file",
+        "check `merge.duckdb`, and that this worker may write in its directory",
+    ),
+    ("near \"MERGE\"", "install DuckDB 1.4 or later"),
+];
+
+/// A program, and the file that it writes.
+pub(crate) struct DuckDb {
+    pub program: PathBuf,
+    /// It is absolute, so it is taken neither for an option nor for a URL.
+    pub file: PathBuf,
+}
+
+impl DuckDb {
+    pub(super) async fn write(
+        &self,
+        statements: &Statements,
+        lines: &[String],
+    ) -> Result<(), Failure> {
+        self.run(&self.file, &format!("BEGIN; {statements} COMMIT"), lines)
+            .await
+    }
+
+    /// Merges nothing, and rolls back. A file that is not there is not made.
+    pub(super) async fn check(&self, statements: &Statements) -> Result<(), Failure> {
+        let is_new = !self.file.exists() && self.file.parent().is_some_and(Path::is_dir);
+        let file = if is_new {
+            Path::new(":memory:")
+        } else {
+            &self.file
+        };
+        self.run(file, &format!("BEGIN; {statements} ROLLBACK"), &[])
+            .await
+    }
+
+    async fn run(&self, file: &Path, sql: &str, lines: &[String]) -> Result<(), Failure> {
+        let broken = |error: std::io::Error| {
+            let hint = "install DuckDB's command line program, or name it as `merge.program`";
+            Failure::unavailable(format!(
+                "cannot run {}: {error}\nhint: {hint}",
+                self.program.display()
+            ))
+        };
+        // It reads no ~/.duckdbrc, downloads nothing, sees no secret, and is not stopped by a terminal's Ctrl-C.
+        let mut child = Command::new(&self.program)
+            .args(["-batch", "-bail", "-init", "/dev/null"])
+            .arg(file)
+            .args([
+                "-c",
+                &format!("SET autoinstall_known_extensions = false; {sql}"),
+            ])
+            .env_clear()
+            .envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME"))
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(broken)?;
+        let input = child.stdin.take();
+        let feed = async {
+            input
+                .ok_or(std::io::ErrorKind::BrokenPipe)?
+                .write_all(lines.concat().as_bytes())
+                .await
+        };
+        let (fed, ended) = tokio::join!(feed, child.wait_with_output());
+        match ended.map_err(broken)? {
+            ended if ended.status.success() => fed.map_err(broken),
+            ended => Err(failure(
+                &String::from_utf8_lossy(&ended.stderr),
+                ended.status,
+            )),
+        }
+    }
+}
+
+fn failure(said: &str, status: std::process::ExitStatus) -> Failure {
+    let first = said
+        .lines()
+        .find(|line| line.contains("Error"))
+        .or(said.lines().next());
+    let reason = first.map_or(format!("DuckDB ended with {status}"), |line| {
+        format!("DuckDB: {line}")
+    });
+    if first.is_some_and(|line| REFUSALS.iter().any(|refusal| line.starts_with(refusal))) {
+        return Failure::Permanent(reason);
+    }
+    Failure::unavailable(match HINTS.iter().find(|(words, _)| said.contains(words)) {
+        Some((_, hint)) => format!("{reason}\nhint: {hint}"),
+        None => reason,
+    })
+}

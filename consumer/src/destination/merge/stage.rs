@@ -1,0 +1,235 @@
+//! A batch as a file of JSON lines in an object store, by one PUT in the protocol of S3, which Google Cloud Storage speaks
+//! too. The warehouse merges the files later. No event is to blame for what a store refuses.
+
+use std::fmt;
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_config::retry::RetryConfig;
+use aws_sdk_sqs::config::{Credentials, ProvideCredentials as _};
+use aws_sigv4::http_request::{
+    PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
+    UriPathNormalizationMode, sign,
+};
+use aws_sigv4::sign::v4::SigningParams;
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use http::Request;
+use http_body_util::{BodyExt as _, Full, Limited};
+use ring::digest::{SHA256, digest};
+use tokio::sync::{Mutex, OnceCell};
+
+use crate::aws::{AccessKey, Calls};
+use crate::destination::http::{Caller, caller, now};
+use crate::outcome::{Failure, chain};
+
+/// The time for a connection, and for finding credentials.
+const CONNECT: Duration = Duration::from_secs(10);
+
+/// The time before their end at which credentials are renewed.
+const RENEWAL: Duration = Duration::from_mins(5);
+
+/// A bucket and a directory in it, of characters that need no escape in a URL or in SQL.
+#[derive(Debug, Clone)]
+pub(crate) struct Location {
+    pub is_google: bool,
+    /// `BUCKET/` or `BUCKET/DIRECTORY/`.
+    path: String,
+}
+
+impl Location {
+    pub fn read(written: &str) -> Result<Self, &'static str> {
+        let wrong = "it is no bucket's URL\n\
+            hint: write s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY, of letters, digits, `-`, `_` and `.`";
+        let (scheme, path) = written
+            .trim()
+            .trim_end_matches('/')
+            .split_once("://")
+            .ok_or(wrong)?;
+        let is_plain = |part: &str| {
+            !matches!(part, "" | "." | "..")
+                && part
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
+        match &*scheme.to_ascii_lowercase() {
+            scheme @ ("s3" | "gs") if path.split('/').all(is_plain) => Ok(Self {
+                is_google: scheme == "gs",
+                path: format!("{path}/"),
+            }),
+            _ => Err(wrong),
+        }
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}://{}",
+            if self.is_google { "gs" } else { "s3" },
+            self.path
+        )
+    }
+}
+
+/// The store, and who writes there.
+pub(crate) struct StageSettings {
+    pub location: Location,
+    pub region: Option<String>,
+    pub endpoint: Option<String>,
+    /// `None` takes the environment's credentials.
+    pub key: Option<AccessKey>,
+}
+
+/// A directory of an object store.
+pub(crate) struct Stage {
+    settings: StageSettings,
+    environment: OnceCell<SdkConfig>,
+    credentials: Mutex<Option<Credentials>>,
+    caller: Caller,
+}
+
+impl Stage {
+    pub fn new(mut settings: StageSettings) -> Self {
+        if settings.location.is_google {
+            settings.region.get_or_insert("auto".into());
+            settings
+                .endpoint
+                .get_or_insert("https://storage.googleapis.com".into());
+        }
+        Self {
+            settings,
+            environment: OnceCell::new(),
+            credentials: Mutex::default(),
+            // The store may be behind an endpoint of the private network.
+            caller: caller(CONNECT, true),
+        }
+    }
+
+    /// Returns the region and credentials that last.
+    async fn access(&self) -> Result<(&str, Credentials), Failure> {
+        let calls = Calls {
+            region: self.settings.region.as_deref(),
+            endpoint: None,
+            key: self.settings.key.clone(),
+            timeout: CONNECT,
+            retry: RetryConfig::disabled(),
+        };
+        let environment = self
+            .environment
+            .get_or_init(|| Box::pin(calls.config()))
+            .await;
+        let region = environment.region().ok_or_else(|| {
+            Failure::unavailable("the bucket's region is not known\nhint: set `merge.region`")
+        })?;
+        let mut known = self.credentials.lock().await;
+        let lasting = known
+            .take()
+            .filter(|known| known.expiry().is_none_or(|end| end > now() + RENEWAL));
+        let missing = |cause: String| {
+            let hint = "set `merge.access_key` and `merge.secret`, or give the worker a role";
+            Failure::unavailable(format!(
+                "there are no credentials for the bucket: {cause}\nhint: {hint}"
+            ))
+        };
+        let credentials = match (lasting, environment.credentials_provider()) {
+            (Some(lasting), _) => lasting,
+            (None, Some(provider)) => provider
+                .provide_credentials()
+                .await
+                .map_err(|error| missing(chain(&error)))?,
+            (None, None) => return Err(missing("none were found".into())),
+        };
+        Ok((region.as_ref(), known.insert(credentials).clone()))
+    }
+
+    /// Asks for region and credentials. The bucket is not asked: the right to write is all that the worker has.
+    pub(super) async fn check(&self) -> Result<(), Failure> {
+        self.access().await.map(drop)
+    }
+
+    pub(super) async fn write(&self, lines: &[String]) -> Result<(), Failure> {
+        let (region, credentials) = self.access().await?;
+        let location = &self.settings.location;
+        let refused =
+            |cause: String| Failure::unavailable(format!("cannot write to {location}: {cause}"));
+        let request = self
+            .request(lines.concat().into(), region, credentials)
+            .map_err(|error| refused(chain(&*error)))?;
+        let answer = self
+            .caller
+            .request(request)
+            .await
+            .map_err(|error| refused(chain(&error)))?;
+        let status = answer.status();
+        let said = Limited::new(answer.into_body(), 64 << 10).collect().await;
+        if status.is_success() {
+            return Ok(());
+        }
+        // Only the code is told: the rest may repeat the request, with its token.
+        let said = said
+            .map(http_body_util::Collected::to_bytes)
+            .unwrap_or_default();
+        let said = String::from_utf8_lossy(&said);
+        let code = said.split_once("<Code>").map_or("", |(_, rest)| rest);
+        let code: String = code
+            .chars()
+            .take_while(char::is_ascii_alphanumeric)
+            .take(64)
+            .collect();
+        let hint =
+            "check the bucket's name and `merge.region`, and that the worker may put objects there";
+        Err(refused(format!("{status} {code}\nhint: {hint}")))
+    }
+
+    /// Makes the PUT of a file that is named by time and content, so that it replaces no other.
+    fn request(
+        &self,
+        body: Bytes,
+        region: &str,
+        credentials: Credentials,
+    ) -> Result<Request<Full<Bytes>>, Box<dyn std::error::Error>> {
+        let (now, hash) = (now(), HEXLOWER.encode(digest(&SHA256, &body).as_ref()));
+        let time = humantime::format_rfc3339_seconds(now)
+            .to_string()
+            .replace('T', "/")
+            .replace([':', 'Z'], "");
+        let amazon = format!("https://s3.{region}.amazonaws.com");
+        let endpoint = self
+            .settings
+            .endpoint
+            .as_deref()
+            .unwrap_or(&amazon)
+            .trim_end_matches('/');
+        let url = format!(
+            "{endpoint}/{}{time}-{}.ndjson",
+            self.settings.location.path,
+            &hash[..32]
+        );
+
+        let mut settings = SigningSettings::default();
+        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
+        settings.percent_encoding_mode = PercentEncodingMode::Single;
+        settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
+        let identity = credentials.into();
+        let parameters = SigningParams::builder()
+            .identity(&identity)
+            .region(region)
+            .name("s3")
+            .time(now)
+            .settings(settings);
+        let signable = SignableRequest::new(
+            "PUT",
+            &url,
+            std::iter::empty(),
+            SignableBody::Precomputed(hash),
+        )?;
+        let (signature, _) = sign(signable, &parameters.build()?.into())?.into_parts();
+        let mut request = Request::put(&url).header("content-type", "application/x-ndjson");
+        for (name, value) in signature.headers() {
+            request = request.header(name, value);
+        }
+        Ok(request.body(Full::new(body))?)
+    }
+}

@@ -1,0 +1,190 @@
+//! The table and its MERGE in each warehouse's SQL. All four have one shape, so what PostgreSQL and DuckDB show of it holds
+//! for those that are not run.
+//!
+//! The same lines may be merged any number of times: of an effect that is there, only `last_seen_at` moves, and forward.
+
+use std::fmt;
+
+use super::Location;
+use crate::postgres::is_plain;
+
+/// A warehouse. Those that read staged files have the files' location.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Dialect<'a> {
+    Postgres,
+    DuckDb,
+    Snowflake(&'a Location),
+    BigQuery(&'a Location),
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Text,
+    Time,
+    Json,
+    Bytes,
+}
+
+/// The fields of a line. All but the last are columns of the table.
+const FIELDS: [(&str, Kind); 12] = [
+    ("effect", Kind::Text),
+    ("key", Kind::Text),
+    ("tenant", Kind::Text),
+    ("source", Kind::Text),
+    ("id", Kind::Text),
+    ("type", Kind::Text),
+    ("time", Kind::Time),
+    ("subject", Kind::Text),
+    ("content_type", Kind::Text),
+    ("context", Kind::Json),
+    ("body", Kind::Bytes),
+    ("seen_at", Kind::Time),
+];
+
+const MARKERS: [(&str, Kind); 2] = [("first_seen_at", Kind::Time), ("last_seen_at", Kind::Time)];
+
+impl Dialect<'_> {
+    fn type_of(self, kind: Kind) -> &'static str {
+        let names = match self {
+            Self::Postgres => ["text", "timestamptz", "jsonb", "bytea"],
+            Self::DuckDb => ["VARCHAR", "TIMESTAMPTZ", "JSON", "BLOB"],
+            Self::Snowflake(_) => ["STRING", "TIMESTAMP_TZ", "VARIANT", "BINARY"],
+            Self::BigQuery(_) => ["STRING", "TIMESTAMP", "JSON", "BYTES"],
+        };
+        names[kind as usize]
+    }
+
+    /// Returns the value of a field of the line `r`.
+    fn value(self, (name, kind): (&str, Kind)) -> String {
+        let text = match self {
+            Self::Snowflake(_) => format!("r.$1:{name}::STRING"),
+            _ => format!("r.{name}"),
+        };
+        match (kind, self) {
+            (Kind::Text, _) => text,
+            (Kind::Json, Self::Snowflake(_) | Self::BigQuery(_)) => format!("PARSE_JSON({text})"),
+            (Kind::Time | Kind::Json, _) => format!("CAST({text} AS {})", self.type_of(kind)),
+            (Kind::Bytes, Self::Postgres) => format!("decode({text}, 'base64')"),
+            (Kind::Bytes, Self::Snowflake(_)) => format!("BASE64_DECODE_BINARY({text})"),
+            (Kind::Bytes, _) => format!("FROM_BASE64({text})"),
+        }
+    }
+
+    /// Returns the lines as a source of rows, and the statement that makes it, if it needs one.
+    fn lines(self, table: &str) -> (String, Option<String>) {
+        let text = self.type_of(Kind::Text);
+        let fields = FIELDS.map(|(name, _)| format!("{name} {text}")).join(", ");
+        match self {
+            Self::Postgres => (
+                format!("unnest($1::json[]) AS line, json_to_record(line) AS r({fields})"),
+                None,
+            ),
+            Self::DuckDb => {
+                let columns = FIELDS
+                    .map(|(name, _)| format!("'{name}': '{text}'"))
+                    .join(", ");
+                (
+                    format!(
+                        "read_json('/dev/stdin', format = 'newline_delimited', columns = {{{columns}}}) AS r"
+                    ),
+                    None,
+                )
+            }
+            Self::Snowflake(location) => {
+                let url = location.to_string().replace("gs://", "gcs://");
+                let stage = format!(
+                    "CREATE STAGE IF NOT EXISTS {table}_stage\n    \
+                     URL = '{url}' STORAGE_INTEGRATION = hookgate FILE_FORMAT = (TYPE = JSON)"
+                );
+                (format!("@{table}_stage AS r"), Some(stage))
+            }
+            Self::BigQuery(location) => {
+                let stage = format!(
+                    "CREATE EXTERNAL TABLE IF NOT EXISTS {table}_stage\n    ({fields})\n    \
+                     OPTIONS (format = 'NEWLINE_DELIMITED_JSON', uris = ['{location}*'])"
+                );
+                (format!("{table}_stage AS r"), Some(stage))
+            }
+        }
+    }
+}
+
+/// The statements for one table.
+pub(crate) struct Statements {
+    pub table: String,
+    /// Makes what is not there yet.
+    pub create: String,
+    pub merge: String,
+}
+
+impl Statements {
+    pub fn new(dialect: Dialect<'_>, table: &str) -> Self {
+        let [fields @ .., seen_at] = FIELDS;
+        let (lines, stage) = dialect.lines(table);
+        let columns: Vec<_> = fields.into_iter().chain(MARKERS).collect();
+        let each = |write: &dyn Fn((&str, Kind)) -> String, between: &str| {
+            columns
+                .iter()
+                .copied()
+                .map(write)
+                .collect::<Vec<_>>()
+                .join(between)
+        };
+        let declared = each(
+            &|(name, kind)| format!("{name} {}", dialect.type_of(kind)),
+            ",\n    ",
+        );
+        let enforced = if matches!(dialect, Dialect::BigQuery(_)) {
+            " NOT ENFORCED"
+        } else {
+            ""
+        };
+        let create = format!(
+            "CREATE TABLE IF NOT EXISTS {table} (\n    {declared},\n    PRIMARY KEY (effect){enforced}\n)"
+        );
+
+        let values = fields
+            .map(|field| format!("{} AS {}", dialect.value(field), field.0))
+            .join(",\n            ");
+        let (effect, seen_at) = (dialect.value(fields[0]), dialect.value(seen_at));
+        let (names, from) = (
+            each(&|(name, _)| name.into(), ", "),
+            each(&|(name, _)| format!("s.{name}"), ", "),
+        );
+        let merge = format!(
+            "MERGE INTO {table} AS t
+USING (
+    SELECT * FROM (
+        SELECT
+            {values},
+            {seen_at} AS first_seen_at,
+            max({seen_at}) OVER (PARTITION BY {effect}) AS last_seen_at,
+            row_number() OVER (PARTITION BY {effect} ORDER BY {seen_at}) AS nth
+        FROM {lines}
+    ) AS copies WHERE nth = 1
+) AS s ON t.effect = s.effect
+WHEN MATCHED AND s.last_seen_at > t.last_seen_at THEN UPDATE SET last_seen_at = s.last_seen_at
+WHEN NOT MATCHED THEN INSERT ({names})
+    VALUES ({from})"
+        );
+        Self {
+            table: table.to_owned(),
+            create: stage.map_or(create.clone(), |stage| format!("{create};\n\n{stage}")),
+            merge,
+        }
+    }
+}
+
+impl fmt::Display for Statements {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{};\n\n{};", self.create, self.merge)
+    }
+}
+
+/// Returns a table's name, if it can stand in a statement without quotes.
+pub(crate) fn table_name(written: &str) -> Result<&str, &'static str> {
+    let name = written.trim();
+    (name.split('.').count() <= 3 && name.split('.').all(is_plain)).then_some(name).ok_or(
+        "it is no table's name\nhint: write it as NAME or SCHEMA.NAME, each of up to 63 letters, digits and `_`",
+    )
+}

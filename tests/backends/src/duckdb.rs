@@ -1,0 +1,21 @@
+//! DuckDB's command line program, as `make backends` installs it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Returns the program. Fails if it is not installed.
+pub fn program() -> io::Result<PathBuf> {
+    crate::in_venv("duckdb").ok_or(io::Error::other("duckdb is missing: run `make backends`"))
+}
+
+/// Runs statements on a file. Returns the rows, a line each, with `|` between the columns.
+pub fn ask(file: &Path, statements: &str) -> io::Result<String> {
+    let mut command = Command::new(program()?);
+    command.args(["-init", "/dev/null", "-bail", "-list", "-noheader"]);
+    let ran = command.arg(file).args(["-c", statements]).output()?;
+    match ran.status.success() {
+        true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
+        false => Err(io::Error::other(String::from_utf8_lossy(&ran.stderr))),
+    }
+}

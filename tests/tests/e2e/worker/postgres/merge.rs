@@ -1,0 +1,145 @@
+//! The manual's destinations with `merge`, under the real worker.
+
+use std::process::Stdio;
+
+use hookgate_backends::duckdb;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::*;
+
+const PAGE: &str = include_str!("../../../../../docs/warehouse.md");
+const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
+
+impl Shop {
+    /// Makes one whose destination is the manual's block with this number.
+    async fn merging(block: usize) -> Self {
+        let shop = Self::new().await;
+        let block = world::blocks(PAGE, "toml")[block].replace("breaker_rest", "# ");
+        let wallets = "[destinations.wallets]\ndatabase = \"shop\"\nfunction = \"credit\"";
+        shop.configure(wallets, &block);
+        shop.configure("[\"wallets\"]", "['history']");
+        shop.configure("# database", "database");
+        shop
+    }
+
+    /// Has 40 events of 10 keys merged, by a worker that is killed after a batch and by another.
+    async fn merge_over_a_kill(&self) {
+        for n in 0..40 {
+            pay(&self.consumed, &format!("e{n}"), &format!("k{}", n % 10), n).await;
+        }
+        self.killed_at("after-effect", 15).await;
+        let _worker = self.worker("").await;
+        self.emptied().await;
+        self.expect_nothing_parked().await;
+    }
+
+    fn install_duckdb(&self) {
+        let program = duckdb::program().expect("it is installed");
+        self.configure("\"duckdb\"", &format!("'{}'", program.display()));
+    }
+}
+
+#[tokio::test]
+async fn each_event_is_one_row_of_postgresql_over_a_kill() {
+    let shop = Shop::merging(0).await;
+    assert_eq!(
+        said(shop.path(), "check", 0).await.lines().next(),
+        Some("ok")
+    );
+    shop.merge_over_a_kill().await;
+    assert_eq!(shop.sql.ask(COUNTS).await, "40|40|1");
+}
+
+#[tokio::test]
+async fn each_event_is_one_row_of_duckdb_over_a_kill() {
+    let shop = Shop::merging(1).await;
+    shop.install_duckdb();
+    shop.merge_over_a_kill().await;
+    assert_eq!(
+        duckdb::ask(&shop.path().join("events.duckdb"), COUNTS).unwrap(),
+        "40|40|1"
+    );
+}
+
+#[tokio::test]
+async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
+    let shop = Shop::merging(1).await;
+    shop.configure("\"duckdb\"", "'./duckdb'");
+    let told = said(shop.path(), "check", 78).await;
+    assert!(
+        told.contains("hint: install DuckDB's command line program"),
+        "{told}"
+    );
+    let (program, file) = (
+        duckdb::program().unwrap(),
+        shop.path().join("events.duckdb"),
+    );
+    let mut reader = tokio::process::Command::new(&program);
+    let mut reader = reader
+        .arg(&file)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    reader
+        .stdin
+        .as_mut()
+        .unwrap()
+        .write_all(b"SELECT 1;\n")
+        .await
+        .unwrap();
+    reader.stdout.as_mut().unwrap().read_u8().await.unwrap();
+
+    shop.pay(&["a0"]).await;
+    let _worker = shop.worker("").await;
+    let outlasts =
+        async |words: &str| until(words, || async { shop.log().matches(words).count() > 3 }).await;
+    outlasts("cannot run ./duckdb").await;
+    std::os::unix::fs::symlink(program, shop.path().join("duckdb")).unwrap();
+    outlasts("hint: close the program that has the file open").await;
+    reader.wait().await.unwrap();
+    shop.emptied().await;
+    assert_eq!(duckdb::ask(&file, COUNTS).unwrap(), "1|1|0");
+}
+
+#[tokio::test]
+async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_each() {
+    let shop = Shop::merging(2).await;
+    let (endpoint, bucket) = (stand_in().endpoint(), format!("s3://lake-{}", shop.account));
+    shop.configure("s3://lake", &bucket);
+    shop.configure("linger = \"5s\"", &format!("endpoint = '{endpoint}'"));
+    let golden = include_str!("../../../../../consumer/src/destination/merge/golden/snowflake.sql");
+    assert_eq!(
+        said(shop.path(), "statements history", 0).await,
+        golden.replace("s3://lake", &bucket)
+    );
+    let aws = async |arguments: &str| {
+        let mut aws = tokio::process::Command::new(hookgate_backends::in_venv("aws").unwrap());
+        aws.current_dir(shop.path()).envs(shop.environment(""));
+        aws.args(["--endpoint-url", &endpoint, "--region", "eu-west-1", "s3"]);
+        let ran = aws.args(arguments.split(' ')).output().await.unwrap();
+        assert!(ran.status.success(), "{ran:?}");
+    };
+    shop.pay(&["a0"]).await;
+    let worker = shop.worker("").await;
+    until("more attempts than an event has", || async {
+        shop.log().matches("404 Not Found NoSuchBucket").count() > 3
+    })
+    .await;
+    worker.terminate().await.unwrap();
+    aws(&format!("mb {bucket}")).await;
+    shop.merge_over_a_kill().await;
+    aws(&format!("sync {bucket} staged")).await;
+
+    // DuckDB stands in for the warehouse, with its own statements on the files.
+    let local = Shop::merging(1).await;
+    let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
+    let statements = said(local.path(), "statements history", 0)
+        .await
+        .replace("/dev/stdin", &files);
+    let twice = format!("{statements}{statements}{COUNTS}");
+    assert_eq!(
+        duckdb::ask(Path::new(":memory:"), &twice).unwrap(),
+        "41|41|1"
+    );
+}
