@@ -58,6 +58,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder poison $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker $(TARGET)/bench/poison.svg
 	@$(TARGET)/release/ladder parked $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder postgres $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
+	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 
 model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \

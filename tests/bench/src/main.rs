@@ -5,11 +5,12 @@
 //! rate (see [`open_loop`]); `ladder redis MS` and `ladder aws MS` are backends whose calls are held up so long
 //! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
 //! [`queue`]), and `ladder worker` does so by the worker (see [`worker`]); `ladder poison` and `ladder parked` measure
-//! the [`parking`], and `ladder postgres` effects in a database (see [`postgres`]).
+//! the [`parking`], `ladder postgres` effects in a database (see [`postgres`]), and `ladder hot-row` its writers (see [`hot_row`]).
 //! The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
 
 mod crowd;
 mod decision;
+mod hot_row;
 mod open_loop;
 mod parking;
 mod plot;
@@ -82,6 +83,7 @@ fn main() {
             parking::large(gateway, workers).expect("a measurement");
         }
         ["postgres", gateway, worker] => postgres::speed([gateway, worker]).expect("a measurement"),
+        ["hot-row", gateway, worker] => hot_row::compare([gateway, worker]).expect("a measurement"),
         ["silent"] => crowd::silent().expect("a port"),
         ["endless-plugin", file] => {
             crowd::endless_plugin(file).expect("a file that can be written");
@@ -95,7 +97,8 @@ fn main() {
              ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
              ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
-             ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER"
+             ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
+             ladder hot-row HOOKGATE WORKER"
         ),
     }
 }

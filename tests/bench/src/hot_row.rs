@@ -1,0 +1,124 @@
+//! Ten writers of one row, by the real worker: the manual's optimistic function, beside the same with `FOR UPDATE`.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+use std::time::{Duration, Instant};
+
+use hookgate_backends::postgres::{Postgres, Sql};
+use hookgate_consumer::DatabaseSettings;
+use tokio::time::{sleep, timeout};
+
+use crate::queue::{Queue, Result};
+use crate::worker::Worker;
+
+const PAGE: &str = include_str!("../../../docs/guards.md");
+const TURN: u32 = 3_000;
+const TURNS: u32 = 5;
+
+/// Whether the row is locked, and the ms of work between its read and its write.
+const WAYS: [(bool, u32); 4] = [(false, 0), (true, 0), (false, 2), (true, 2)];
+
+/// What the turns of one way came to.
+#[derive(Clone, Default)]
+struct Tally {
+    times: Vec<Duration>,
+    conflicts: u32,
+    parked: u32,
+    deadlocks: usize,
+}
+
+async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
+    let mut blocks = PAGE
+        .split("```sql\n")
+        .filter_map(|block| block.split("```").next());
+    let documented = blocks
+        .find(|block| block.starts_with("CREATE TABLE stock"))
+        .ok_or("no such block")?;
+    let lock = if is_locked { " FOR UPDATE" } else { "" };
+    let work = match work {
+        0 => String::new(),
+        ms => format!("PERFORM pg_sleep({ms} / 1000.0);"),
+    };
+    let (before, after) = documented.split_once("'ticket';").ok_or("no such read")?;
+    sql.ask(&format!(
+        "DROP FUNCTION IF EXISTS sell; DROP TABLE IF EXISTS stock; TRUNCATE hookgate.processed_events;
+         {before}'ticket'{lock}; {work}{after} INSERT INTO stock VALUES ('ticket', 0, 0)"
+    ))
+    .await;
+    Ok(())
+}
+
+async fn turn(sql: &Sql, [gateway, program]: [&str; 2], tally: &mut Tally) -> Result<()> {
+    let queue = Queue::start(gateway, TURN, TURN).await?;
+    let to = format!(
+        "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
+        sql.url
+    );
+    let (worker, began) = (Worker::with(program, &queue, &to)?, Instant::now());
+    let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
+    let ended = async {
+        loop {
+            let parked = count("events_total{outcome=\"parked\"}").await;
+            if parked + count("events_total{outcome=\"done\"}").await == TURN {
+                return parked;
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let parked = timeout(Duration::from_mins(10), ended).await?;
+    tally.times.push(began.elapsed());
+    tally.parked += parked;
+    tally.conflicts += count("attempts_total{destination=\"a\",result=\"conflict\"}").await;
+    match sql.ask("SELECT sold FROM stock").await {
+        sold if sold == (TURN - parked).to_string() => Ok(()),
+        sold => Err(format!("the row counts {sold} of {TURN} events").into()),
+    }
+}
+
+/// Lets each way write the row, by turns, and prints the medians.
+#[tokio::main]
+pub async fn compare(programs: [&str; 2]) -> Result<()> {
+    let server = Postgres::start("", &[])?;
+    let sql = server.database().await?;
+    DatabaseSettings::from_url(&sql.url)?.migrate().await?;
+    let mut tallies = vec![Tally::default(); WAYS.len()];
+    for number in 1..=TURNS {
+        eprintln!("turn {number} of {TURNS}");
+        for (way, tally) in WAYS.into_iter().zip(&mut tallies) {
+            install(&sql, way).await?;
+            turn(&sql, programs, tally).await?;
+            tally.deadlocks += server
+                .log()
+                .iter()
+                .filter(|line| line.contains("deadlock detected"))
+                .count();
+        }
+    }
+    println!(
+        "| way | work | effects/s | conflicts for each | parked | deadlocks |\n|---|---|---|---|---|---|"
+    );
+    for (
+        (is_locked, work),
+        Tally {
+            times,
+            conflicts,
+            parked,
+            deadlocks,
+        },
+    ) in WAYS.into_iter().zip(tallies)
+    {
+        let way = if is_locked {
+            "FOR UPDATE"
+        } else {
+            "optimistic"
+        };
+        let rate = f64::from(TURN) / crate::median(times).as_secs_f64();
+        let conflicts = f64::from(conflicts) / f64::from(TURN * TURNS);
+        println!("| {way} | {work} ms | {rate:.0} | {conflicts:.1} | {parked} | {deadlocks} |");
+    }
+    Ok(())
+}
