@@ -26,7 +26,7 @@ use crate::{failpoint, prune};
 pub(crate) use outbox::Outbox;
 use outbox::Row;
 
-/// The part of a lease that is for the wait for a turn. As much again is for the row's deletion.
+/// The part of a lease that is for the wait for a turn. As much again is for its commit and the row's deletion.
 const SLACK: Duration = Duration::from_secs(3);
 
 /// The pause after a failure of the database, and between two counts of the outbox.
@@ -47,7 +47,6 @@ pub(crate) struct Relay {
 }
 
 /// The limits of one destination's rows.
-#[derive(Clone)]
 pub(crate) struct Lane {
     pub name: Arc<str>,
     pub at_once: usize,
@@ -93,7 +92,7 @@ impl Relay {
         let (mut tasks, mut after) = (JoinSet::new(), String::new());
         while !self.stop.is_cancelled() {
             while tasks.try_join_next().is_some() {}
-            let (room, since) = (lane.at_once - tasks.len(), Instant::now());
+            let room = lane.at_once - tasks.len();
             if room > 0 {
                 let taken = self
                     .outbox
@@ -113,8 +112,9 @@ impl Relay {
                     .filter(|_| rows.len() == room);
                 let begins_anew = last.is_none() && !after.is_empty();
                 after = last.cloned().unwrap_or_default();
+                let latest = Instant::now() + SLACK;
                 for row in rows {
-                    tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, since + SLACK));
+                    tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, latest));
                 }
                 if begins_anew {
                     continue;
@@ -209,8 +209,10 @@ impl Relay {
         let mut told = Vec::new();
         loop {
             let began = Instant::now();
-            // A database that fails is told of by the lanes.
-            if let Ok(backlogs) = self.outbox.backlogs().await {
+            let counted = self.outbox.backlogs().await;
+            if let Ok(backlogs) =
+                counted.inspect_err(|error| tracing::warn!(%error, "the outbox cannot be counted"))
+            {
                 self.telemetry.outbox(self.destinations.keys(), &backlogs);
                 let mut foreign: Vec<_> = backlogs.into_keys().collect();
                 foreign.retain(|name| !self.destinations.contains_key(name));
@@ -223,7 +225,7 @@ impl Relay {
                 told = foreign;
             }
             // Counting a large outbox must not keep the database busy.
-            sleep(REST.max(began.elapsed() * 20)).await;
+            sleep((began.elapsed() * 20).clamp(REST, Duration::from_mins(1))).await;
         }
     }
 

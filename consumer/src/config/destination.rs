@@ -90,6 +90,7 @@ pub(super) fn refuse_others(
 pub(super) fn queue(
     url: &str,
     written: &Written,
+    attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     reading: &mut Reading<'_>,
 ) -> Destination<Configured> {
@@ -97,7 +98,7 @@ pub(super) fn queue(
     let pace = Pace::new(written.max_concurrent, written.max_per_second);
     Destination {
         call: Configured::Queue(Box::new(Queue::new(url, written.timeout, pace))),
-        breaker: Breaker::new(limits(written, &at, reading)),
+        breaker: Breaker::new(limits(written, &at, reading).within(attempts)),
     }
 }
 

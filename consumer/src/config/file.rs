@@ -223,7 +223,7 @@ pub(super) struct Destination {
     pub max_per_second: u32,
     /// With `url`: whether the address may be one of this machine or of a private network. Default `false`.
     pub allow_private: bool,
-    /// The failures in a row after which it is left alone. Default 10; for a database at most `retry.attempts`.
+    /// The failures in a row after which it is left alone. Default 10; without `url` at most `retry.attempts`.
     pub breaker_failures: u32,
     /// How long it is left alone before one event tries it again. Default `"30s"`.
     #[serde(deserialize_with = "time")]

@@ -56,7 +56,13 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Reading<'_>) -> O
             }
             (None, Some(url)) => {
                 reading.refuse(at("queue"), bounds::queue_url(url.trim()));
-                Some(destination::queue(url.trim(), written, at, reading))
+                Some(destination::queue(
+                    url.trim(),
+                    written,
+                    file.retry.attempts,
+                    at,
+                    reading,
+                ))
             }
             (None, None) => destination::http(written, at, reading),
         };

@@ -13,7 +13,7 @@ use crate::postgres::{Database, DatabaseSettings, Needs};
 use crate::telemetry::Backlog;
 
 /// Leases the first rows of the keys after `$2`. It steps through the index from key to key, so the rows that wait behind
-/// a first one cost nothing.
+/// a first one cost nothing. A lease begins after that search.
 const TAKE: &str = r#"
     WITH RECURSIVE firsts AS (
         (SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
@@ -23,7 +23,7 @@ const TAKE: &str = r#"
             ORDER BY key, position LIMIT 1
         ) next
     )
-    UPDATE {schema}.outbox SET due_at = now() + make_interval(secs => $4), leases = leases + 1
+    UPDATE {schema}.outbox SET due_at = clock_timestamp() + make_interval(secs => $4), leases = leases + 1
     WHERE position = ANY (ARRAY(
         SELECT position FROM {schema}.outbox
         WHERE position = ANY (ARRAY(SELECT position FROM firsts WHERE due_at <= now() LIMIT $3)) AND due_at <= now()

@@ -40,7 +40,10 @@ impl Relayed {
         .expect("a file");
         let limits = "timeout = '2s'\nbreaker_failures = 2\nbreaker_rest = '50ms'";
         let mail = format!("'{}'\nallow_private = true\n{limits}", relayed.url);
-        let ledger = format!("'{}'\n{limits}", relayed.ledger.url);
+        let ledger = format!(
+            "'{}'\ntimeout = '5s'\nbreaker_rest = '50ms'",
+            relayed.ledger.url
+        );
         for (from, to) in [
             ("env:DATABASE_URL", &*relayed.sql.url),
             ("\"https://mail.example.com/send\"", &mail),
