@@ -52,6 +52,7 @@ pub trait Deliver: Send + Sync + 'static {
 }
 
 /// A destination of `worker.toml`.
+#[non_exhaustive]
 pub enum Configured {
     /// An endpoint.
     Http(Box<http::Http>),

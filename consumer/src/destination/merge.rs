@@ -166,7 +166,10 @@ async fn within(
             "the batch was not written within {limit:?}\nhint: raise `timeout`, or lower `merge.max_events`"
         ))
     };
-    timeout(limit, Box::pin(work)).await.map_err(late)?
+    match timeout(limit, Box::pin(work)).await.map_err(late)? {
+        Err(Failure::Transient { reason, after }) => Err(Failure::Unavailable { reason, after }),
+        ended => ended,
+    }
 }
 
 /// An event as a line of JSON, in which every value is text or null.

@@ -178,8 +178,7 @@ impl Stage {
             .take_while(char::is_ascii_alphanumeric)
             .take(64)
             .collect();
-        let hint =
-            "check the bucket's name and `merge.region`, and that the worker may put objects there";
+        let hint = "check the bucket's name, `merge.region` and the credentials, and that they may put objects there";
         Err(refused(format!("{status} {code}\nhint: {hint}")))
     }
 

@@ -194,6 +194,22 @@ async fn a_batch_that_takes_too_long_is_an_outage_and_leaves_nothing() {
     );
 }
 
+#[tokio::test]
+async fn a_batch_that_the_server_cancels_is_an_outage() {
+    let [warehouse, _] = Warehouse::both().await;
+    let to = Merge::new(warehouse.settings());
+    let cancel = "CREATE FUNCTION cancel() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE query_canceled; END $$;
+        CREATE TRIGGER cancel BEFORE INSERT ON events EXECUTE FUNCTION cancel()";
+    warehouse
+        .ask(&format!("{}; {cancel}", to.statements().create))
+        .await;
+    let answers = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+    assert!(
+        matches!(&answers[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("57014")),
+        "{answers:?}"
+    );
+}
+
 #[test]
 fn the_statements_of_snowflake_and_bigquery_and_a_staged_line_are_as_in_their_files() {
     let [amazon, google] =
