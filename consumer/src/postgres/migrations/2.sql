@@ -47,8 +47,8 @@ CREATE TABLE {schema}.outbox (
     key text COLLATE "C" NOT NULL CONSTRAINT key_of_1_to_1024_bytes CHECK (octet_length(key) BETWEEN 1 AND 1024),
     effect text NOT NULL CONSTRAINT effect_of_1_to_2048_bytes CHECK (octet_length(effect) BETWEEN 1 AND 2048),
     type text NOT NULL CONSTRAINT type_of_1_to_1024_bytes CHECK (octet_length(type) BETWEEN 1 AND 1024),
-    content_type text DEFAULT 'application/json',
-    traceparent text,
+    content_type text DEFAULT 'application/json' CONSTRAINT content_type_of_at_most_1024_bytes CHECK (octet_length(content_type) <= 1024),
+    traceparent text CONSTRAINT traceparent_of_at_most_1024_bytes CHECK (octet_length(traceparent) <= 1024),
     body bytea NOT NULL CONSTRAINT body_of_at_most_1_mib CHECK (octet_length(body) <= 1048576),
     created_at timestamptz NOT NULL DEFAULT now(),
     -- The end of a relay's lease, or of the wait after an attempt. Null: the row is parked, and holds its key back.

@@ -82,23 +82,27 @@ async fn each_row_of_an_event_has_its_own_idempotency_key_for_a_role_that_may_on
 #[tokio::test]
 async fn a_row_past_a_limit_is_refused_with_that_limit() {
     let (sql, _) = migrated().await;
-    for (values, limit) in [
-        ("'', 'e', 't', ''", "key_of_1_to_1024_bytes"),
-        ("repeat('k', 1025), 'e', 't', ''", "key_of_1_to_1024_bytes"),
+    write(&sql, "a1").await;
+    for (change, limit) in [
+        ("key = ''", "key_of_1_to_1024_bytes"),
+        ("key = repeat('k', 1025)", "key_of_1_to_1024_bytes"),
+        ("effect = repeat('e', 2049)", "effect_of_1_to_2048_bytes"),
+        ("type = ''", "type_of_1_to_1024_bytes"),
         (
-            "'k', repeat('e', 2049), 't', ''",
-            "effect_of_1_to_2048_bytes",
+            "content_type = repeat('c', 1025)",
+            "content_type_of_at_most_1024",
         ),
-        ("'k', 'e', '', ''", "type_of_1_to_1024_bytes"),
         (
-            "'k', 'e', 't', repeat('b', 1048577)::bytea",
+            "traceparent = repeat('t', 1025)",
+            "traceparent_of_at_most_1024",
+        ),
+        (
+            "body = repeat('b', 1048577)::bytea",
             "body_of_at_most_1_mib",
         ),
     ] {
-        let insert = format!(
-            "INSERT INTO hookgate.outbox (destination, key, effect, type, body) VALUES ('mail', {values})"
-        );
-        let refused = Failure::from(sql.client.batch_execute(&insert).await.unwrap_err());
+        let change = format!("UPDATE hookgate.outbox SET {change}");
+        let refused = Failure::from(sql.client.batch_execute(&change).await.unwrap_err());
         assert!(
             !refused.may_pass() && refused.to_string().contains(limit),
             "{limit}"
