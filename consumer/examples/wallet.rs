@@ -26,6 +26,7 @@ async fn main() -> anyhow::Result<()> {
     let database = DatabaseSettings::from_url(&std::env::var("DATABASE_URL")?)?;
     database.migrate().await?;
     let mut consumer = Consumer::new(&std::env::var("QUEUE_URL")?);
+    consumer.name = "wallets".into();
     consumer.parking = ParkingSettings::Database(database.clone());
     let running = consumer.run_in(database, |event, transaction| {
         Box::pin(credit(event, transaction))

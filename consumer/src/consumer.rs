@@ -251,6 +251,25 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_name_that_is_none_and_a_sequence_without_a_database_are_refused() {
+        let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
+        assert_eq!(consumer.name, "handler", "stored rows have this name");
+        for (name, first_sequence, expected) in [
+            ("*", None, "name: it is no name"),
+            ("a", Some(1), "hint: use `run_in`"),
+        ] {
+            let consumer = Consumer {
+                name: name.into(),
+                first_sequence,
+                ..consumer.clone()
+            };
+            let refused = consumer.run_until(|_| async { Ok(()) }, async {}).await;
+            let said = refused.unwrap_err().to_string();
+            assert!(said.contains(expected), "{said}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_ttl_within_the_horizon_is_refused() {
         let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         let mut database = DatabaseSettings::from_url("postgres://127.0.0.1:1/a").unwrap();

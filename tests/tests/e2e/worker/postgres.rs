@@ -174,8 +174,6 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
         assert_eq!(shop.consumed.deliver_noted(id, "a", numeric).await, 202);
     }
     // The worker stands in for a run of the example that was killed: it has the same name, and the same effect.
-    shop.configure("[destinations.wallets]", "[destinations.handler]");
-    shop.configure("[\"wallets\"]", "[\"handler\"]");
     shop.killed_at("after-effect", 0).await;
     let mut example = tokio::process::Command::new(built("examples/wallet"));
     let queue = shop.consumed.consumer().url;
