@@ -247,7 +247,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .ask(
             r"INSERT INTO hookgate.outbox (destination, key, effect, type, body) VALUES
              ('ledger', 'änn b', 'e 1', 'booked', '\x00ff'), ('ledger', 'änn b', 'e 1', 'booked', ''),
-             ('ledger', 'änn b', 'e2', 'booked', '{}'), ('ledger', 'large', 'e3', 'booked', repeat('b', 1048576)::bytea)",
+             ('ledger', 'änn b', 'e2', 'booked', '{}')",
         )
         .await;
     let mut doomed = shop.relay(&[("FAILPOINTS", "after-effect=return")]).await;
@@ -263,6 +263,10 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .unwrap();
     until("it is killed", || std::future::ready(doomed.has_ended())).await;
     assert_eq!(shop.check().await, "ok\n");
+    // Not before: a refusal ends the failures in a row that open the circuit.
+    let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
+        VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
+    shop.sql.ask(large).await;
     let _relay = shop.relay(&[]).await;
     shop.answers(LEFT, "1").await;
     let error = shop
