@@ -7,8 +7,11 @@ use crate::outcome::Failure;
 use crate::postgres::Database;
 use crate::postgres::session::Session;
 
-/// Two workers that merge one new effect at once would both insert it. So they take turns.
-const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000, pg_advisory_xact_lock(hashtextextended(lower($1), 0))";
+/// Two workers that merge one new effect at once would both insert it. So they take turns: by the name without its
+/// schema, which they may spell differently, and by the whole name, which earlier releases go by.
+const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000,
+    pg_advisory_xact_lock(hashtextextended(lower(substring($1 FROM '[^.]*$')), 0)),
+    pg_advisory_xact_lock(hashtextextended(lower($1), 0))";
 
 /// Merges lines in a transaction that is left open.
 async fn merge<'a>(

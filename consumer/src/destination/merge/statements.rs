@@ -70,6 +70,19 @@ impl Dialect<'_> {
         }
     }
 
+    /// Returns what a line does to the row of its effect.
+    fn repeat(self) -> &'static str {
+        match self {
+            // A commit that wrote nothing would not wait for a synchronous standby, which may lack the row yet.
+            Self::Postgres => {
+                "THEN UPDATE SET last_seen_at = greatest(s.last_seen_at, t.last_seen_at)"
+            }
+            Self::DuckDb | Self::Snowflake(_) | Self::BigQuery(_) => {
+                "AND s.last_seen_at > t.last_seen_at THEN UPDATE SET last_seen_at = s.last_seen_at"
+            }
+        }
+    }
+
     /// Returns the lines as a source of rows, and the statement that makes it, if it needs one.
     fn lines(self, table: &str) -> (String, Option<String>) {
         let text = self.type_of(Kind::Text);
@@ -151,6 +164,7 @@ impl Statements {
             each(&|(name, _)| name.into(), ", "),
             each(&|(name, _)| format!("s.{name}"), ", "),
         );
+        let repeat = dialect.repeat();
         let merge = format!(
             "MERGE INTO {table} AS t
 USING (
@@ -163,7 +177,7 @@ USING (
         FROM {lines}
     ) AS copies WHERE nth = 1
 ) AS s ON t.effect = s.effect
-WHEN MATCHED AND s.last_seen_at > t.last_seen_at THEN UPDATE SET last_seen_at = s.last_seen_at
+WHEN MATCHED {repeat}
 WHEN NOT MATCHED THEN INSERT ({names})
     VALUES ({from})"
         );

@@ -8,7 +8,7 @@ use hookgate_backends::postgres::Sql;
 
 use super::*;
 use crate::event::{Event, sample};
-use crate::postgres::tests::migrated;
+use crate::postgres::tests::{migrated, until};
 
 /// A warehouse of a test's own.
 enum Warehouse {
@@ -93,6 +93,46 @@ async fn an_effect_is_one_row_as_it_came_and_only_its_last_marker_moves() {
             "effect of e'1|ann|acme|orders|e'1|hmac.paid|1700000000|none|a\u{fffd}'ä|6a752590bc25be1ba1e3cf0eb66aa0ee|10|30\n\
              effect of e2|bob|acme|orders|e2|hmac.paid|1700000000|none|none|b561f87202d04959e37588ee05cf5b10|15|15"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_repeat_by_a_slow_clock_writes_too_so_that_its_commit_waits_for_a_standby() {
+    let [warehouse, _] = Warehouse::both().await;
+    let mut rows = Vec::new();
+    for at in [20, 20, 10] {
+        let line = seen(&sample("ann", "e1", 1), at);
+        warehouse.settings().write(&[line]).await.unwrap();
+        let row = "SELECT xmin, extract(epoch FROM last_seen_at)::int FROM events";
+        rows.push(warehouse.ask(row).await);
+    }
+    assert!(rows.iter().all(|row| row.ends_with("|20")), "{rows:?}");
+    assert!(rows[0] != rows[1] && rows[1] != rows[2], "{rows:?}");
+}
+
+#[tokio::test]
+async fn workers_take_turns_however_they_spell_the_table() {
+    let [warehouse, _] = Warehouse::both().await;
+    let Warehouse::Postgres(sql, _) = &warehouse else {
+        unreachable!()
+    };
+    let spelled = MergeSettings {
+        statements: Statements::new(Dialect::Postgres, "public.Events"),
+        ..warehouse.settings()
+    };
+    for lock in ["events", "public.events"] {
+        warehouse
+            .ask(&format!(
+                "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"
+            ))
+            .await;
+        let lines = [seen(&sample("ann", "e1", 1), 10)];
+        let (written, ()) = tokio::join!(spelled.write(&lines), async {
+            let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()";
+            until(sql, waiting, "1").await;
+            warehouse.ask("SELECT pg_advisory_unlock_all()").await;
+        });
+        written.unwrap();
     }
 }
 
