@@ -6,7 +6,7 @@ CARGO_FLAGS := $(if $(CI),--locked)
 # What the demo runs: the plugins of its own sources, and some with signatures that providers published.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo test chaos model fuzz bench lint \
+.PHONY: help setup backends build plugins languages demo shop test chaos model fuzz bench lint \
 	infra-check infra-docs infra-image infra-e2e clean
 
 help: ## List the targets
@@ -36,6 +36,10 @@ demo: build ## Bring real webhooks through gateway and worker to their effect, o
 		sh -c 'for name in $(DEMO); do $(HOOKGATE) plugin build "plugins/$$name" --out $(TARGET)/plugins || exit; done'
 	$(TARGET)/debug/demo $(DEMO)
 
+shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
+	@tests/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
+	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
+
 # The same cases every time; `make model` and `make chaos` look for new ones.
 test: export PROPTEST_RNG_SEED ?= 1
 test: backends plugins ## Run all everyday tests
@@ -43,7 +47,7 @@ test: backends plugins ## Run all everyday tests
 	cargo test $(CARGO_FLAGS) --workspace
 	cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml
 
-chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60
+chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
 	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
 
 bench: backends plugins ## Measure the speed ladder, latency at half of it, and beside a greedy tenant (release build; Markdown, and JSON in target/bench)
@@ -59,6 +63,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder parked $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder postgres $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
+	cargo bench $(CARGO_FLAGS) -p hookgate-freshness --bench cost
 
 model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \
@@ -72,6 +77,7 @@ lint: setup ## Check format, lints, licences, bans and sources
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
 	cargo fmt --all --check --manifest-path tests/fuzz/targets/Cargo.toml
 	cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
+	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --all-targets $(if $(CI),-- -D warnings)
 	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
 	@tests/alike.sh

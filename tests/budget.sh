@@ -17,6 +17,7 @@ while read -r package budget; do
 done <<'BUDGETS'
 hookgate 316
 hookgate-consumer 204
+hookgate-freshness 107
 hookgate-message 25
 BUDGETS
 exit "$is_over"

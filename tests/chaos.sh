@@ -35,6 +35,10 @@ run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --noca
 # Payments that come up to five times, into PostgreSQL, by two workers that are killed at random.
 run CHAOS_PAYMENTS="${CHAOS_PAYMENTS:-10000}" $e2e worker::postgres::kills -- --nocapture
 
+# Reads while their one replica is stuck or frozen.
+run STOPPED_SECONDS="${STOPPED_SECONDS:-180}" \
+    cargo test ${CARGO_FLAGS:-} --workspace --test it replica_leaves_the_pool -- --nocapture
+
 awk -v failed="$failed" '
     $1 == "effects" { effects += $2; missing += $3; twice += $4; disordered += $5; next }
     { deliveries += $1; lost += $2; doubled += $3 }

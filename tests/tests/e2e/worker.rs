@@ -7,6 +7,7 @@ mod parked;
 mod parking;
 mod poison;
 mod postgres;
+mod shop;
 
 use std::path::Path;
 

@@ -1,0 +1,144 @@
+//! What a token costs, beside plain reads and writes of the same run: `cargo bench -p hookgate-freshness`.
+//!
+//! One client, and all servers on this machine. A plain call and its twin with a token take turns, so that a drift hits both alike.
+
+use std::hint::black_box;
+use std::time::Instant;
+
+use deadpool_postgres::tokio_postgres::NoTls;
+use deadpool_postgres::{Manager, Pool};
+use hookgate_backends::postgres::Postgres;
+use hookgate_backends::redis::Redis;
+use hookgate_freshness::{LastWrites, Replicas, Settings, Token};
+
+const TURNS: usize = 5000;
+
+/// The times of each kind, in µs.
+#[derive(Default)]
+struct Times(Vec<(&'static str, Vec<f64>)>);
+
+impl Times {
+    async fn take(
+        &mut self,
+        kind: &'static str,
+        work: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        work.await?;
+        let time = begun.elapsed().as_secs_f64() * 1e6;
+        match self.0.iter_mut().find(|(known, _)| *known == kind) {
+            Some((_, times)) => times.push(time),
+            None => self.0.push((kind, vec![time])),
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::print_stdout, reason = "a program for people")]
+    fn print(self) {
+        println!("| µs | median | p99 |\n|---|---|---|");
+        for (kind, mut times) in self.0 {
+            times.sort_by(f64::total_cmp);
+            let [median, p99] = [50, 99].map(|percent| times[times.len() * percent / 100]);
+            println!("| {kind} | {median:.1} | {p99:.1} |");
+        }
+    }
+}
+
+fn pool(server: &Postgres) -> anyhow::Result<Pool> {
+    Ok(Pool::builder(Manager::new(server.url("postgres").parse()?, NoTls)).build()?)
+}
+
+async fn run(pool: &Pool, statement: &str) -> anyhow::Result<deadpool_postgres::Object> {
+    let client = pool.get().await?;
+    black_box(
+        client
+            .query_one(&client.prepare_cached(statement).await?, &[])
+            .await?,
+    );
+    Ok(client)
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let (read, write) = (
+        "SELECT version FROM users WHERE id = 7",
+        "UPDATE users SET version = version + 1 WHERE id = 7 RETURNING 1",
+    );
+    let (primary, redis) = (Postgres::start("", &[])?, Redis::start(&[])?);
+    let users = "CREATE TABLE users (id int PRIMARY KEY, version int); INSERT INTO users SELECT generate_series(0, 999), 0";
+    primary.connect("postgres").await?.ask(users).await;
+    let standby = primary.standby()?;
+    let replica = pool(&standby)?;
+    let replicas = Replicas::start(
+        pool(&primary)?,
+        [("a", replica.clone())],
+        "a secret of the benchmark",
+        Settings::default(),
+    )
+    .await?;
+    let last_writes = LastWrites::new(
+        redis::Client::open(redis.url())?
+            .get_connection_manager()
+            .await?,
+    );
+    let token = replicas
+        .token(&mut *run(replicas.primary(), write).await?)
+        .await?;
+    last_writes.remember("ann", token).await?;
+    let (cookie, mut times) = (
+        format!("theme=dark; {}={token}", Token::NAME),
+        Times::default(),
+    );
+    let choose = async |token| {
+        let route = replicas.read([token]).await?;
+        anyhow::ensure!(route.server() == "a", "the replica did not take a read");
+        Ok(route.pool())
+    };
+    let in_cookie = || {
+        Token::in_cookies(black_box(cookie.as_bytes()))
+            .next()
+            .unwrap_or(Token::UNKNOWN)
+    };
+    let in_redis = async || last_writes.recall("ann").await.unwrap_or(Token::UNKNOWN);
+
+    for _ in 0..TURNS {
+        times
+            .take("a plain read", async {
+                run(&replica, read).await.map(drop)
+            })
+            .await?;
+        times
+            .take("a read with a cookie's token", async {
+                run(choose(in_cookie()).await?, read).await.map(drop)
+            })
+            .await?;
+        times
+            .take("of that, the choice of a server", async {
+                choose(in_cookie()).await.map(drop)
+            })
+            .await?;
+    }
+    for _ in 0..TURNS {
+        times
+            .take("a read with a token from Redis", async {
+                run(choose(in_redis().await).await?, read).await.map(drop)
+            })
+            .await?;
+    }
+    for _ in 0..TURNS {
+        times
+            .take("a plain write", async {
+                run(replicas.primary(), write).await.map(drop)
+            })
+            .await?;
+        let with_token = async {
+            Ok(replicas
+                .token(&mut *run(replicas.primary(), write).await?)
+                .await
+                .map(drop)?)
+        };
+        times.take("a write and its token", with_token).await?;
+    }
+    times.print();
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! Runs a program beside a primary, a replica that applies each commit 2 seconds late, and Redis: `with-servers PROGRAM`.
+//! The program gets their URLs, and new secrets unless some are set. The servers and their data end with it.
+
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use hookgate_backends::postgres::Postgres;
+use hookgate_backends::redis::Redis;
+use ring::rand::{SystemRandom, generate};
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+
+#[tokio::main]
+#[allow(clippy::print_stderr, reason = "a program for people")]
+async fn main() -> anyhow::Result<ExitCode> {
+    let program = std::env::args()
+        .nth(1)
+        .context("no program\nhint: run `make shop`")?;
+    eprintln!("starting a primary, a replica that is 2 s late, and Redis");
+    // A standby begins with its primary's settings.
+    let primary = Postgres::start("recovery_min_apply_delay = 2s", &[])?;
+    let (replica, redis) = (primary.standby()?, Redis::start(&[])?);
+    let mut command = Command::new(&program);
+    command.env("PRIMARY_URL", primary.url("postgres"));
+    command.env("REPLICA_URL", replica.url("postgres"));
+    command.env("REDIS_URL", redis.url());
+    for name in ["TOKEN_SECRET", "HOOK_SECRET"] {
+        let random: [u8; 32] = generate(&SystemRandom::new())
+            .ok()
+            .context("no random bytes")?
+            .expose();
+        command.env(
+            name,
+            std::env::var(name).unwrap_or_else(|_| data_encoding::HEXLOWER.encode(&random)),
+        );
+    }
+    // Caught, so that the servers are stopped in order and leave no shared memory.
+    let (mut interrupt, mut terminate) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
+    let mut child = command
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("cannot run {program}"))?;
+    tokio::select! {
+        status = child.wait() => Ok(ExitCode::from(u8::from(!status?.success()))),
+        _ = interrupt.recv() => Ok(ExitCode::SUCCESS),
+        _ = terminate.recv() => Ok(ExitCode::SUCCESS),
+    }
+}

@@ -1,0 +1,127 @@
+//! The primary's share of the reads: a token bucket that every read and every second fill a little.
+//!
+//! So in any span the primary takes at most `BURST + primary_share * reads + primary_rate * seconds`. A read that a replica
+//! takes only counts itself, without a lock.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+
+use tokio::time::Instant;
+
+use crate::settings::Settings;
+
+/// The most reads that are saved up.
+const BURST: f64 = 100.0;
+
+#[derive(Debug)]
+pub(crate) struct Budget {
+    share: f64,
+    rate: f64,
+    reads: AtomicU64,
+    bucket: Mutex<Bucket>,
+}
+
+#[derive(Debug)]
+struct Bucket {
+    credit: f64,
+    /// The reads and the time that have been credited.
+    reads: u64,
+    at: Instant,
+}
+
+impl Budget {
+    pub fn new(settings: &Settings, now: Instant) -> Self {
+        Self {
+            share: settings.primary_share,
+            rate: settings.primary_rate.into(),
+            reads: AtomicU64::new(0),
+            bucket: Mutex::new(Bucket {
+                credit: BURST,
+                reads: 0,
+                at: now,
+            }),
+        }
+    }
+
+    /// Counts a read, once its way is decided. Counted before their wait, the reads of a burst would overflow the bucket.
+    pub fn count(&self) {
+        self.reads.fetch_add(1, Relaxed);
+    }
+
+    /// Returns whether the primary takes a read that no replica can.
+    pub fn take(&self, now: Instant) -> bool {
+        self.take_above(0.0, now)
+    }
+
+    /// Returns whether the primary takes a read with a doubtful token. Anybody can make those, so they leave half.
+    pub fn take_spare(&self, now: Instant) -> bool {
+        self.take_above(BURST / 2.0, now)
+    }
+
+    #[allow(clippy::cast_precision_loss, reason = "exact below 2^53 reads")]
+    fn take_above(&self, reserve: f64, now: Instant) -> bool {
+        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+        let reads = self.reads.load(Relaxed);
+        let earned = (reads - bucket.reads) as f64 * self.share
+            + now.duration_since(bucket.at).as_secs_f64() * self.rate;
+        let credit = (bucket.credit + earned).min(BURST);
+        let is_taken = credit >= reserve + 1.0;
+        *bucket = Bucket {
+            credit: credit - f64::from(is_taken),
+            reads,
+            at: now.max(bucket.at),
+        };
+        is_taken
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    /// Returns how many of so many reads the primary takes.
+    fn taken(budget: &Budget, reads: usize, take: impl Fn(&Budget) -> bool) -> usize {
+        let taken = (0..reads).filter(|_| {
+            let is_taken = take(budget);
+            budget.count();
+            is_taken
+        });
+        taken.count()
+    }
+
+    fn budget(primary_share: f64, primary_rate: u32, now: Instant) -> Budget {
+        let settings = Settings {
+            primary_share,
+            primary_rate,
+            ..Settings::default()
+        };
+        Budget::new(&settings, now)
+    }
+
+    #[test]
+    fn the_primary_takes_the_burst_its_share_and_its_rate_and_saves_no_more() {
+        let now = Instant::now();
+        let budget = budget(0.25, 30, now);
+        assert_eq!(taken(&budget, 10_001, |b| b.take(now)), 100 + 2500);
+        let later = now + Duration::from_secs(2);
+        assert_eq!((0..500).filter(|_| budget.take(later)).count(), 60);
+        let next_day = now + Duration::from_hours(24);
+        assert_eq!((0..500).filter(|_| budget.take(next_day)).count(), 100);
+    }
+
+    #[test]
+    fn a_share_of_one_refuses_nobody() {
+        let now = Instant::now();
+        assert_eq!(taken(&budget(1.0, 0, now), 10_000, |b| b.take(now)), 10_000);
+    }
+
+    #[test]
+    fn doubtful_tokens_leave_half_of_the_burst() {
+        let now = Instant::now();
+        let budget = budget(0.0, 0, now);
+        assert_eq!(taken(&budget, 1000, |b| b.take_spare(now)), 50);
+        assert_eq!(taken(&budget, 1000, |b| b.take(now)), 50);
+    }
+}

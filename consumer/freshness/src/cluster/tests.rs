@@ -1,0 +1,110 @@
+//! Which replicas take reads, by answers at chosen times.
+
+use super::*;
+
+const MAX_LAG: Duration = Duration::from_secs(10);
+
+/// A primary that began at LSN 100 of timeline 1, and one replica.
+struct Pair(Cluster, Instant);
+
+fn position(timeline: u32, lsn: u64) -> Position {
+    Position {
+        cluster: 7,
+        timeline,
+        lsn,
+    }
+}
+
+fn written(timeline: u32, lsn: u64) -> Written {
+    Written {
+        position: position(timeline, lsn),
+        sent: lsn,
+        is_uncommitted: false,
+    }
+}
+
+fn silence<T>() -> Result<T, Trouble> {
+    Err(Trouble::Unreachable("silent".into()))
+}
+
+impl Pair {
+    fn new() -> Self {
+        let now = Instant::now();
+        Self(
+            Cluster::new(&["a".into()], MAX_LAG, written(1, 100), now),
+            now,
+        )
+    }
+
+    fn answer<T>(&self, millisecond: u64, found: Result<T, Trouble>) -> Answer<T> {
+        let at = self.1 + Duration::from_millis(millisecond);
+        Answer {
+            found,
+            asked: at,
+            answered: at,
+        }
+    }
+
+    fn primary(&mut self, millisecond: u64, found: Result<Written, Trouble>) {
+        self.0.primary_answered(self.answer(millisecond, found));
+    }
+
+    fn replica(&mut self, millisecond: u64, found: Result<Position, Trouble>) -> Option<Trouble> {
+        self.0.replica_answered(0, self.answer(millisecond, found));
+        let view = self.0.view();
+        assert_eq!(view.pool.is_empty(), view.replicas[0].trouble.is_some());
+        view.replicas[0].trouble.clone()
+    }
+}
+
+#[test]
+fn a_replica_of_unknown_lag_takes_no_reads() {
+    let mut pair = Pair::new();
+    assert_eq!(
+        pair.replica(1, Ok(position(1, 99))),
+        Some(Trouble::CatchingUp)
+    );
+    assert_eq!(pair.replica(2, Ok(position(1, 100))), None);
+    assert!(pair.replica(3, silence()).is_some());
+    pair.primary(4, Ok(written(1, 100)));
+    assert_eq!(
+        pair.replica(5, Ok(position(1, 20))),
+        Some(Trouble::CatchingUp)
+    );
+    assert_eq!(pair.replica(6, Ok(position(1, 100))), None);
+}
+
+#[test]
+fn a_replica_leaves_past_the_bound_and_returns_after_keeping_up_for_a_second() {
+    let (mut pair, lagging) = (Pair::new(), Some(Trouble::Lagging(MAX_LAG)));
+    assert_eq!(pair.replica(60_000, Ok(position(1, 100))), None);
+    pair.primary(60_000, Ok(written(1, 200)));
+    assert_eq!(pair.replica(70_000, Ok(position(1, 199))), None);
+    assert_eq!(pair.replica(70_001, Ok(position(1, 199))), lagging);
+    assert_eq!(pair.replica(71_000, Ok(position(1, 200))), lagging);
+    assert_eq!(pair.replica(71_001, Ok(position(1, 200))), None);
+}
+
+#[test]
+fn a_replica_outlives_its_primary_also_where_it_was_silent_for_a_moment() {
+    let mut pair = Pair::new();
+    assert_eq!(pair.replica(1, Ok(position(1, 100))), None);
+    pair.primary(2, silence());
+    assert_eq!(pair.replica(60_000, Ok(position(1, 100))), None);
+    assert!(pair.replica(60_001, silence()).is_some());
+    pair.primary(60_002, silence());
+    assert_eq!(pair.replica(60_002, Ok(position(1, 100))), None);
+}
+
+#[test]
+fn what_a_failover_has_lost_is_no_lag() {
+    let mut pair = Pair::new();
+    pair.primary(1, Ok(written(1, 900)));
+    pair.primary(2, Ok(written(2, 150)));
+    let old = Trouble::OtherTimeline {
+        replica: 1,
+        primary: 2,
+    };
+    assert_eq!(pair.replica(3, Ok(position(1, 900))), Some(old));
+    assert_eq!(pair.replica(60_000, Ok(position(2, 150))), None);
+}

@@ -1,0 +1,97 @@
+//! Every metric's name and meaning.
+//!
+//! A read adds to a counter that is there already. The servers' gauges are read from the latest view at a scrape.
+
+use std::fmt;
+use std::sync::Arc;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use crate::poll::Board;
+use crate::token::Doubt;
+
+/// The ways of a read, in the order of [`WAYS`].
+#[derive(Clone, Copy)]
+pub(crate) enum Way {
+    Replica,
+    ReplicaAfterWait,
+    Primary,
+    ComeAgain,
+}
+
+const WAYS: [&str; 4] = ["replica", "replica-after-wait", "primary", "come-again"];
+
+/// In the order of [`Doubt`].
+const DOUBTS: [&str; 5] = [
+    "unreadable",
+    "forged",
+    "other-cluster",
+    "future",
+    "unrecalled",
+];
+
+#[derive(Debug, Clone)]
+pub(crate) struct Metrics {
+    board: Arc<Board>,
+    reads: [Counter; WAYS.len()],
+    doubts: [Counter; DOUBTS.len()],
+}
+
+impl Metrics {
+    pub fn new(board: Arc<Board>) -> Self {
+        Self {
+            board,
+            reads: Default::default(),
+            doubts: Default::default(),
+        }
+    }
+
+    pub fn read(&self, way: Way, doubt: Option<Doubt>) {
+        self.reads[way as usize].inc();
+        if let Some(doubt) = doubt {
+            self.doubts[doubt as usize].inc();
+        }
+    }
+}
+
+impl Collector for Metrics {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let (counter, gauge, view) = (
+            MetricType::Counter,
+            MetricType::Gauge,
+            self.board.view.load(),
+        );
+
+        let help = "Reads, by where they were sent.";
+        let mut family =
+            encoder.encode_descriptor("hookgate_freshness_reads", help, None, counter)?;
+        for (way, count) in WAYS.into_iter().zip(&self.reads) {
+            count.encode(family.encode_family(&[("to", way)])?)?;
+        }
+        let help = "Reads with a token that does not say which replicas have its write.";
+        let mut family =
+            encoder.encode_descriptor("hookgate_freshness_doubts", help, None, counter)?;
+        for (doubt, count) in DOUBTS.into_iter().zip(&self.doubts) {
+            count.encode(family.encode_family(&[("reason", doubt)])?)?;
+        }
+        let help = "1 while a server takes reads.";
+        let mut family =
+            encoder.encode_descriptor("hookgate_freshness_in_pool", help, None, gauge)?;
+        for server in [&view.primary].into_iter().chain(&view.replicas) {
+            let is_in = ConstGauge::new(i64::from(server.trouble.is_none()));
+            is_in.encode(family.encode_family(&[("server", &*server.name)])?)?;
+        }
+        let help = "The age of the oldest write that a replica is not known to have.";
+        let mut family =
+            encoder.encode_descriptor("hookgate_freshness_lag_seconds", help, None, gauge)?;
+        for server in &view.replicas {
+            let lag = ConstGauge::new(server.lag.as_secs_f64());
+            lag.encode(family.encode_family(&[("server", &*server.name)])?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,296 @@
+//! The way of a read: which server has the writes that its tokens name, and what happens while none has.
+//!
+//! A read looks at the latest view and asks no server. It takes a lock only to wait, or on its way to the primary.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use prometheus_client::registry::Registry;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::budget::Budget;
+use crate::cluster::{Cluster, PRIMARY, Status, Trouble, View};
+use crate::error::{ComeAgain, StartError, TokenError};
+use crate::metrics::{Metrics, Way};
+use crate::poll::{Board, Poller};
+use crate::pool::Pool;
+use crate::position::{self, Position};
+use crate::settings::Settings;
+use crate::token::{Doubt, Key, Token};
+
+/// A primary and its streaming replicas. Share one in an [`Arc`]; its polls end when it is dropped.
+pub struct Replicas<P> {
+    primary: Arc<P>,
+    /// The replicas' names and pools.
+    pools: Vec<(Arc<str>, Arc<P>)>,
+    key: Key,
+    max_wait: Duration,
+    board: Arc<Board>,
+    budget: Budget,
+    metrics: Metrics,
+    /// Spreads the reads over the replicas.
+    turn: AtomicUsize,
+    _polls: JoinSet<()>,
+}
+
+/// The server for one read. Begin the read's transaction after this is returned: an earlier snapshot lacks the write.
+pub struct Route<'a, P> {
+    pool: &'a P,
+    server: &'a str,
+    doubt: Option<Doubt>,
+}
+
+impl<P: Pool> Replicas<P> {
+    /// Starts to poll the primary and the named replicas. All instances of a service need the same secret, of at least 16
+    /// bytes.
+    ///
+    /// The primary must answer. Then this waits up to `max_lag` for a first replica, unless all have a [`Trouble`] that
+    /// waiting does not cure.
+    pub async fn start(
+        primary: P,
+        replicas: impl IntoIterator<Item = (impl AsRef<str>, P)>,
+        secret: &str,
+        settings: Settings,
+    ) -> Result<Self, StartError> {
+        settings.check()?;
+        let key = Key::new(secret).ok_or(StartError::Secret)?;
+        let named = |(name, pool): (_, P)| (Arc::from(AsRef::<str>::as_ref(&name)), Arc::new(pool));
+        let replicas: Vec<_> = replicas.into_iter().map(named).collect();
+        let names: Vec<_> = replicas.iter().map(|(name, _)| Arc::clone(name)).collect();
+        check_names(&names)?;
+
+        let primary = Arc::new(primary);
+        let mut poller = Poller::new(&primary, &settings);
+        let first = poller.primary().await;
+        let (written, now) = (first.found.map_err(StartError::Primary)?, first.answered);
+        let board = Arc::new(Board::new(Cluster::new(
+            &names,
+            settings.max_lag,
+            written,
+            now,
+        )));
+        let mut polls = JoinSet::new();
+        polls.spawn(poller.follow_primary(Arc::clone(&board)));
+        for (number, (_, pool)) in replicas.iter().enumerate() {
+            polls.spawn(Poller::new(pool, &settings).follow_replica(Arc::clone(&board), number));
+        }
+        let is_coming = |replica: &Status| replica.trouble == Some(Trouble::CatchingUp);
+        let is_settled =
+            |view: &View| !view.pool.is_empty() || !view.replicas.iter().any(is_coming);
+        board
+            .wait(now + settings.max_lag, |view| {
+                is_settled(view).then_some(())
+            })
+            .await;
+        Ok(Self {
+            primary,
+            pools: replicas,
+            key,
+            max_wait: settings.max_wait,
+            budget: Budget::new(&settings, now),
+            metrics: Metrics::new(Arc::clone(&board)),
+            board,
+            turn: AtomicUsize::new(0),
+            _polls: polls,
+        })
+    }
+
+    /// Returns the primary's pool, for writes.
+    pub fn primary(&self) -> &P {
+        &self.primary
+    }
+
+    /// Returns a token for all that the primary has committed so far. Call it after COMMIT, with the connection that wrote.
+    ///
+    /// A token from before the commit lets a replica pass that still shows the old row. On the writing connection that is
+    /// refused; on another one it cannot be noticed.
+    pub async fn token(&self, connection: &mut P::Connection) -> Result<Token, TokenError> {
+        match position::written::<P>(connection)
+            .await
+            .map_err(TokenError::Driver)?
+        {
+            None => Err(TokenError::Replica),
+            Some(written) if written.is_uncommitted => Err(TokenError::Uncommitted),
+            Some(written) => Ok(self.key.sign(written.position)),
+        }
+    }
+
+    /// Chooses a server that has the writes of all these tokens. Without a token, any replica within `max_lag` will do.
+    ///
+    /// A token that raises a [`Doubt`] sends the read to the primary. If the primary has no share to spare, a replica takes
+    /// the read all the same.
+    ///
+    /// # Cancel safety
+    ///
+    /// A read that is dropped while it waits leaves nothing behind.
+    pub async fn read(
+        &self,
+        tokens: impl IntoIterator<Item = Token>,
+    ) -> Result<Route<'_, P>, ComeAgain> {
+        let (write, mut doubt) = self.latest(tokens);
+        let mut way = Way::Replica;
+        if doubt.is_some() && self.primary_takes(Budget::take_spare) {
+            return Ok(self.route(None, Way::Primary, doubt));
+        }
+        let mut replica = self.replica_with(write, &self.board.view.load());
+        if let (None, Some(write)) = (replica, write) {
+            way = Way::ReplicaAfterWait;
+            match self.wait_for(write).await {
+                Waited::Replica(number) => replica = Some(number),
+                Waited::InVain => {}
+                Waited::ForFuture => {
+                    doubt = Some(Doubt::Future);
+                    if self.primary_takes(Budget::take_spare) {
+                        return Ok(self.route(None, Way::Primary, doubt));
+                    }
+                    replica = self.replica_with(None, &self.board.view.load());
+                }
+            }
+        }
+        if replica.is_some() {
+            return Ok(self.route(replica, way, doubt));
+        }
+        if self.primary_takes(Budget::take) {
+            return Ok(self.route(None, Way::Primary, doubt));
+        }
+        self.count(Way::ComeAgain, doubt);
+        let retry_after = Duration::from_secs(1);
+        Err(ComeAgain { retry_after })
+    }
+
+    /// Returns what is known of the primary, and then of each replica.
+    pub fn status(&self) -> Vec<Status> {
+        let view = self.board.view.load();
+        [&view.primary]
+            .into_iter()
+            .chain(&view.replicas)
+            .cloned()
+            .collect()
+    }
+
+    /// Adds the metrics `hookgate_freshness_*` to a registry.
+    pub fn register(&self, registry: &mut Registry) {
+        registry.register_collector(Box::new(self.metrics.clone()));
+    }
+
+    /// Returns the latest write of the tokens that can be trusted, and the doubt about another.
+    fn latest(&self, tokens: impl IntoIterator<Item = Token>) -> (Option<Position>, Option<Doubt>) {
+        let (mut latest, mut doubt) = (None, None);
+        for token in tokens {
+            match self.key.verify(token) {
+                Ok(write) if write.cluster != self.board.view.load().written.cluster => {
+                    doubt = Some(Doubt::OtherCluster);
+                }
+                Ok(write) => latest = latest.max(Some(write)),
+                Err(reason) => doubt = Some(reason),
+            }
+        }
+        (latest, doubt)
+    }
+
+    /// Returns the number of a replica that has a write. Those that have it take turns.
+    fn replica_with(&self, write: Option<Position>, view: &View) -> Option<usize> {
+        let has_it =
+            |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
+        let mut fit = view.pool.iter().filter(has_it);
+        let nth = match fit.clone().count() {
+            0 | 1 => 0,
+            count => self.turn.fetch_add(1, Relaxed) % count,
+        };
+        fit.nth(nth).map(|(number, _)| *number)
+    }
+
+    async fn wait_for(&self, write: Position) -> Waited {
+        let begun = Instant::now();
+        let ended = self.board.wait(begun + self.max_wait, |view| {
+            // Only a poll that began after the token was shown can tell that the write is lost. A later timeline says
+            // rather that the polls have missed a failover.
+            let is_lost = view.asked > begun
+                && write.timeline <= view.written.timeline
+                && write.lsn > view.written.lsn;
+            match self.replica_with(Some(write), view) {
+                Some(number) => Some(Waited::Replica(number)),
+                None if is_lost => Some(Waited::ForFuture),
+                None => view.pool.is_empty().then_some(Waited::InVain),
+            }
+        });
+        ended.await.unwrap_or(Waited::InVain)
+    }
+
+    fn primary_takes(&self, take: fn(&Budget, Instant) -> bool) -> bool {
+        self.board.view.load().primary.trouble.is_none() && take(&self.budget, Instant::now())
+    }
+
+    /// Counts a read, and returns its route to a replica, or without one to the primary.
+    fn route(&self, replica: Option<usize>, way: Way, doubt: Option<Doubt>) -> Route<'_, P> {
+        self.count(way, doubt);
+        let replica = replica.map(|number| &self.pools[number]);
+        let (server, pool) = replica.map_or((PRIMARY, &self.primary), |(name, pool)| (name, pool));
+        Route {
+            pool,
+            server,
+            doubt,
+        }
+    }
+
+    fn count(&self, way: Way, doubt: Option<Doubt>) {
+        self.budget.count();
+        self.metrics.read(way, doubt);
+    }
+}
+
+/// The end of a wait.
+enum Waited {
+    Replica(usize),
+    InVain,
+    ForFuture,
+}
+
+fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    let unfit = names.iter().enumerate().position(|(number, name)| {
+        matches!(&**name, "" | PRIMARY)
+            || !name.chars().all(is_plain)
+            || names[..number].contains(name)
+    });
+    unfit.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
+}
+
+impl<'a, P> Route<'a, P> {
+    /// Returns the server's pool.
+    pub fn pool(&self) -> &'a P {
+        self.pool
+    }
+
+    /// Returns `primary`, or the replica's name.
+    pub fn server(&self) -> &'a str {
+        self.server
+    }
+
+    /// Returns the doubt about one of the read's tokens. With a doubt, a replica may lack the reader's last writes.
+    pub fn doubt(&self) -> Option<Doubt> {
+        self.doubt
+    }
+}
+
+// Pools may show passwords, so neither of the two shows its pools.
+impl<P> fmt::Debug for Replicas<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let view = self.board.view.load();
+        f.debug_struct("Replicas")
+            .field("view", &**view)
+            .finish_non_exhaustive()
+    }
+}
+
+impl<P> fmt::Debug for Route<'_, P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Route")
+            .field("server", &self.server)
+            .field("doubt", &self.doubt)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,102 @@
+//! The bounds of waiting, of lag, and of the primary's load.
+//!
+//! They are checked once, at the start, so that no arithmetic on them can overflow later.
+
+use std::time::Duration;
+
+use crate::error::StartError;
+
+/// The bounds of [`Replicas`](crate::Replicas). Change fields of [`Settings::default`].
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The time between two questions to a server. Default 100 ms; 1 ms to 10 s.
+    pub poll_interval: Duration,
+    /// The time after which a server that has not answered takes no reads. Default 1 s; 1 ms to 10 s.
+    pub poll_timeout: Duration,
+    /// The longest that a read waits for a replica. Default 200 ms; at most 1 minute.
+    pub max_wait: Duration,
+    /// The lag past which a replica takes no reads. Default 10 s; 1 ms to 4 minutes, so that every replica that takes reads
+    /// has a write before its token [expires](crate::Token::LIFETIME).
+    pub max_lag: Duration,
+    /// The share of all reads that the primary takes at most. Default 0.1; 0 to 1.
+    pub primary_share: f64,
+    /// The reads a second that the primary takes beyond its share, so that a quiet service refuses nobody. Default 100.
+    pub primary_rate: u32,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            poll_interval: Duration::from_millis(100),
+            poll_timeout: Duration::from_secs(1),
+            max_wait: Duration::from_millis(200),
+            max_lag: Duration::from_secs(10),
+            primary_share: 0.1,
+            primary_rate: 100,
+        }
+    }
+}
+
+impl Settings {
+    pub(crate) fn check(&self) -> Result<(), StartError> {
+        let (millisecond, seconds) = (Duration::from_millis(1), Duration::from_secs);
+        within(
+            "poll_interval",
+            self.poll_interval,
+            millisecond,
+            seconds(10),
+        )?;
+        within("poll_timeout", self.poll_timeout, millisecond, seconds(10))?;
+        within("max_wait", self.max_wait, Duration::ZERO, seconds(60))?;
+        within("max_lag", self.max_lag, millisecond, seconds(240))?;
+        within("primary_share", self.primary_share, 0.0, 1.0)
+    }
+}
+
+fn within<T: PartialOrd + Copy + std::fmt::Debug>(
+    name: &'static str,
+    value: T,
+    least: T,
+    most: T,
+) -> Result<(), StartError> {
+    match (least..=most).contains(&value) {
+        true => Ok(()),
+        false => Err(StartError::Setting {
+            name,
+            value: format!("{value:?}"),
+            range: format!("{least:?} to {most:?}"),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_out_of_its_range_is_refused_with_the_range() {
+        let refusal = |change: fn(&mut Settings)| {
+            let mut settings = Settings::default();
+            change(&mut settings);
+            settings.check().unwrap_err().to_string()
+        };
+        let refusals = [
+            refusal(|settings| settings.poll_interval = Duration::ZERO),
+            refusal(|settings| settings.poll_timeout = Duration::from_secs(11)),
+            refusal(|settings| settings.max_wait = Duration::from_secs(200)),
+            refusal(|settings| settings.max_lag = Duration::from_secs(241)),
+            refusal(|settings| settings.primary_share = 10.0),
+            refusal(|settings| settings.primary_share = f64::NAN),
+        ];
+        let expected = [
+            "`poll_interval` is 0ns\nhint: choose from 1ms to 10s",
+            "`poll_timeout` is 11s\nhint: choose from 1ms to 10s",
+            "`max_wait` is 200s\nhint: choose from 0ns to 60s",
+            "`max_lag` is 241s\nhint: choose from 1ms to 240s",
+            "`primary_share` is 10.0\nhint: choose from 0.0 to 1.0",
+            "`primary_share` is NaN\nhint: choose from 0.0 to 1.0",
+        ];
+        assert_eq!(refusals, expected);
+    }
+}

@@ -1,0 +1,231 @@
+//! A write's position as text for a cookie or a header: `1.CLUSTER.TIMELINE.LSN.TAG`, in hex digits of fixed width.
+//!
+//! The tag is an HMAC-SHA256 of the three numbers. Reading a token never fails: whatever a client sends becomes a token,
+//! and one that cannot be trusted becomes a [`Doubt`] when it is used.
+
+use std::fmt;
+use std::time::Duration;
+
+use data_encoding::HEXLOWER_PERMISSIVE as HEX;
+use ring::hmac;
+
+use crate::position::Position;
+
+/// Keeps a tag from fitting anything else that the service signs with the same secret.
+const PURPOSE: &[u8] = b"hookgate-freshness 1";
+
+/// The proof of a write, which a later read shows in order to see that write. Its `Display` is the text for a header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Token(Result<Signed, Doubt>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Signed {
+    position: Position,
+    tag: [u8; 32],
+}
+
+/// The reason why a token does not say which replicas have its write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Doubt {
+    /// The text is cut, or is no token.
+    Unreadable,
+    /// The token was changed, or made with another secret.
+    Forged,
+    /// The token is of another cluster.
+    OtherCluster,
+    /// The primary has not written that far: the write was lost in a failover or a restore.
+    Future,
+    /// Redis did not tell the user's last write.
+    Unrecalled,
+}
+
+impl Token {
+    /// The name of the cookie, and a fitting one for a header.
+    pub const NAME: &str = "hookgate-freshness";
+
+    /// The time for which cookie and Redis keep a token.
+    pub const LIFETIME: Duration = Duration::from_mins(5);
+
+    /// The token for a write whose position could not be had. It is [unreadable](Doubt::Unreadable), so its reads go to the
+    /// primary.
+    pub const UNKNOWN: Self = Self(Err(Doubt::Unreadable));
+
+    /// Reads a token's text. Blanks, quotes and letter case do not matter.
+    pub fn parse(text: impl AsRef<[u8]>) -> Self {
+        let text = text.as_ref().trim_ascii();
+        let unquoted = text.strip_prefix(b"\"").and_then(|t| t.strip_suffix(b"\""));
+        Self(Signed::parse(unquoted.unwrap_or(text)).ok_or(Doubt::Unreadable))
+    }
+
+    /// Returns the tokens in the value of a `Cookie` header.
+    pub fn in_cookies(header: &[u8]) -> impl Iterator<Item = Self> + use<'_> {
+        header.split(|byte| *byte == b';').filter_map(|cookie| {
+            let rest = cookie.trim_ascii().strip_prefix(Self::NAME.as_bytes())?;
+            rest.trim_ascii().strip_prefix(b"=").map(Self::parse)
+        })
+    }
+
+    /// Returns the value of a `Set-Cookie` header. Browsers take it by HTTPS, and most from their own machine too.
+    pub fn cookie(&self) -> String {
+        self.insecure_cookie() + "; Secure"
+    }
+
+    /// Returns the value of a `Set-Cookie` header for a site without HTTPS.
+    pub fn insecure_cookie(&self) -> String {
+        let (name, seconds) = (Self::NAME, Self::LIFETIME.as_secs());
+        format!("{name}={self}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Lax")
+    }
+
+    #[cfg(feature = "redis")]
+    pub(crate) fn unrecalled() -> Self {
+        Self(Err(Doubt::Unrecalled))
+    }
+}
+
+impl fmt::Display for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Ok(Signed { position, tag }) = &self.0 else {
+            return f.write_str("unknown");
+        };
+        let (cluster, timeline, lsn) = (position.cluster, position.timeline, position.lsn);
+        let tag = HEX.encode(tag);
+        write!(f, "1.{cluster:016x}.{timeline:08x}.{lsn:016x}.{tag}")
+    }
+}
+
+impl Signed {
+    fn parse(text: &[u8]) -> Option<Self> {
+        let mut parts = text.strip_prefix(b"1.")?.splitn(4, |byte| *byte == b'.');
+        let position = Position {
+            cluster: u64::from_be_bytes(unhex(parts.next()?)?),
+            timeline: u32::from_be_bytes(unhex(parts.next()?)?),
+            lsn: u64::from_be_bytes(unhex(parts.next()?)?),
+        };
+        let tag = unhex(parts.next()?)?;
+        Some(Self { position, tag })
+    }
+}
+
+fn unhex<const N: usize>(digits: &[u8]) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    (digits.len() == 2 * N && HEX.decode_mut(digits, &mut bytes).is_ok()).then_some(bytes)
+}
+
+/// The key that signs and verifies tokens.
+pub(crate) struct Key(hmac::Key);
+
+impl Key {
+    /// The shortest secret, in bytes.
+    pub const MIN_SECRET: usize = 16;
+
+    /// Derives the key. Returns `None` if the secret is too short without the blanks and byte order mark of its file.
+    pub fn new(secret: &str) -> Option<Self> {
+        let secret = secret.trim_start_matches('\u{feff}').trim().as_bytes();
+        let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), PURPOSE);
+        let key = hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref());
+        (secret.len() >= Self::MIN_SECRET).then_some(Self(key))
+    }
+
+    pub fn sign(&self, position: Position) -> Token {
+        let mut tag = [0; 32];
+        tag.copy_from_slice(hmac::sign(&self.0, &signed_bytes(position)).as_ref());
+        Token(Ok(Signed { position, tag }))
+    }
+
+    pub fn verify(&self, token: Token) -> Result<Position, Doubt> {
+        let Signed { position, tag } = token.0?;
+        hmac::verify(&self.0, &signed_bytes(position), &tag).map_err(|_| Doubt::Forged)?;
+        Ok(position)
+    }
+}
+
+fn signed_bytes(position: Position) -> [u8; 20] {
+    let mut bytes = [0; 20];
+    bytes[..8].copy_from_slice(&position.cluster.to_be_bytes());
+    bytes[8..12].copy_from_slice(&position.timeline.to_be_bytes());
+    bytes[12..].copy_from_slice(&position.lsn.to_be_bytes());
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const SECRET: &str = "a secret of the tests";
+    const POSITION: Position = Position {
+        cluster: 0x6a00_0000_0000_0007,
+        timeline: 2,
+        lsn: 0x1_016b_3748,
+    };
+    /// The tag was computed by Python's `hmac`. Tokens outlive a deployment, so this text stays valid.
+    const TEXT: &str = "1.6a00000000000007.00000002.00000001016b3748.31d63118eb1657c70477f9de86180f6977b983b5def5b7b469efe88d7ace404e";
+
+    fn verified(token: Token) -> Result<Position, Doubt> {
+        Key::new(SECRET).unwrap().verify(token)
+    }
+
+    #[test]
+    fn the_text_is_the_same_however_the_secret_was_saved() {
+        for secret in [SECRET, &format!("\u{feff}{SECRET}\r\n")] {
+            assert_eq!(Key::new(secret).unwrap().sign(POSITION).to_string(), TEXT);
+        }
+        assert!(Key::new(" fifteen bytes..\n").is_none());
+    }
+
+    #[test]
+    fn blanks_quotes_and_capitals_do_not_matter() {
+        for text in [
+            format!(" {TEXT}\r\n"),
+            format!("\"{TEXT}\""),
+            TEXT.to_uppercase(),
+        ] {
+            assert_eq!(verified(Token::parse(&text)), Ok(POSITION), "{text}");
+        }
+    }
+
+    #[test]
+    fn no_cut_and_no_changed_digit_passes() {
+        for (at, digit) in TEXT.char_indices() {
+            assert_eq!(verified(Token::parse(&TEXT[..at])), Err(Doubt::Unreadable));
+            let other = if digit == '0' { '1' } else { '0' };
+            let changed = format!("{}{other}{}", &TEXT[..at], &TEXT[at + 1..]);
+            let doubt = match at == 0 || digit == '.' {
+                true => Doubt::Unreadable,
+                false => Doubt::Forged,
+            };
+            assert_eq!(verified(Token::parse(&changed)), Err(doubt), "{changed}");
+        }
+    }
+
+    #[test]
+    fn the_cookie_is_found_among_others_of_any_bytes() {
+        let token = Token::parse(TEXT);
+        let attributes = "Max-Age=300; Path=/; HttpOnly; SameSite=Lax; Secure";
+        assert_eq!(
+            token.cookie(),
+            format!("hookgate-freshness={TEXT}; {attributes}")
+        );
+        let ours =
+            format!("hookgate-freshness-2=x;hookgate-freshness = {TEXT} ; x-hookgate-freshness=y");
+        let header = [b"name=Zo\xeb; ", ours.as_bytes()].concat();
+        assert_eq!(Token::in_cookies(&header).collect::<Vec<_>>(), [token]);
+    }
+
+    proptest! {
+        #[test]
+        fn every_position_comes_back(cluster: u64, timeline: u32, lsn: u64) {
+            let position = Position { cluster, timeline, lsn };
+            let text = Key::new(SECRET).unwrap().sign(position).to_string();
+            prop_assert_eq!(verified(Token::parse(text)), Ok(position));
+        }
+
+        #[test]
+        fn nothing_of_a_text_that_is_no_token_is_written_back(at in 0..TEXT.len(), rest: Vec<u8>) {
+            let text = [&TEXT.as_bytes()[..at], b"\r\n<", &rest].concat();
+            prop_assert_eq!(Token::parse(text).to_string(), "unknown");
+        }
+    }
+}

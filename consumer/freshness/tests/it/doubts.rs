@@ -1,0 +1,75 @@
+//! Tokens that cannot be trusted: the primary, and never a refusal.
+
+use hookgate_freshness::{Doubt, Replicas, Token};
+
+use crate::world::*;
+
+#[tokio::test]
+async fn a_token_that_is_cut_forged_or_of_another_cluster_reads_the_primary() {
+    let ((primary, replica), stranger) = (pair("").await, primary("").await);
+    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let (_, old) = service.write(1).await;
+    pause(&replica).await;
+    let (old, new) = (old.to_string(), service.write(7).await.1.to_string());
+    let ((position, _), (_, tag)) = (old.rsplit_once('.').unwrap(), new.rsplit_once('.').unwrap());
+
+    let other = Replicas::start(
+        pool(&primary),
+        Vec::<(&str, _)>::new(),
+        "another service's secret",
+        settings(|_| {}),
+    );
+    let other = other.await.unwrap();
+    let signed_by_other = other
+        .token(&mut other.primary().get().await.unwrap())
+        .await
+        .unwrap();
+    let (_, foreign) = Service::of(&stranger, &[], settings(|_| {}))
+        .await
+        .write(7)
+        .await;
+
+    for (token, doubt) in [
+        (Token::parse(&new[..new.len() - 1]), Doubt::Unreadable),
+        (Token::parse(""), Doubt::Unreadable),
+        (Token::parse(new.repeat(10_000)), Doubt::Unreadable),
+        (Token::parse(Token::UNKNOWN.to_string()), Doubt::Unreadable),
+        (Token::parse(format!("{position}.{tag}")), Doubt::Forged),
+        (signed_by_other, Doubt::Forged),
+        (foreign, Doubt::OtherCluster),
+    ] {
+        assert_eq!(
+            service.read(7, &[token]).await,
+            Ok((1, "primary", Some(doubt)))
+        );
+    }
+    let reasons = [
+        "unreadable",
+        "forged",
+        "other-cluster",
+        "future",
+        "unrecalled",
+    ];
+    let counts =
+        reasons.map(|reason| service.count(&format!("doubts_total{{reason=\"{reason}\"}}")));
+    assert_eq!(counts, [4, 2, 1, 0, 0]);
+}
+
+#[tokio::test]
+async fn a_flood_of_bad_tokens_is_not_refused_and_leaves_the_primary_to_the_writers() {
+    let (primary, replica) = pair("").await;
+    let none_earned = settings(|s| (s.primary_share, s.primary_rate) = (0.0, 0));
+    let service = Service::of(&primary, &[&replica], none_earned).await;
+    pause(&replica).await;
+    let mut at_primary = 0;
+    for _ in 0..10_000 {
+        let route = service.0.read([Token::parse("garbage")]).await.unwrap();
+        at_primary += usize::from(route.server() == "primary");
+    }
+    assert_eq!(at_primary, 50);
+    let (_, token) = service.write(7).await;
+    assert_eq!(service.read(7, &[token]).await, Ok((1, "primary", None)));
+    // A bad token does not undo a good one beside it.
+    let both = service.read(7, &[token, Token::UNKNOWN]).await;
+    assert_eq!(both, Ok((1, "primary", Some(Doubt::Unreadable))));
+}

@@ -1,0 +1,110 @@
+//! A user's last write in Redis.
+
+use std::time::Duration;
+
+use hookgate_backends::redis::Redis;
+use hookgate_freshness::{Doubt, LastWrites, Token};
+use redis::aio::ConnectionManager;
+use rustix::process::Signal;
+
+use crate::world::*;
+
+async fn last_writes(redis: &Redis) -> LastWrites<ConnectionManager> {
+    let client = redis::Client::open(redis.url()).expect("a URL");
+    let config = redis::aio::ConnectionManagerConfig::new()
+        .set_response_timeout(None)
+        .set_connection_timeout(None);
+    let mut last_writes = LastWrites::new(
+        ConnectionManager::new_with_config(client, config)
+            .await
+            .expect("a connection"),
+    );
+    last_writes.timeout = DEADLINE;
+    last_writes
+}
+
+#[tokio::test]
+async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_primary() {
+    let ((primary, replica), redis) = (pair("").await, Redis::start(&[]).unwrap());
+    let (service, mut last_writes) = (
+        Service::of(&primary, &[&replica], settings(|_| {})).await,
+        last_writes(&redis).await,
+    );
+    pause(&replica).await;
+    last_writes
+        .remember("ann", service.write(7).await.1)
+        .await
+        .unwrap();
+    let ttl: u32 = redis
+        .tell(&["TTL", "last_write:ann"])
+        .unwrap()
+        .parse()
+        .unwrap();
+    assert!((240..=300).contains(&ttl), "{ttl}");
+    assert_eq!(last_writes.recall("bob").await, None);
+    let token = last_writes.recall("ann").await.unwrap();
+    assert_eq!(service.read(7, &[token]).await, Ok((1, "primary", None)));
+
+    redis.signal(Signal::STOP).unwrap();
+    last_writes.timeout = Duration::from_millis(100);
+    let refusal = last_writes
+        .remember("ann", token)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(refusal.contains("Redis was silent for 100ms"), "{refusal}");
+    let unrecalled = last_writes.recall("ann").await.unwrap();
+    assert_eq!(
+        service.read(7, &[unrecalled]).await,
+        Ok((1, "primary", Some(Doubt::Unrecalled)))
+    );
+    assert_eq!(service.count("doubts_total{reason=\"unrecalled\"}"), 1);
+
+    redis.signal(Signal::CONT).unwrap();
+    until("Redis is heard again", async || {
+        last_writes.recall("ann").await == Some(token)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn of_two_tokens_the_later_stays_in_either_order_and_any_other_text_gives_way() {
+    let redis = Redis::start(&[]).unwrap();
+    let last_writes = last_writes(&redis).await;
+    let token = |cluster: u64, timeline: u32, lsn: u64| {
+        Token::parse(format!(
+            "1.{cluster:016x}.{timeline:08x}.{lsn:016x}.{:064}",
+            0
+        ))
+    };
+    let kept = async |first: Token, second: Token| {
+        redis.tell(&["FLUSHALL"]).unwrap();
+        last_writes.remember("ann", first).await.unwrap();
+        last_writes.remember("ann", second).await.unwrap();
+        last_writes.recall("ann").await.unwrap()
+    };
+    for (earlier, later) in [
+        (token(7, 1, 0x9), token(7, 1, 0xa)),
+        (token(7, 1, 0xffff_ffff), token(7, 1, 1 << 32)),
+        (token(7, 1, u64::MAX - 1), token(7, 1, u64::MAX)),
+        (token(7, 1, u64::MAX), token(7, 2, 0)),
+    ] {
+        assert_eq!(
+            [kept(earlier, later).await, kept(later, earlier).await],
+            [later; 2]
+        );
+    }
+    let small = token(7, 1, 1);
+    assert_eq!(kept(token(8, 9, 9), small).await, small);
+    assert_eq!(kept(Token::UNKNOWN, small).await, small);
+    assert_eq!(kept(small, Token::UNKNOWN).await, Token::UNKNOWN);
+    redis
+        .tell(&[
+            "SET",
+            "last_write:ann",
+            &small.to_string().replace("00000001", "zzzzzzzz"),
+        ])
+        .unwrap();
+    last_writes.remember("ann", small).await.unwrap();
+    assert_eq!(last_writes.recall("ann").await, Some(small));
+}

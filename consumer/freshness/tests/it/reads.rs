@@ -1,0 +1,260 @@
+//! A read after a write, while all servers are well.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use hookgate_freshness::{DriverError, Pool, Replicas, Token};
+
+use crate::world::*;
+
+#[tokio::test]
+async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_after_it_the_new() {
+    // No commit reaches this replica's readers within the test, so nothing else may commit.
+    let (primary, replica) = pair("recovery_min_apply_delay = 1h\nautovacuum = off").await;
+    let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    let replicas = &hasty.0;
+    let (mut writer, mut other) = (
+        replicas.primary().get().await.unwrap(),
+        replicas.primary().get().await.unwrap(),
+    );
+
+    writer
+        .batch_execute("BEGIN; UPDATE users SET version = 1 WHERE id = 7")
+        .await
+        .unwrap();
+    let refusal = replicas.token(&mut writer).await.unwrap_err().to_string();
+    assert_eq!(
+        refusal,
+        "a token from inside a transaction precedes its commit\nhint: take the token after COMMIT"
+    );
+    let early = replicas.token(&mut other).await.unwrap();
+    writer.batch_execute("COMMIT").await.unwrap();
+    let right = replicas.token(&mut writer).await.unwrap();
+
+    assert_eq!(patient.read(7, &[early]).await, Ok((0, "a", None)));
+    until(
+        "both have seen the replica reach the early token",
+        async || hasty.read(7, &[early]).await == Ok((0, "a", None)),
+    )
+    .await;
+    for tokens in [&[right][..], &[early, right], &[right, early]] {
+        assert_eq!(hasty.read(7, tokens).await, Ok((1, "primary", None)));
+    }
+    let refusal = replicas
+        .token(&mut pool(&replica).get().await.unwrap())
+        .await
+        .unwrap_err();
+    assert!(
+        refusal
+            .to_string()
+            .starts_with("a replica gives no token\nhint:"),
+        "{refusal}"
+    );
+}
+
+#[tokio::test]
+async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_primary() {
+    let (primary, replica) = pair("").await;
+    let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    pause(&replica).await;
+    let (_, token) = hasty.write(7).await;
+    assert_eq!(hasty.read(7, &[]).await, Ok((0, "a", None)));
+
+    let (tokens, begun) = ([token], Instant::now());
+    let (waited, ()) = tokio::join!(patient.read(7, &tokens), async {
+        assert_eq!(hasty.read(7, &tokens).await, Ok((1, "primary", None)));
+        assert!((200..10_000).contains(&begun.elapsed().as_millis()));
+        ask(&replica, RESUME).await;
+    });
+    assert_eq!(waited, Ok((1, "a", None)));
+    assert_eq!(patient.read(7, &tokens).await, Ok((1, "a", None)));
+    let count = |service: &Service, to| service.count(&format!("reads_total{{to=\"{to}\"}}"));
+    let ways = ["replica", "replica-after-wait", "primary", "come-again"];
+    assert_eq!(ways.map(|to| count(&hasty, to)), [1, 0, 1, 0]);
+    assert_eq!(ways.map(|to| count(&patient, to)), [1, 1, 0, 0]);
+}
+
+/// Has 400 users read 25 times each, with a token and straight from the replica, and write before every nth read. Returns the
+/// stale reads with a token, the stale naive ones, and the reads that the primary took.
+async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
+    let (primary, replica) = pair(replica_settings).await;
+    let (service, naive) = (
+        Service::of(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await,
+        pool(&replica),
+    );
+    let user = async |user| {
+        let (mut counts, mut written, mut token) = ([0; 3], 0, Token::UNKNOWN);
+        for read in 0..25 {
+            if read % write_every == 0 {
+                (written, token) = service.write(user).await;
+            }
+            let tokens = [Token::parse(token.to_string())];
+            let (plain, seen) = tokio::join!(version(&naive, user), service.read(user, &tokens));
+            let (seen, server, doubt) = seen.expect("a server");
+            assert_eq!(doubt, None);
+            for (count, is) in
+                counts
+                    .iter_mut()
+                    .zip([seen < written, plain < written, server == "primary"])
+            {
+                *count += usize::from(is);
+            }
+        }
+        counts
+    };
+    let users = join_all((0..400).map(user)).await;
+    [0, 1, 2].map(|nth| users.iter().map(|counts| counts[nth]).sum())
+}
+
+#[tokio::test]
+async fn of_ten_thousand_reads_from_a_late_replica_only_the_naive_are_stale() {
+    let [stale, naive, at_primary] = ten_thousand_reads(LATE, 25).await;
+    println!(
+        "2 s late: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
+    );
+    assert_eq!(stale, 0);
+    assert!(naive > 0 && (1..10_000).contains(&at_primary));
+}
+
+#[tokio::test]
+async fn of_ten_thousand_reads_that_race_with_the_replay_none_is_stale() {
+    let [stale, naive, at_primary] = ten_thousand_reads("", 2).await;
+    println!(
+        "no delay: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
+    );
+    assert_eq!(stale, 0);
+    assert!(at_primary < 10_000);
+}
+
+#[tokio::test]
+async fn a_commit_that_is_still_in_the_primarys_memory_is_in_its_token() {
+    let (primary, replica) = pair("synchronous_commit = off\nwal_writer_delay = 10s").await;
+    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    for _ in 0..5 {
+        // Lets the replica reach all that is on the primary's disk.
+        let flush = "BEGIN; SET LOCAL synchronous_commit = on; UPDATE users SET version = version + 1 WHERE id = 1; COMMIT";
+        ask(&primary, flush).await;
+        let (written, token) = service.write(7).await;
+        assert_eq!(service.read(7, &[token]).await.unwrap().0, written);
+    }
+}
+
+#[tokio::test]
+async fn a_token_at_the_begin_of_a_page_is_where_the_replica_ends() {
+    let (primary, replica) = pair("autovacuum = off").await;
+    let service = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    let mut client = service.0.primary().get().await.unwrap();
+    // The primary's own records may come in between, and then move the replica on.
+    until(
+        "token and replica are at the begin of a WAL file",
+        async || {
+            service.write(7).await;
+            client
+                .batch_execute("SELECT pg_switch_wal()")
+                .await
+                .unwrap();
+            let token = service.0.token(&mut client).await.unwrap();
+            assert_eq!(service.read(7, &[token]).await.unwrap().1, "a");
+            ask(&replica, "SELECT (pg_last_wal_replay_lsn() - '0/0') % 8192").await == "0"
+        },
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_through_a_pooler() {
+    let primary = primary("").await;
+    ask(
+        &primary,
+        "CREATE ROLE plain LOGIN; GRANT SELECT ON users TO plain",
+    )
+    .await;
+    let (a, b) = (standby(&primary).await, standby(&primary).await);
+    let pooler = primary.pooler().unwrap();
+    let plain =
+        [&a, &b].map(|replica| pool_at(&replica.url("postgres").replace("postgres@", "plain@")));
+    let service = Service::start(pool(&pooler), plain, settings(|s| s.max_wait = DEADLINE)).await;
+    service.finds(&[None, None, None]).await;
+    let servers = async |tokens: &[Token]| {
+        let mut servers = String::new();
+        for _ in 0..4 {
+            servers += service.read(7, tokens).await.unwrap().1;
+        }
+        servers
+    };
+    assert_eq!(servers(&[]).await, "abab");
+    pause(&a).await;
+    let mut client = service.0.primary().get().await.unwrap();
+    client
+        .batch_execute("UPDATE users SET version = 1")
+        .await
+        .unwrap();
+    assert_eq!(
+        servers(&[service.0.token(&mut client).await.unwrap()]).await,
+        "bbbb"
+    );
+}
+
+/// Another driver's pool, which counts its statements.
+struct Counted(deadpool_postgres::Pool);
+
+static ASKED: AtomicUsize = AtomicUsize::new(0);
+
+impl Pool for Counted {
+    type Connection = deadpool_postgres::Object;
+
+    async fn connect(&self) -> Result<Self::Connection, DriverError> {
+        Ok(self.0.get().await?)
+    }
+
+    async fn ask(
+        connection: &mut Self::Connection,
+        statement: &'static str,
+    ) -> Result<String, DriverError> {
+        ASKED.fetch_add(1, Relaxed);
+        Ok(connection.query_one(statement, &[]).await?.try_get(0)?)
+    }
+}
+
+#[tokio::test]
+async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
+    let (primary, replica) = pair("").await;
+    let (begun, polled) = (Instant::now(), pool(&replica));
+    let pools = [("a", Counted(polled.clone()))];
+    let replicas = Replicas::start(
+        Counted(pool(&primary)),
+        pools,
+        SECRET,
+        settings(|s| s.max_wait = DEADLINE),
+    );
+    let replicas = replicas.await.unwrap();
+    ask(&primary, "UPDATE users SET version = 1").await;
+    let token = replicas
+        .token(&mut replicas.primary().connect().await.unwrap())
+        .await
+        .unwrap();
+    for _ in 0..10_000 {
+        assert_eq!(replicas.read([token]).await.unwrap().server(), "a");
+    }
+    let polls = 2 * (1 + begun.elapsed().as_millis() / Duration::from_millis(100).as_millis());
+    assert!(ASKED.load(Relaxed) as u128 <= polls + 1, "{ASKED:?}");
+
+    assert_eq!(polled.status().available, 0);
+    drop(replicas);
+    until("the poll's connection is back", async || {
+        polled.status().available == 1
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_busy_pool_is_not_taken_for_a_silent_server() {
+    let (primary, replica) = pair("").await;
+    let busy = pool(&replica);
+    let _all = join_all((0..busy.status().max_size).map(|_| busy.get())).await;
+    let service = Service::start(pool(&primary), [busy.clone()], settings(|_| {})).await;
+    service.finds(&[None, None]).await;
+}

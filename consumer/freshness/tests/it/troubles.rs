@@ -1,0 +1,358 @@
+//! Servers that are stuck, gone, misnamed or failed over: each is told, and the primary's load stays bounded.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use hookgate_backends::postgres::Postgres;
+use hookgate_freshness::{Doubt, Replicas, Settings, Trouble};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::world::*;
+
+/// Has 50 users write once a second and read all the time, for `STOPPED_SECONDS` and at least 3,000 reads. No replica takes
+/// them, and none may be stale.
+#[allow(clippy::print_stdout, reason = "the figure of `make chaos`")]
+async fn expect_the_primarys_share(what: &str, service: &Service) {
+    let seconds = std::env::var("STOPPED_SECONDS")
+        .map_or(2, |text| text.parse().expect("STOPPED_SECONDS is a number"));
+    let begun = Instant::now();
+    let user = async |user| {
+        let (mut reads, mut taken) = (0_u32, 0_u32);
+        while reads < 60 || begun.elapsed().as_secs() < seconds {
+            let (written, token) = service.write(user).await;
+            for _ in 0..50 {
+                reads += 1;
+                match service.read(user, &[token]).await {
+                    Ok(seen) => {
+                        assert_eq!(seen, (written, "primary", None));
+                        taken += 1;
+                    }
+                    Err(refusal) => assert_eq!(
+                        refusal.to_string(),
+                        "no server can take this read now\nhint: come again in 1s"
+                    ),
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        [reads, taken]
+    };
+    let users = join_all((0..50).map(user)).await;
+    let [reads, taken] =
+        [0, 1].map(|nth| f64::from(users.iter().map(|counts| counts[nth]).sum::<u32>()));
+    let (seconds, defaults) = (begun.elapsed().as_secs_f64(), Settings::default());
+    let bound = 100.0 + defaults.primary_share * reads + f64::from(defaults.primary_rate) * seconds;
+    println!(
+        "{what} for {seconds:.0} s: the primary took {taken} of {reads} reads; the bound is {bound:.0}"
+    );
+    assert!(taken <= bound && taken > 100.0 && taken < reads);
+    assert!(service.metric("reads_total{to=\"come-again\"}") >= reads - taken);
+}
+
+async fn expect_the_replica_back(service: &Service) {
+    let (written, token) = service.write(7).await;
+    until("the replica takes reads again", async || {
+        service.read(7, &[token]).await == Ok((written, "a", None))
+    })
+    .await;
+    assert_eq!(service.count("in_pool{server=\"a\"}"), 1);
+}
+
+#[tokio::test]
+async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
+    let ((primary, replica), max_lag) = (pair("").await, Duration::from_secs(1));
+    let service = Service::of(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
+    let told =
+        || logged("a server takes no reads server=\"a\" reason=it lags by more than 1s\nhint:");
+    let before = told();
+    pause(&replica).await;
+    service.write(7).await;
+    service
+        .finds(&[None, Some(Trouble::Lagging(max_lag))])
+        .await;
+    expect_the_primarys_share("replay paused", &service).await;
+    assert_eq!(
+        (service.count("in_pool{server=\"a\"}"), told()),
+        (0, before + 1)
+    );
+    assert!(service.metric("lag_seconds{server=\"a\"}") > 2.0);
+    ask(&replica, RESUME).await;
+    expect_the_replica_back(&service).await;
+}
+
+/// All processes of a server, stopped until this is dropped.
+struct Frozen(Vec<Pid>);
+
+impl Frozen {
+    async fn new(server: &Postgres) -> Self {
+        let all = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)
+            UNION ALL SELECT pid::text FROM pg_stat_activity WHERE pid <> pg_backend_pid()";
+        let pids = ask(server, all).await;
+        let frozen = Self(
+            pids.lines()
+                .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
+                .collect(),
+        );
+        frozen.signal(Signal::STOP);
+        frozen
+    }
+
+    fn signal(&self, signal: Signal) {
+        for pid in &self.0 {
+            // A connection's process may have ended meanwhile.
+            let _ = kill_process(*pid, signal);
+        }
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        self.signal(Signal::CONT);
+    }
+}
+
+#[tokio::test]
+async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
+    let (primary, replica) = pair("").await;
+    let service = Service::of(
+        &primary,
+        &[&replica],
+        settings(|s| s.poll_timeout = Duration::from_secs(2)),
+    )
+    .await;
+    let frozen = Frozen::new(&replica).await;
+    service.finds(&[None, unreachable()]).await;
+    assert!(logged("server=\"a\" reason=it does not answer: silent for 2s") > 0);
+    expect_the_primarys_share("SIGSTOP", &service).await;
+    drop(frozen);
+    expect_the_replica_back(&service).await;
+}
+
+#[tokio::test]
+async fn a_stuck_replica_beside_a_sound_one_sends_nobody_to_the_primary() {
+    let (primary, a) = pair("").await;
+    let (b, max_lag) = (standby(&primary).await, Duration::from_secs(5));
+    let service = Service::of(
+        &primary,
+        &[&a, &b],
+        settings(|s| (s.max_lag, s.max_wait) = (max_lag, DEADLINE)),
+    )
+    .await;
+    pause(&a).await;
+    let (_, token) = service.write(7).await;
+    assert_eq!(service.read(7, &[token]).await, Ok((1, "b", None)));
+    service
+        .finds(&[None, Some(Trouble::Lagging(max_lag)), None])
+        .await;
+    for _ in 0..4 {
+        assert_eq!(service.read(7, &[]).await, Ok((1, "b", None)));
+    }
+}
+
+#[tokio::test]
+async fn with_all_replicas_gone_nobody_waits_and_the_primary_takes_its_share() {
+    let (primary, replica) = pair("").await;
+    let tenth = settings(|s| (s.max_wait, s.primary_rate) = (DEADLINE, 0));
+    let service = Service::of(&primary, &[&replica], tenth).await;
+    drop(replica);
+    service.finds(&[None, unreachable()]).await;
+    let (_, token) = service.write(7).await;
+    let reads = join_all(
+        (0..5005)
+            .flat_map(|_| [None, Some(token)])
+            .map(|token| service.0.read(token)),
+    );
+    let reads = tokio::time::timeout(DEADLINE / 2, reads).await.unwrap();
+    assert_eq!(reads.iter().flatten().count(), 100 + 1000);
+    assert_eq!(
+        service.count("reads_total{to=\"come-again\"}"),
+        10_010 - 1100
+    );
+}
+
+#[tokio::test]
+async fn with_the_primary_gone_the_replica_goes_on_with_what_it_has() {
+    let (primary, replica) = pair("").await;
+    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let (_, had) = service.write(7).await;
+    until("the replica has it", async || {
+        service.read(7, &[had]).await == Ok((1, "a", None))
+    })
+    .await;
+    pause(&replica).await;
+    let (_, lacked) = service.write(7).await;
+    drop(primary);
+    service.finds(&[unreachable(), None]).await;
+    assert_eq!(service.read(7, &[had]).await, Ok((1, "a", None)));
+    assert!(service.read(7, &[lacked]).await.is_err());
+    assert_eq!(service.count("in_pool{server=\"primary\"}"), 0);
+}
+
+#[tokio::test]
+async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
+    let (primary, replica) = pair("").await;
+    ask(&primary, "CREATE ROLE guarded LOGIN PASSWORD 'hunter2'").await;
+    let (url, with_password) = (primary.url("postgres"), |password| {
+        primary
+            .url("postgres")
+            .replace("postgres@", &format!("guarded:{password}@"))
+    });
+    let start = async |primary: &str, names: &[&str], secret| {
+        let pools = names.iter().map(|name| (name, pool(&replica)));
+        Replicas::start(pool_at(primary), pools, secret, settings(|_| {})).await
+    };
+    let name = "the name of replica 2 is of no use\nhint: give each its own";
+    for (refused, words) in [
+        (
+            start(&replica.url("postgres"), &["a"], SECRET).await,
+            "cannot use the primary: it is a replica\nhint: name the server",
+        ),
+        (
+            start(&with_password("hunter3"), &["a"], SECRET).await,
+            "password authentication failed",
+        ),
+        (
+            start(&url, &["a"], "hunter2").await,
+            "the secret has fewer than 16 bytes\nhint:",
+        ),
+        (start(&url, &["a", "a"], SECRET).await, name),
+        (start(&url, &["a", "primary"], SECRET).await, name),
+        (
+            start(&url, &["a", &with_password("hunter2")], SECRET).await,
+            name,
+        ),
+    ] {
+        let refusal = refused.unwrap_err();
+        let said = format!("{refusal} {refusal:?}");
+        assert!(said.contains(words) && !said.contains("hunter"), "{said}");
+    }
+    let replicas = start(&with_password("hunter2"), &["a"], SECRET)
+        .await
+        .unwrap();
+    let shown = format!("{replicas:?} {:?}", replicas.read(None).await);
+    assert!(
+        shown.contains("server: \"a\"") && !shown.contains("hunter"),
+        "{shown}"
+    );
+}
+
+#[tokio::test]
+async fn a_primary_and_a_stranger_that_are_named_as_replicas_take_no_reads() {
+    let (primary, (_other, stranger)) = (primary("").await, pair("").await);
+    let service = Service::start(
+        pool(&primary),
+        [pool(&primary), pool(&stranger)],
+        settings(|_| {}),
+    )
+    .await;
+    service
+        .finds(&[None, Some(Trouble::NotReplica), Some(Trouble::OtherCluster)])
+        .await;
+    assert_eq!(service.read(7, &[]).await, Ok((0, "primary", None)));
+    assert_eq!(logged("server=\"a\" reason=it takes writes"), 1);
+    assert_eq!(
+        logged("server=\"b\" reason=it is a replica of another cluster"),
+        1
+    );
+}
+
+#[tokio::test]
+async fn a_replica_that_comes_to_answer_for_the_primary_is_not_read_as_one() {
+    let (primary, replica) = pair("").await;
+    let either = format!(
+        "postgres://postgres@127.0.0.1:{},127.0.0.1:{}/postgres",
+        primary.port(),
+        replica.port()
+    );
+    let service = Service::start(pool_at(&either), [pool(&replica)], settings(|_| {})).await;
+    pause(&replica).await;
+    let (_, token) = service.write(7).await;
+    drop(primary);
+    service.finds(&[Some(Trouble::NotPrimary), None]).await;
+    assert!(service.read(7, &[token]).await.is_err());
+    assert_eq!(logged("server=\"primary\" reason=it is a replica"), 1);
+}
+
+async fn disconnect(replica: &Postgres) {
+    reconfigure(replica, "primary_conninfo = ''").await;
+    until("it receives no more", async || {
+        ask(replica, "SELECT count(*) FROM pg_stat_wal_receiver").await == "0"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
+    let old = primary("wal_keep_size = 128MB").await;
+    let (promoted, follower, astray) = (
+        standby(&old).await,
+        standby(&old).await,
+        standby(&old).await,
+    );
+    let hosts = [&old, &promoted]
+        .map(|server| format!("127.0.0.1:{}", server.port()))
+        .join(",");
+    let writable = pool_at(&format!(
+        "postgres://postgres@{hosts}/postgres?target_session_attrs=read-write"
+    ));
+    let patient = settings(|s| (s.max_wait, s.primary_share, s.primary_rate) = (DEADLINE, 0.0, 0));
+    let service =
+        Service::start(writable, [&promoted, &follower, &astray].map(pool), patient).await;
+    let unaware = Service::of(&old, &[&astray], settings(|_| {})).await;
+    let (_, survived) = service.write(1).await;
+    until("the follower has it", async || {
+        version(&pool(&follower), 1).await == 1
+    })
+    .await;
+    disconnect(&follower).await;
+    let received = ask(&follower, "SELECT pg_last_wal_receive_lsn()").await;
+    let is_ahead = format!("SELECT pg_last_wal_receive_lsn() >= '{received}'");
+    until("the next primary has no less", async || {
+        ask(&promoted, &is_ahead).await == "t"
+    })
+    .await;
+    disconnect(&promoted).await;
+
+    // One replica gets far ahead of the fork, with a write that the failover loses.
+    ask(&old, "SELECT pg_switch_wal()").await;
+    let (_, lost) = service.write(2).await;
+    assert_eq!(service.read(2, &[lost]).await, Ok((1, "c", None)));
+    assert_eq!(ask(&promoted, "SELECT pg_promote()").await, "t");
+
+    // While both take writes, the old side is not fooled by the new side's smaller LSN.
+    let (_, new) = Service::of(&promoted, &[], settings(|_| {}))
+        .await
+        .write(3)
+        .await;
+    assert_eq!(unaware.read(3, &[new]).await.unwrap().1, "primary");
+    drop((unaware, old));
+
+    let source = format!(
+        "primary_conninfo = 'host=127.0.0.1 port={} user=postgres'",
+        promoted.port()
+    );
+    reconfigure(&follower, &source).await;
+    let behind = Trouble::OtherTimeline {
+        replica: 1,
+        primary: 2,
+    };
+    service
+        .finds(&[None, Some(Trouble::NotReplica), None, Some(behind)])
+        .await;
+    assert_eq!(logged("another server is the primary now"), 1);
+    assert!(logged("server=\"c\" reason=it is on timeline 1, and the primary on 2\nhint:") > 0);
+
+    assert_eq!(service.read(3, &[new]).await, Ok((1, "b", None)));
+    assert_eq!(service.read(3, &[lost, new]).await, Ok((1, "b", None)));
+    assert_eq!(service.read(1, &[survived]).await, Ok((1, "b", None)));
+    assert_eq!(
+        service.read(2, &[lost]).await,
+        Ok((0, "primary", Some(Doubt::Future)))
+    );
+    let flood = join_all((0..200).map(|_| service.0.read([lost]))).await;
+    let at_primary = flood
+        .into_iter()
+        .filter(|route| route.as_ref().unwrap().server() == "primary");
+    assert_eq!(at_primary.count(), 49);
+    assert_eq!(service.count("doubts_total{reason=\"future\"}"), 201);
+}

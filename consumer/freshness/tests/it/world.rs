@@ -1,0 +1,224 @@
+//! Servers with a table of users, and a service's writes and reads of it.
+
+use std::cell::RefCell;
+use std::io;
+use std::time::Duration;
+
+use deadpool_postgres::tokio_postgres::NoTls;
+use deadpool_postgres::{Manager, Pool};
+use hookgate_backends::postgres::Postgres;
+use hookgate_freshness::{ComeAgain, Doubt, Replicas, Settings, Token, Trouble};
+use prometheus_client::registry::Registry;
+
+pub const SECRET: &str = "a secret of the tests";
+pub const LATE: &str = "recovery_min_apply_delay = 2s";
+pub const PAUSE: &str = "SELECT pg_wal_replay_pause()";
+pub const RESUME: &str = "SELECT pg_wal_replay_resume()";
+
+/// Generous: a busy machine must not fail a test.
+pub const DEADLINE: Duration = Duration::from_mins(1);
+
+/// Starts a primary whose users 0 to 999 are at version 0. Its standbys inherit the settings.
+pub async fn primary(settings: &str) -> Postgres {
+    let primary = Postgres::start(settings, &[]).expect("a primary");
+    let users = "CREATE TABLE users (id int PRIMARY KEY, version int NOT NULL DEFAULT 0);
+        INSERT INTO users SELECT generate_series(0, 999)";
+    ask(&primary, users).await;
+    primary
+}
+
+pub async fn pair(settings: &str) -> (Postgres, Postgres) {
+    let primary = primary(settings).await;
+    let replica = standby(&primary).await;
+    (primary, replica)
+}
+
+pub async fn standby(primary: &Postgres) -> Postgres {
+    let replica = primary.standby().expect("a standby");
+    until("the standby takes connections", async || {
+        replica.connect("postgres").await.is_ok()
+    })
+    .await;
+    replica
+}
+
+pub async fn ask(server: &Postgres, statements: &str) -> String {
+    server
+        .connect("postgres")
+        .await
+        .expect("a connection")
+        .ask(statements)
+        .await
+}
+
+/// Stops a replica's replay, which goes on receiving.
+pub async fn pause(replica: &Postgres) {
+    ask(replica, PAUSE).await;
+    until("replay is paused", async || {
+        ask(replica, "SELECT pg_get_wal_replay_pause_state()").await == "paused"
+    })
+    .await;
+}
+
+pub async fn reconfigure(server: &Postgres, setting: &str) {
+    ask(server, &format!("ALTER SYSTEM SET {setting}")).await;
+    ask(server, "SELECT pg_reload_conf()").await;
+}
+
+pub fn pool_at(url: &str) -> Pool {
+    let manager = Manager::new(url.parse().expect("a URL"), NoTls);
+    Pool::builder(manager).max_size(8).build().expect("a pool")
+}
+
+pub fn pool(server: &Postgres) -> Pool {
+    pool_at(&server.url("postgres"))
+}
+
+/// Returns the defaults, but for the bounds that a busy machine could pass, and with a change.
+pub fn settings(change: impl FnOnce(&mut Settings)) -> Settings {
+    let mut settings = Settings::default();
+    (settings.poll_timeout, settings.max_lag) = (Duration::from_secs(10), 2 * DEADLINE);
+    change(&mut settings);
+    settings
+}
+
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let came = tokio::time::timeout(DEADLINE, wait).await;
+    assert!(came.is_ok(), "this did not come about: {what}");
+}
+
+/// A service whose replicas are named `a`, `b`, `c`.
+pub struct Service(pub Replicas<Pool>);
+
+/// What a read saw, where, and with which doubt.
+pub type Seen<'a> = (i32, &'a str, Option<Doubt>);
+
+impl Service {
+    /// Starts it, and waits until all replicas take reads.
+    pub async fn of(primary: &Postgres, replicas: &[&Postgres], settings: Settings) -> Self {
+        let service = Self::start(
+            pool(primary),
+            replicas.iter().map(|replica| pool(replica)),
+            settings,
+        )
+        .await;
+        service.finds(&vec![None; 1 + replicas.len()]).await;
+        service
+    }
+
+    pub async fn start(
+        primary: Pool,
+        replicas: impl IntoIterator<Item = Pool>,
+        settings: Settings,
+    ) -> Self {
+        let _ = tracing_subscriber::fmt()
+            .with_writer(|| Log)
+            .with_ansi(false)
+            .try_init();
+        let replicas = Replicas::start(
+            primary,
+            ["a", "b", "c"].into_iter().zip(replicas),
+            SECRET,
+            settings,
+        );
+        Self(replicas.await.expect("a start"))
+    }
+
+    /// Raises a user's version. Returns the new one, and its token.
+    pub async fn write(&self, user: i32) -> (i32, Token) {
+        let mut client = self.0.primary().get().await.expect("a connection");
+        let raise = "UPDATE users SET version = version + 1 WHERE id = $1 RETURNING version";
+        let version = client
+            .query_one(raise, &[&user])
+            .await
+            .expect("a write")
+            .get(0);
+        (version, self.0.token(&mut client).await.expect("a token"))
+    }
+
+    pub async fn read(&self, user: i32, tokens: &[Token]) -> Result<Seen<'_>, ComeAgain> {
+        let route = self.0.read(tokens.iter().copied()).await?;
+        Ok((
+            version(route.pool(), user).await,
+            route.server(),
+            route.doubt(),
+        ))
+    }
+
+    /// Waits until the primary and the replicas have these troubles. The cause of `Unreachable` does not count.
+    pub async fn finds(&self, expected: &[Option<Trouble>]) {
+        let troubles = || {
+            self.0
+                .status()
+                .into_iter()
+                .map(|status| match status.trouble {
+                    Some(Trouble::Unreachable(_)) => unreachable(),
+                    other => other,
+                })
+        };
+        until(&format!("{expected:?}"), async || {
+            troubles().eq(expected.iter().cloned())
+        })
+        .await;
+    }
+
+    /// Returns the value of `hookgate_freshness_SERIES`.
+    pub fn metric(&self, series: &str) -> f64 {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        self.0.register(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).expect("metrics");
+        let begin = format!("hookgate_freshness_{series} ");
+        let value = text
+            .lines()
+            .find_map(|line| line.strip_prefix(&begin)?.parse().ok());
+        value.unwrap_or_else(|| panic!("no {series} in {text}"))
+    }
+
+    /// Returns the value of a series that counts.
+    pub fn count(&self, series: &str) -> u32 {
+        self.metric(series)
+            .to_string()
+            .parse()
+            .expect("a whole number")
+    }
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "it stands in lists of troubles")]
+pub fn unreachable() -> Option<Trouble> {
+    Some(Trouble::Unreachable(String::new()))
+}
+
+pub async fn version(pool: &Pool, user: i32) -> i32 {
+    let client = pool.get().await.expect("a connection");
+    let row = client
+        .query_one("SELECT version FROM users WHERE id = $1", &[&user])
+        .await;
+    row.expect("a read").get(0)
+}
+
+thread_local! {
+    static LOG: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The log of one test, whose tasks all run on its thread.
+struct Log;
+
+impl io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        LOG.with_borrow_mut(|log| log.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Returns how often this test's log holds these words.
+pub fn logged(words: &str) -> usize {
+    LOG.with_borrow(|log| String::from_utf8_lossy(log).matches(words).count())
+}

@@ -1,0 +1,269 @@
+//! The example service of `hookgate-freshness`, as a browser and as the worker meet it. Its replica is 2 seconds late.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+
+use hookgate_backends::redis::Redis;
+use hookgate_tests::gateway::built;
+use hookgate_tests::raw::{self, Answer};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+use super::*;
+
+const ANN: &str = "/customers/ann";
+
+/// A running shop. Interrupted when it is dropped, with all that it has started.
+struct Shop {
+    child: Child,
+    address: SocketAddr,
+}
+
+struct Servers {
+    primary: Postgres,
+    replica: Postgres,
+    redis: Redis,
+}
+
+impl Servers {
+    fn start() -> Self {
+        let primary = Postgres::start("recovery_min_apply_delay = 2s", &[]).expect("a primary");
+        let (replica, redis) = (
+            primary.standby().expect("a replica"),
+            Redis::start(&[]).expect("Redis"),
+        );
+        Self {
+            primary,
+            replica,
+            redis,
+        }
+    }
+
+    async fn shop(&self) -> Shop {
+        Shop::start(Command::new(built("examples/shop")).envs([
+            ("PRIMARY_URL", &*self.primary.url("postgres")),
+            ("REPLICA_URL", &self.replica.url("postgres")),
+            ("REDIS_URL", &self.redis.url()),
+            ("TOKEN_SECRET", "a secret of the tests"),
+            ("HOOK_SECRET", "a-signing-secret-of-the-tests"),
+        ]))
+        .await
+    }
+}
+
+impl Shop {
+    async fn start(command: &mut Command) -> Self {
+        let command = command
+            .env("PORT", "0")
+            .process_group(0)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
+        let (mut child, mut line) = (
+            command.spawn().expect("the example is built"),
+            String::new(),
+        );
+        let mut said = BufReader::new(child.stdout.take().expect("a pipe"));
+        said.read_line(&mut line).await.expect("a line");
+        let address = line
+            .trim()
+            .strip_prefix("ready: http://")
+            .and_then(|address| address.parse().ok());
+        let shop = Self {
+            child,
+            address: address.expect("the shop starts"),
+        };
+        until("the replica takes reads", || async {
+            shop.shows(ANN, "").await == Some((0, "replica".into()))
+        })
+        .await;
+        shop
+    }
+
+    async fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+        let request = raw::request(method, path, headers, body.as_bytes());
+        raw::exchange(self.address, &request)
+            .await
+            .expect("an answer")
+    }
+
+    /// Presses the button. Returns the cookie as a browser sends it back.
+    async fn pay(&self) -> String {
+        let answer = self.ask("POST", ANN, &[], "").await;
+        assert_eq!((answer.status, answer.header("location")), (303, Some(ANN)));
+        let cookie = answer
+            .header("set-cookie")
+            .and_then(|cookie| cookie.split(';').next());
+        cookie.expect("a cookie").to_owned()
+    }
+
+    /// Returns the sum on a page, and the server that it was read from; `None` for a 503.
+    async fn shows(&self, path: &str, cookie: &str) -> Option<(u32, String)> {
+        let answer = self.ask("GET", path, &[("Cookie", cookie)], "").await;
+        if answer.status == 503 {
+            return None;
+        }
+        let page = String::from_utf8_lossy(&answer.body);
+        let mut bold = page
+            .split("<b>")
+            .skip(1)
+            .filter_map(|rest| Some(rest.split_once("</b>")?.0));
+        let paid = bold
+            .next()
+            .and_then(|paid| paid.parse().ok())
+            .expect("a sum");
+        Some((paid, bold.next().expect("a server").to_owned()))
+    }
+
+    /// Expects a sum on Ann's page. Returns whether the replica still lacked it afterwards, so that the token made the
+    /// difference.
+    async fn expect(&self, paid: u32, cookie: &str) -> bool {
+        let Some((shown, _)) = self.shows(ANN, cookie).await else {
+            // A machine so busy that the primary's poll timed out.
+            return false;
+        };
+        assert_eq!(shown, paid);
+        self.shows("/customers/ann?naive", cookie)
+            .await
+            .is_some_and(|(naive, _)| naive < paid)
+    }
+}
+
+impl Drop for Shop {
+    fn drop(&mut self) {
+        if let Some(group) = self
+            .child
+            .id()
+            .and_then(|id| Pid::from_raw(id.cast_signed()))
+        {
+            let _ = kill_process_group(group, Signal::INT);
+        }
+    }
+}
+
+/// Pays until a payment was seen before the replica had it. Returns the sum.
+async fn pay_and_reload(shop: &Shop, pay: impl AsyncFn(u32) -> String) -> u32 {
+    for paid in (10..=100).step_by(10) {
+        if shop.expect(paid, &pay(paid).await).await {
+            return paid;
+        }
+    }
+    panic!("ten payments were on the replica before their page was read");
+}
+
+#[tokio::test]
+async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() {
+    let shop =
+        Shop::start(Command::new(built("examples/with-servers")).arg(built("examples/shop"))).await;
+    assert_eq!(
+        shop.ask("GET", "/", &[], "").await.header("location"),
+        Some(ANN)
+    );
+    // Another device: it has no cookie.
+    let paid = pay_and_reload(&shop, async |_| {
+        shop.pay().await;
+        String::new()
+    })
+    .await;
+    until("the replica shows it", || async {
+        shop.shows(ANN, "").await == Some((paid, "replica".into()))
+    })
+    .await;
+
+    let page = shop
+        .ask("GET", "/customers/%3Cscript%3E%26lt;", &[], "")
+        .await
+        .body;
+    assert!(String::from_utf8_lossy(&page).contains("<h1>&lt;script>&amp;lt; has paid"));
+    for name in ["a%00", &"a".repeat(101)] {
+        let refusal = shop
+            .ask("POST", &format!("/customers/{name}"), &[], "")
+            .await;
+        assert_eq!(refusal.status, 400);
+        assert!(String::from_utf8_lossy(&refusal.body).contains("has 1 to 100 bytes"));
+    }
+}
+
+#[tokio::test]
+async fn the_cookie_alone_is_enough_a_bad_one_is_no_error_and_without_servers_the_page_says_to_come_again()
+ {
+    let servers = Servers::start();
+    let shop = servers.shop().await;
+    let paid = pay_and_reload(&shop, async |_| {
+        let cookie = shop.pay().await;
+        servers.redis.tell(&["FLUSHALL"]).unwrap();
+        cookie
+    })
+    .await;
+    let cookie = shop.pay().await;
+    for bad in [
+        &cookie[..60],
+        &cookie.replace(".00000001.", ".00000002."),
+        "hookgate-freshness=ü<\"%",
+    ] {
+        assert_eq!(
+            shop.shows(ANN, bad).await,
+            Some((paid + 10, "primary".into())),
+            "{bad}"
+        );
+    }
+    let metrics = String::from_utf8(shop.ask("GET", "/metrics", &[], "").await.body).unwrap();
+    let page = include_str!("../../../../docs/freshness.md");
+    let names: Vec<_> = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("hookgate_freshness_")?.split('{').next())
+        .collect();
+    assert!(
+        names.contains(&"doubts_total")
+            && names
+                .iter()
+                .all(|name| page.contains(&format!("| `{name}{{"))),
+        "{metrics}"
+    );
+
+    drop(servers);
+    until("the shop says to come again", || async {
+        let answer = shop.ask("GET", ANN, &[], "").await;
+        (answer.status, answer.header("retry-after")) == (503, Some("1"))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
+    let (servers, site) = (Servers::start(), Site::new("").await);
+    let shop = servers.shop().await;
+    site.configure(&site.url, &format!("http://{}/hooks", shop.address));
+    site.configure("attempts = 3", "attempts = 100");
+    let _worker = site.worker("").await;
+    let paid = pay_and_reload(&shop, async |paid| {
+        let amount = r#"","amount":10,"rest":""#;
+        assert_eq!(
+            site.consumed
+                .deliver_noted(&paid.to_string(), "ann", amount)
+                .await,
+            202
+        );
+        site.emptied().await;
+        String::new()
+    })
+    .await;
+
+    let signed = [
+        ("webhook-id", "x"),
+        ("webhook-timestamp", "1"),
+        ("webhook-signature", "v1,AAAA"),
+    ];
+    for headers in [&signed[..], &[]] {
+        let forged = shop
+            .ask(
+                "POST",
+                "/hooks",
+                headers,
+                r#"{"customer":"ann","amount":1}"#,
+            )
+            .await;
+        assert_eq!(forged.status, 401);
+    }
+    shop.expect(paid, "").await;
+}
