@@ -7,10 +7,14 @@ use crate::outcome::Failure;
 use crate::postgres::Database;
 use crate::postgres::session::Session;
 
-/// Two workers that merge one new effect at once would both insert it. So they take turns: by the name without its
-/// schema, which they may spell differently, and by the whole name, which earlier releases go by.
+/// Two workers that merge one new effect at once would both insert it. So they take turns: by the name with the schema that
+/// the table is in or will be made in, and by the name as it is spelled, which earlier releases go by.
 const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000,
-    pg_advisory_xact_lock(hashtextextended(lower(substring($1 FROM '[^.]*$')), 0)),
+    pg_advisory_xact_lock(hashtextextended(coalesce(
+        (SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)),
+        substring(lower($1) FROM '([^.]+)[.][^.]+$'),
+        current_schema()
+    ) || '.' || substring(lower($1) FROM '[^.]+$'), 0)),
     pg_advisory_xact_lock(hashtextextended(lower($1), 0))";
 
 /// Merges lines in a transaction that is left open.

@@ -111,28 +111,40 @@ async fn a_repeat_by_a_slow_clock_writes_too_so_that_its_commit_waits_for_a_stan
 }
 
 #[tokio::test]
-async fn workers_take_turns_however_they_spell_the_table() {
+async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesake_in_another_schema()
+ {
     let [warehouse, _] = Warehouse::both().await;
     let Warehouse::Postgres(sql, _) = &warehouse else {
         unreachable!()
     };
-    let spelled = MergeSettings {
-        statements: Statements::new(Dialect::Postgres, "public.Events"),
-        ..warehouse.settings()
+    let write = async |table| {
+        let settings = MergeSettings {
+            statements: Statements::new(Dialect::Postgres, table),
+            ..warehouse.settings()
+        };
+        settings
+            .write(&[seen(&sample("ann", "e1", 1), 10)])
+            .await
+            .unwrap();
     };
-    for lock in ["events", "public.events"] {
-        warehouse
-            .ask(&format!(
-                "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"
-            ))
-            .await;
-        let lines = [seen(&sample("ann", "e1", 1), 10)];
-        let (written, ()) = tokio::join!(spelled.write(&lines), async {
+    sql.ask("CREATE SCHEMA other").await;
+    // The first makes the table. The last lock is that of an earlier release.
+    for (table, lock) in [
+        ("Events", "public.events"),
+        ("Events", "public.events"),
+        ("public.Events", "public.events"),
+        ("Events", "events"),
+    ] {
+        sql.ask(&format!(
+            "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"
+        ))
+        .await;
+        tokio::join!(write(table), async {
             let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()";
             until(sql, waiting, "1").await;
-            warehouse.ask("SELECT pg_advisory_unlock_all()").await;
+            write("other.events").await;
+            sql.ask("SELECT pg_advisory_unlock_all()").await;
         });
-        written.unwrap();
     }
 }
 
