@@ -106,16 +106,19 @@ impl<P: Pool> Replicas<P> {
     /// Returns a token for all that the primary has committed so far. Call it after COMMIT, with the connection that wrote.
     ///
     /// A token from before the commit lets a replica pass that still shows the old row. On the writing connection that is
-    /// refused; on another one it cannot be noticed.
+    /// refused; on another one it cannot be noticed. Errors are logged too, since callers go on with [`Token::UNKNOWN`].
     pub async fn token(&self, connection: &mut P::Connection) -> Result<Token, TokenError> {
-        match position::written::<P>(connection)
-            .await
-            .map_err(TokenError::Driver)?
-        {
-            None => Err(TokenError::Replica),
-            Some(written) if written.is_uncommitted => Err(TokenError::Uncommitted),
-            Some(written) => Ok(self.key.sign(written.position)),
-        }
+        let error = match position::written::<P>(connection).await {
+            Ok(Some(written)) if written.is_uncommitted => TokenError::Uncommitted,
+            Ok(Some(written)) => return Ok(self.key.sign(written.position)),
+            Ok(None) => TokenError::Replica,
+            Err(error) => TokenError::Driver(error),
+        };
+        tracing::warn!(
+            error = &error as &dyn std::error::Error,
+            "a write has no token"
+        );
+        Err(error)
     }
 
     /// Chooses a server that has the writes of all these tokens. Without a token, any replica within `max_lag` will do.

@@ -29,6 +29,10 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
         refusal,
         "a token from inside a transaction precedes its commit\nhint: take the token after COMMIT"
     );
+    assert_eq!(
+        logged("a write has no token error=a token from inside a transaction"),
+        1
+    );
     let early = replicas.token(&mut other).await.unwrap();
     writer.batch_execute("COMMIT").await.unwrap();
     let right = replicas.token(&mut writer).await.unwrap();
@@ -248,6 +252,18 @@ async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
         polled.status().available == 1
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_read_with_a_headers_cookies_may_move_between_threads_as_a_handler_does() {
+    let primary = primary("").await;
+    let service = Service::of(&primary, &[], settings(|_| {})).await;
+    let header = service.write(7).await.1.cookie();
+    let handler = tokio::spawn(async move {
+        let route = service.0.read(Token::in_cookies(header.as_bytes())).await;
+        route.map(|route| route.doubt())
+    });
+    assert_eq!(handler.await.unwrap(), Ok(None));
 }
 
 #[tokio::test]
