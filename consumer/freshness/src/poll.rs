@@ -172,12 +172,14 @@ impl<P: Pool> Poller<P> {
     }
 
     async fn connection(&mut self) -> Result<(P::Connection, Instant), Trouble> {
-        let (now, connect) = (Instant::now(), self.pool.connect());
+        let now = Instant::now();
         let connection = match self.kept.take() {
             Some((kept, until)) if now < until => return Ok((kept, until)),
             // A server that has no connection to spare still takes reads on those that it has.
-            Some((kept, _)) => within(self.timeout, connect).await.unwrap_or(kept),
-            None => within(CONNECT, connect).await?,
+            Some((kept, _)) => within(self.timeout, self.pool.connect())
+                .await
+                .unwrap_or(kept),
+            None => within(CONNECT, self.pool.connect()).await?,
         };
         Ok((connection, now + LIFETIME))
     }
