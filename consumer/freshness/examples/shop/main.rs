@@ -24,7 +24,8 @@ use prometheus_client::registry::Registry;
 use redis::aio::ConnectionManager;
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS payments (customer text NOT NULL, amount integer NOT NULL, effect text UNIQUE)";
-const PAY: &str = "INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT (effect) DO NOTHING";
+/// A repeat writes too: a commit that wrote nothing would not wait for a synchronous standby, which may lack the row yet.
+const PAY: &str = "INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT (effect) DO UPDATE SET amount = payments.amount";
 const PAID: &str = "SELECT coalesce(sum(amount), 0) FROM payments WHERE customer = $1";
 
 struct Shop {

@@ -265,5 +265,26 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
             .await;
         assert_eq!(forged.status, 401);
     }
-    shop.expect(paid, "").await;
+    until("the forgeries have paid nothing", || async {
+        shop.shows(ANN, "").await == Some((paid, "replica".into()))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_webhook_that_comes_again_after_a_kill_is_committed_anew_and_paid_once() {
+    let (servers, site) = (Servers::start(), Site::new("").await);
+    let shop = servers.shop().await;
+    site.configure(&site.url, &format!("http://{}/hooks", shop.address));
+    site.configure("attempts = 3", "attempts = 100");
+    let amount = r#"","amount":10,"rest":""#;
+    assert_eq!(site.consumed.deliver_noted("1", "ann", amount).await, 202);
+    site.killed_at("after-effect", 0).await;
+    let sql = servers.primary.connect("postgres").await.unwrap();
+    let first = sql.ask("SELECT xmin FROM payments").await;
+    let _worker = site.worker("").await;
+    site.emptied().await;
+    let rows = format!("SELECT amount, xmin::text <> '{first}' FROM payments");
+    assert!(!first.is_empty());
+    assert_eq!(sql.ask(&rows).await, "10|t");
 }
