@@ -1,14 +1,12 @@
 //! The primary's share of the reads: a token bucket that every read and every second fill a little.
 //!
-//! So in any span the primary takes at most `BURST + primary_share * reads + primary_rate * seconds`. A read that a replica
-//! takes only counts itself, without a lock.
+//! So in any span the primary takes at most `BURST + share * reads + rate * seconds`. A read that a replica takes only counts
+//! itself, without a lock. A projection's merges have such a share too.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use tokio::time::Instant;
-
-use crate::settings::Settings;
 
 /// The most reads that are saved up.
 const BURST: f64 = 100.0;
@@ -30,10 +28,10 @@ struct Bucket {
 }
 
 impl Budget {
-    pub fn new(settings: &Settings, now: Instant) -> Self {
+    pub fn new(share: f64, rate: u32, now: Instant) -> Self {
         Self {
-            share: settings.primary_share,
-            rate: settings.primary_rate.into(),
+            share,
+            rate: rate.into(),
             reads: AtomicU64::new(0),
             bucket: Mutex::new(Bucket {
                 credit: BURST,
@@ -91,19 +89,10 @@ mod tests {
         taken.count()
     }
 
-    fn budget(primary_share: f64, primary_rate: u32, now: Instant) -> Budget {
-        let settings = Settings {
-            primary_share,
-            primary_rate,
-            ..Settings::default()
-        };
-        Budget::new(&settings, now)
-    }
-
     #[test]
     fn the_primary_takes_the_burst_its_share_and_its_rate_and_saves_no_more() {
         let now = Instant::now();
-        let budget = budget(0.25, 30, now);
+        let budget = Budget::new(0.25, 30, now);
         assert_eq!(taken(&budget, 10_001, |b| b.take(now)), 100 + 2500);
         let later = now + Duration::from_secs(2);
         assert_eq!((0..500).filter(|_| budget.take(later)).count(), 60);
@@ -114,13 +103,16 @@ mod tests {
     #[test]
     fn a_share_of_one_refuses_nobody() {
         let now = Instant::now();
-        assert_eq!(taken(&budget(1.0, 0, now), 10_000, |b| b.take(now)), 10_000);
+        assert_eq!(
+            taken(&Budget::new(1.0, 0, now), 10_000, |b| b.take(now)),
+            10_000
+        );
     }
 
     #[test]
     fn doubtful_tokens_leave_half_of_the_burst() {
         let now = Instant::now();
-        let budget = budget(0.0, 0, now);
+        let budget = Budget::new(0.0, 0, now);
         assert_eq!(taken(&budget, 1000, |b| b.take_spare(now)), 50);
         assert_eq!(taken(&budget, 1000, |b| b.take(now)), 50);
     }

@@ -18,14 +18,14 @@ pub struct ComeAgain {
     pub retry_after: Duration,
 }
 
-/// The reason why [`Replicas`](crate::Replicas) did not start.
+/// The reason why [`Replicas`](crate::Replicas) or a [`Projection`](crate::projection::Projection) did not start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// A setting is out of its range.
     #[error("`{name}` is {value}\nhint: choose from {range}")]
     Setting {
-        /// The field of [`Settings`](crate::Settings).
+        /// The field of the settings.
         name: &'static str,
         /// Its value.
         value: String,
@@ -47,6 +47,11 @@ pub enum StartError {
     /// The primary is out of reach, or is none.
     #[error("cannot use the primary: {0}")]
     Primary(Trouble),
+    /// A projection has a name that is taken or cannot be a metric's label.
+    #[error(
+        "the projection's name is of no use\nhint: give each its own, of letters, digits and `-_.:`"
+    )]
+    ProjectionName,
 }
 
 /// The reason why there is no token. A write that was committed stays committed.

@@ -35,7 +35,8 @@
 //! | `token`, `last_writes` | a write's position as signed text, and each user's last one in Redis |
 //! | `pool`, `position` | the seam to a driver, and what a server is asked |
 //! | `poll`, `cluster`, `lag` | the polls, and which servers take reads by their answers |
-//! | `budget` | the primary's share |
+//! | [`projection`] | the same promise for a read model that is built after the write |
+//! | `budget` | the share of the primary, or of a write model |
 //! | `settings`, `error`, `metrics` | bounds, and what an operator sees |
 //!
 //! Invariant: a read whose tokens raise no [`Doubt`] is sent only to a server that has their writes.
@@ -50,6 +51,7 @@ mod metrics;
 mod poll;
 mod pool;
 mod position;
+pub mod projection;
 mod replicas;
 mod settings;
 mod token;

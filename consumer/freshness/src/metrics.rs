@@ -34,6 +34,12 @@ const DOUBTS: [&str; 5] = [
     "unrecalled",
 ];
 
+/// Returns whether a name may be a label's value, which the encoder does not escape.
+pub(crate) fn is_label(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    !name.is_empty() && name.chars().all(is_plain)
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Metrics {
     board: Arc<Board>,

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::budget::Budget;
 use crate::cluster::{Cluster, PRIMARY, Status, Trouble, View};
 use crate::error::{ComeAgain, StartError, TokenError};
-use crate::metrics::{Metrics, Way};
+use crate::metrics::{Metrics, Way, is_label};
 use crate::poll::{Board, Poller};
 use crate::pool::Pool;
 use crate::position::{self, Position};
@@ -90,7 +90,7 @@ impl<P: Pool> Replicas<P> {
             pools: replicas,
             key,
             max_wait: settings.max_wait,
-            budget: Budget::new(&settings, now),
+            budget: Budget::new(settings.primary_share, settings.primary_rate, now),
             metrics: Metrics::new(Arc::clone(&board)),
             board,
             turn: AtomicUsize::new(0),
@@ -253,11 +253,8 @@ enum Waited {
 }
 
 fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     let unfit = names.iter().enumerate().position(|(number, name)| {
-        matches!(&**name, "" | PRIMARY)
-            || !name.chars().all(is_plain)
-            || names[..number].contains(name)
+        !is_label(name) || &**name == PRIMARY || names[..number].contains(name)
     });
     unfit.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
 }

@@ -54,7 +54,7 @@ impl Settings {
     }
 }
 
-fn within<T: PartialOrd + Copy + std::fmt::Debug>(
+pub(crate) fn within<T: PartialOrd + Copy + std::fmt::Debug>(
     name: &'static str,
     value: T,
     least: T,

@@ -27,5 +27,6 @@ mod remote;
 mod send;
 mod shield;
 mod stopped;
+mod totals;
 mod worker;
 mod world;

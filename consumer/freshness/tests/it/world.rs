@@ -116,10 +116,7 @@ impl Service {
         replicas: impl IntoIterator<Item = Pool>,
         settings: Settings,
     ) -> Self {
-        let _ = tracing_subscriber::fmt()
-            .with_writer(|| Log)
-            .with_ansi(false)
-            .try_init();
+        keep_log();
         let replicas = Replicas::start(
             primary,
             ["a", "b", "c"].into_iter().zip(replicas),
@@ -216,6 +213,14 @@ impl io::Write for Log {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Keeps what is logged from now on, for [`logged`].
+pub fn keep_log() {
+    let _ = tracing_subscriber::fmt()
+        .with_writer(|| Log)
+        .with_ansi(false)
+        .try_init();
 }
 
 /// Returns how often this test's log holds these words.

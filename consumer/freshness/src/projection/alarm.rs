@@ -1,0 +1,76 @@
+//! The task that asks for a projection's lag, and raises the alarm past `max_lag`.
+//!
+//! A projection whose lag cannot be had is taken to stand still, so a broken question raises the alarm too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::metrics::{Failures, Seconds, Series};
+use super::{Model, Settings};
+
+pub(super) struct Alarm {
+    name: &'static str,
+    settings: Settings,
+    lag: Seconds,
+    late: Gauge,
+    failures: Failures,
+    /// The last lag that was told, and when.
+    known: (Duration, Instant),
+}
+
+impl Alarm {
+    pub fn new(series: &Series, settings: &Settings) -> Self {
+        Self {
+            name: series.name,
+            settings: settings.clone(),
+            lag: series.lag.clone(),
+            late: series.late.clone(),
+            failures: series.failed_polls(),
+            known: (Duration::ZERO, Instant::now()),
+        }
+    }
+
+    pub async fn follow<M: Model>(mut self, model: Arc<M>) {
+        loop {
+            let answer = self.ask(Arc::clone(&model)).await;
+            let now = Instant::now();
+            self.known = answer.map_or(self.known, |lag| (lag, now));
+            self.publish(self.known.0.saturating_add(now - self.known.1));
+            sleep(self.settings.poll_interval).await;
+        }
+    }
+
+    /// Asks in a task of its own: a panic of the model must not end the polls.
+    async fn ask<M: Model>(&self, model: Arc<M>) -> Option<Duration> {
+        let (mut question, limit) = (JoinSet::new(), self.settings.timeout);
+        question.spawn(async move { timeout(limit, model.lag()).await });
+        match question.join_next().await? {
+            Ok(Ok(Ok(lag))) => return Some(lag),
+            Ok(Ok(Err(error))) => self.failures.note(error),
+            Ok(Err(_)) => self.failures.note_silence(limit),
+            Err(panic) => self.failures.note(panic),
+        }
+        None
+    }
+
+    fn publish(&self, lag: Duration) {
+        let (projection, max_lag) = (self.name, self.settings.max_lag);
+        self.lag.set(lag.as_secs_f64());
+        let is_late = lag > max_lag;
+        match (self.late.set(is_late.into()) == 1, is_late) {
+            (false, true) => tracing::error!(
+                projection,
+                ?lag,
+                ?max_lag,
+                hint = "see whether its projector runs, and whether a key is parked",
+                "a projection is late"
+            ),
+            (true, false) => tracing::info!(projection, "a projection has caught up"),
+            _ => {}
+        }
+    }
+}

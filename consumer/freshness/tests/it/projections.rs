@@ -1,0 +1,135 @@
+//! Reads of the example's projection, in a real database, while its projector is late, races with them, or stands still.
+
+#[path = "../../examples/totals/model.rs"]
+mod model;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hookgate_backends::postgres::Postgres;
+use hookgate_freshness::projection::{
+    Merge as _, Metrics, Model as _, Projection, Reading, Settings, Versioned, min_version,
+};
+use tokio::time::sleep;
+
+use crate::world::{DEADLINE, ask, keep_log, logged, pool, until};
+use model::{TABLES, Totals};
+
+async fn start() -> (Postgres, Projection<Totals>) {
+    keep_log();
+    let server = Postgres::start("", &[]).expect("a server");
+    ask(&server, TABLES).await;
+    let mut settings = Settings::default();
+    settings.poll_interval = Duration::from_millis(100);
+    (settings.timeout, settings.merge_share) = (DEADLINE, 1.0);
+    let model = Totals(pool(&server));
+    let totals = Projection::start("totals", model, settings, &Metrics::default());
+    (server, totals.expect("a start"))
+}
+
+/// Returns the total after so many payments of 10.
+fn after(version: i64) -> Versioned<i64> {
+    let view = 10 * version;
+    Versioned { view, version }
+}
+
+#[tokio::test]
+async fn of_ten_thousand_merged_reads_that_race_with_the_projector_none_is_stale_or_wrong() {
+    let (_server, totals) = start().await;
+    let model = totals.model();
+    let user = async |user: u32| {
+        let (name, mut version, mut naive) = (user.to_string(), 0, 0);
+        for read in 0..500 {
+            if read % 5 == 0 {
+                version = model.pay(&name, 10).await.unwrap();
+            }
+            let (plain, seen) =
+                tokio::join!(model.projected(&name), totals.read_or_merge(&name, version));
+            assert_eq!(seen.unwrap(), Reading::Fresh(after(version)));
+            naive += usize::from(plain.unwrap().version < version);
+        }
+        naive
+    };
+    let projector = async {
+        loop {
+            sleep(Duration::from_millis(100)).await;
+            model.project().await.unwrap();
+        }
+    };
+    let naive: usize = tokio::select! {
+        users = join_all((0..20).map(user)) => users.iter().sum(),
+        never = projector => never,
+    };
+    println!("of 10,000 reads none stale with min_version, {naive} stale without");
+    assert!((1..10_000).contains(&naive));
+}
+
+#[tokio::test]
+async fn a_merge_takes_each_of_its_own_users_payments_once_though_the_projector_went_on() {
+    let (_server, totals) = start().await;
+    let model = totals.model();
+    model.pay("ann", 10).await.unwrap();
+    model.project().await.unwrap();
+    let seen = model.projected("ann").await.unwrap();
+    join_all(["ann", "ben", "ann", "ben", "ben"].map(|name| model.pay(name, 10))).await;
+    model.project().await.unwrap();
+    model.pay("ann", 10).await.unwrap();
+    assert_eq!(model.merged("ann", &seen).await.unwrap(), after(4));
+    assert_eq!(model.projected("ann").await.unwrap(), after(3));
+}
+
+#[tokio::test]
+async fn a_bad_version_shows_all_that_was_written_and_a_broken_write_model_the_projection() {
+    let (server, totals) = start().await;
+    totals.model().pay("ann", 10).await.unwrap();
+    for bad in ["2", "undefined", "99999999999999999999"] {
+        let read = totals.read_or_merge("ann", min_version(bad)).await;
+        assert_eq!(read.unwrap(), Reading::Behind(after(1)));
+    }
+    ask(&server, "ALTER TABLE payments DROP amount").await;
+    for read in join_all((0..20).map(|_| totals.read_or_merge("ann", 1))).await {
+        assert_eq!(read.unwrap(), Reading::Behind(after(0)));
+    }
+    assert_eq!(
+        logged("a call of a model failed projection=\"totals\" call=\"merged\""),
+        1
+    );
+    assert_eq!(logged("column \"amount\" does not exist"), 1);
+}
+
+#[tokio::test]
+async fn merges_do_not_hide_a_lag_of_minutes() {
+    let (server, totals) = start().await;
+    let totals = Arc::new(totals);
+    totals.model().pay("ann", 10).await.unwrap();
+    assert_eq!(totals.late_by(), None);
+    ask(
+        &server,
+        "UPDATE payments SET at = at - interval '3 minutes'",
+    )
+    .await;
+    until("the alarm", async || {
+        totals.late_by() >= Some(Duration::from_mins(3))
+    })
+    .await;
+
+    // In a task, as a handler is.
+    let shared = Arc::clone(&totals);
+    let reads = tokio::spawn(async move {
+        [
+            shared.read_or_merge("ann", 1).await.unwrap(),
+            shared.read_or_wait("ann", 1).await.unwrap(),
+        ]
+    });
+    let expected = [Reading::Fresh(after(1)), Reading::Behind(after(0))];
+    assert_eq!(reads.await.unwrap(), expected);
+    assert!(totals.late_by().is_some());
+    assert_eq!(logged("a projection is late projection=\"totals\" lag="), 1);
+
+    totals.model().project().await.unwrap();
+    until("the alarm ends", async || totals.late_by().is_none()).await;
+    assert_eq!(logged("a projection has caught up"), 1);
+    let read = totals.read_or_wait("ann", 1).await;
+    assert_eq!(read.unwrap(), Reading::Fresh(after(1)));
+}
