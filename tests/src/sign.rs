@@ -1,9 +1,22 @@
 //! Signatures as providers make them, independent of the gateway's own code.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use data_encoding::{BASE64, HEXLOWER};
 use ring::hmac;
 
 use crate::provider::Signed;
+
+/// Returns the seconds since 1970.
+pub fn now() -> u64 {
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "a provider signs with the real time"
+    )]
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |now| now.as_secs())
+}
 
 /// Computes an HMAC-SHA256 in hexadecimal.
 pub fn hmac_sha256_hex(secret: &str, pieces: &[&[u8]]) -> String {

@@ -15,18 +15,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use book::{Book, say};
-use tokio::time::{sleep, timeout};
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-/// The longest wait for one step. Generous: a busy machine must not fail the demo.
-const PATIENCE: Duration = Duration::from_mins(2);
+use hookgate_tests::wait::{Failure, PATIENCE, until, within};
 
 /// The longest run, which also ends a request that a hung program never answers.
 const WHOLE_RUN: Duration = Duration::from_mins(5);
-
-/// The pause between two looks at what is waited for.
-const POLL: Duration = Duration::from_millis(20);
 
 // One thread, so that the providers cannot finish while the task that kills the gateway waits for a core.
 #[tokio::main(flavor = "current_thread")]
@@ -68,43 +60,4 @@ async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> 
     let count = way_out::show(&mut book, &gateway, directory).await?;
     gateway.terminate().await?;
     book.close(count)
-}
-
-/// Waits until something holds. An error names what did not come about.
-async fn until(
-    what: &str,
-    mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
-) -> Result<(), Failure> {
-    within(PATIENCE, what, async {
-        while !holds().await? {
-            sleep(POLL).await;
-        }
-        Ok(())
-    })
-    .await
-}
-
-/// Ends work that takes too long, with an error that names it.
-async fn within<T>(
-    limit: Duration,
-    what: &str,
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let late = |_| format!("this did not come about in {limit:?}: {what}");
-    timeout(limit, work).await.map_err(late)?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_look_that_never_returns_ends_the_wait() {
-        let hung = until("an answer", async || std::future::pending().await);
-        let ended = timeout(2 * PATIENCE, hung).await.expect("it ends");
-        assert_eq!(
-            ended.expect_err("it fails").to_string(),
-            "this did not come about in 120s: an answer"
-        );
-    }
 }

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Signed;
@@ -127,16 +126,6 @@ to = ["shop"]
     std::fs::write(directory.join("worker.toml"), config)?;
     std::fs::write(directory.join("signing.key"), SIGNING_SECRET)?;
     Ok(())
-}
-
-pub fn now() -> u64 {
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "a provider signs with the real time"
-    )]
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |now| now.as_secs())
 }
 
 /// Returns an order's delivery, signed with the timestamp `at`.

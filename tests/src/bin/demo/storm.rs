@@ -6,12 +6,13 @@ use std::path::Path;
 
 use hookgate_tests::gateway::{Gateway, provider_id};
 use hookgate_tests::provider::Connection;
+use hookgate_tests::sign::now;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::book::{Book, say};
-use crate::site::{self, TOTAL, TOTAL_AS_TEXT, now, order};
+use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
 use crate::{Failure, until};
 
 /// Each has a provider of its own, and is an ordering key.

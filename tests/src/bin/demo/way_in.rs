@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use hookgate_tests::provider::Connection;
 use hookgate_tests::published::Published;
-use hookgate_tests::sign;
+use hookgate_tests::sign::{self, now};
 
 use crate::Failure;
 use crate::book::{Book, say, verdict};
-use crate::site::{GITHUB_SECRET, STRIPE_SECRET, TOTAL, now, order};
+use crate::site::{GITHUB_SECRET, STRIPE_SECRET, TOTAL, order};
 
 pub async fn show(
     book: &mut Book,

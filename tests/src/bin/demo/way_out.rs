@@ -7,12 +7,13 @@ use std::path::Path;
 
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::Connection;
+use hookgate_tests::sign::now;
 use hookgate_tests::worker::{self, Destination, Worker};
 use serde_json::Value;
 
 use crate::book::{Book, say};
 use crate::effects::{Count, Keys};
-use crate::site::{self, TOTAL, TOTAL_AS_TEXT, now, order};
+use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
 use crate::storm::{POISON, POISONED};
 use crate::{Failure, PATIENCE, until, within};
 
