@@ -6,7 +6,7 @@ CARGO_FLAGS := $(if $(CI),--locked)
 # What the demo runs: the plugins of its own sources, and some with signatures that providers published.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo shop test chaos model fuzz bench lint \
+.PHONY: help setup backends build plugins languages demo story shop test chaos model fuzz bench lint \
 	infra-check infra-docs infra-image infra-e2e clean
 
 help: ## List the targets
@@ -35,6 +35,10 @@ demo: build ## Bring real webhooks through gateway and worker to their effect, o
 	@tests/timed.sh "the demo's plugins" "10 seconds" \
 		sh -c 'for name in $(DEMO); do $(HOOKGATE) plugin build "plugins/$$name" --out $(TARGET)/plugins || exit; done'
 	$(TARGET)/debug/demo $(DEMO)
+
+story: backends build ## Run six ways to get a webhook wrong, naive and right, beside reference figures; UPDATE=1 writes docs/story.md
+	@$(HOOKGATE) plugin build plugins/hmac --out $(TARGET)/plugins
+	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/story.md)
 
 shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
 	@tests/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples

@@ -1,0 +1,94 @@
+//! One write, and four reads of it while the replica is 2 s late.
+
+use std::time::{Duration, Instant};
+
+use deadpool_postgres::tokio_postgres::NoTls;
+use deadpool_postgres::{Manager, Pool};
+use hookgate_backends::postgres::Postgres;
+use hookgate_freshness::{Replicas, Settings, Token};
+use hookgate_tests::wait::{Failure, until};
+
+use crate::stage::SECRET;
+use crate::table::Row;
+
+pub const ROW: Row<4> = Row {
+    title: "Write, then read",
+    setting: "A user changes their name, and reads it four times, one after another. The replica applies each commit 2 s late.",
+    ways: [
+        ("naive: read at once", "the old name, from the replica"),
+        (
+            "naive: token inside the transaction",
+            "the old name, from the replica (10 ms)",
+        ),
+        (
+            "right: token after COMMIT, wait 200 ms",
+            "the new name, from the primary (213 ms)",
+        ),
+        (
+            "right: token after COMMIT, wait 3 s",
+            "the new name, from the replica (1790 ms)",
+        ),
+    ],
+};
+
+pub async fn tell() -> Result<[String; 4], Failure> {
+    // A standby begins with its primary's settings. A commit of autovacuum's would hold the replica up too.
+    let primary = Postgres::start("recovery_min_apply_delay = 2s\nautovacuum = off", &[])?;
+    let users = "CREATE TABLE users AS SELECT 'the old name' AS name";
+    primary.connect("postgres").await?.ask(users).await;
+    let replica = primary.standby()?;
+    let hasty = replicas(&primary, &replica, Duration::from_millis(200)).await?;
+    let patient = replicas(&primary, &replica, Duration::from_secs(3)).await?;
+
+    // On the writing connection `token` would refuse, so the early one is taken on another.
+    let (mut writer, mut other) = (hasty.primary().get().await?, hasty.primary().get().await?);
+    writer
+        .batch_execute("BEGIN; UPDATE users SET name = 'the new name'")
+        .await?;
+    let early = hasty.token(&mut other).await?;
+    writer.batch_execute("COMMIT").await?;
+    let right = hasty.token(&mut writer).await?;
+    Ok([
+        read(&hasty, None).await?,
+        read(&patient, Some(early)).await?,
+        read(&hasty, Some(right)).await?,
+        read(&patient, Some(right)).await?,
+    ])
+}
+
+/// Starts the polls, and waits until the replica takes reads.
+async fn replicas(
+    primary: &Postgres,
+    replica: &Postgres,
+    max_wait: Duration,
+) -> Result<Replicas<Pool>, Failure> {
+    let pool = |server: &Postgres| -> Result<Pool, Failure> {
+        let manager = Manager::new(server.url("postgres").parse()?, NoTls);
+        Ok(Pool::builder(manager).build()?)
+    };
+    let mut settings = Settings::default();
+    // A busy machine must not be taken for a silent server.
+    (settings.max_wait, settings.poll_timeout) = (max_wait, Duration::from_secs(10));
+    let pools = [("replica", pool(replica)?)];
+    let replicas = Replicas::start(pool(primary)?, pools, SECRET, settings).await?;
+    until("a replica that takes reads", async || {
+        Ok(replicas
+            .status()
+            .iter()
+            .all(|server| server.trouble.is_none()))
+    })
+    .await?;
+    Ok(replicas)
+}
+
+async fn read(replicas: &Replicas<Pool>, token: Option<Token>) -> Result<String, Failure> {
+    let begun = Instant::now();
+    let route = replicas.read(token).await?;
+    let client = route.pool().get().await?;
+    let row = client.query_one("SELECT name FROM users", &[]).await?;
+    let (name, server): (&str, _) = (row.try_get(0)?, route.server());
+    Ok(format!(
+        "{name}, from the {server} ({} ms)",
+        begun.elapsed().as_millis()
+    ))
+}

@@ -1,0 +1,125 @@
+//! Six ways to get a webhook wrong, each run the naive way and the right way, and printed beside reference figures.
+//! Exit code 0 if every outcome is the reference's, else 1.
+//!
+//! Standard output is Markdown: `docs/story.md` is one run. Each module but `naive`, `stage` and `table` is one row.
+
+mod late_replica;
+mod naive;
+mod order;
+mod poison;
+mod slow_handler;
+mod spellings;
+mod stage;
+mod table;
+mod two_handlers;
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use hookgate_tests::wait::{Failure, within};
+
+use stage::Stage;
+use table::Table;
+
+/// The longest run, which also ends a request that a hung program never answers.
+const WHOLE_RUN: Duration = Duration::from_mins(4);
+
+const HEAD: &str = "# The story, run for real
+
+Six ways to get a webhook wrong, each run the naive way and the right way. This is the output of `make story`.
+Gateway, queue, worker and PostgreSQL are real, in a development build; a handler's work is a sleep.
+
+The reference is the same story with Node 24, Express 5 and PostgreSQL 17 on another machine. Each outcome must be the
+reference's. What stands in parentheses is shown and not compared: it depends on the machine or the program.";
+
+// One thread, as the reference has: timers that are due together then end in their order.
+#[tokio::main(flavor = "current_thread")]
+#[allow(clippy::print_stderr, reason = "a program for people")]
+async fn main() -> ExitCode {
+    let Err(error) = run().await else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("\nFAILED: {error}");
+    ExitCode::FAILURE
+}
+
+/// Tells the story in a directory that is kept if it fails.
+async fn run() -> Result<(), Failure> {
+    let directory = tempfile::tempdir()?;
+    let story = Box::pin(story(directory.path()));
+    // Caught, so that PostgreSQL is stopped in order and leaves no shared memory.
+    let told = tokio::select! {
+        told = within(WHOLE_RUN, "the end of the story", story) => told,
+        _ = tokio::signal::ctrl_c() => return Err("interrupted".into()),
+    };
+    told.map_err(|error| {
+        let kept = directory.keep();
+        format!("{error}\nhint: logs and data are in {}", kept.display()).into()
+    })
+}
+
+async fn story(directory: &Path) -> Result<(), Failure> {
+    let (begun, mut table) = (Instant::now(), Table::default());
+    say(HEAD);
+    let stage = Stage::new(directory)?;
+    say(&table.add(&slow_handler::ROW, slow_handler::tell(&stage).await?));
+    say(&table.add(&two_handlers::ROW, two_handlers::tell(&stage).await?));
+    say(&table.add(&order::ROW, order::tell(&stage).await?));
+    say(&table.add(&spellings::ROW, spellings::tell(&stage).await?));
+    say(&table.add(&poison::ROW, poison::tell(&stage).await?));
+    say(&table.add(&late_replica::ROW, late_replica::tell().await?));
+
+    let sql = stage.postgres.database().await?;
+    let version = sql.ask("SELECT split_part(version(), ' ', 2)").await;
+    say(&format!(
+        "\n{}. This run took {} s, with PostgreSQL {version} on {} cores.",
+        table.close()?,
+        begun.elapsed().as_secs(),
+        std::thread::available_parallelism()?
+    ));
+    Ok(())
+}
+
+#[allow(clippy::print_stdout, reason = "a program for people")]
+fn say(text: &str) {
+    println!("{text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use table::{Row, outcome};
+
+    /// Returns a text without what differs from run to run: the figures in its last column, and the padding.
+    fn settled(text: &str) -> String {
+        let line = |line: &str| match line.split('|').map(str::trim).collect::<Vec<_>>()[..] {
+            [_, way, reference, found, _] => format!("{way}|{reference}|{}\n", outcome(found)),
+            _ => format!("{line}\n"),
+        };
+        text.lines().map(line).collect::<String>().replace('-', "")
+    }
+
+    fn agreeing<const N: usize>(table: &mut Table, row: &Row<N>) -> String {
+        table.add(row, row.ways.map(|(_, reference)| reference.to_owned()))
+    }
+
+    #[test]
+    fn the_manual_has_a_run_of_this_story_that_passed() {
+        let mut table = Table::default();
+        let parts = [
+            HEAD.to_owned(),
+            agreeing(&mut table, &slow_handler::ROW),
+            agreeing(&mut table, &two_handlers::ROW),
+            agreeing(&mut table, &order::ROW),
+            agreeing(&mut table, &spellings::ROW),
+            agreeing(&mut table, &poison::ROW),
+            agreeing(&mut table, &late_replica::ROW),
+            format!("\n{}.", table.close().unwrap()),
+        ];
+        let manual = include_str!("../../../../docs/story.md");
+        let (manual, _) = manual.split_once(" This run took").unwrap_or_default();
+        let hint = "hint: `make story UPDATE=1` writes docs/story.md";
+        assert_eq!(settled(manual), settled(&parts.join("\n")), "{hint}");
+    }
+}

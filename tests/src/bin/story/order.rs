@@ -1,0 +1,203 @@
+//! Two orders that are paid and then shipped, where paying takes longer.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use hookgate_backends::postgres::Sql;
+use hookgate_consumer::{Webhook, guard};
+use hookgate_tests::wait::{Failure, until};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::naive::{Queue, body};
+use crate::stage::{Site, Stage};
+use crate::table::Row;
+
+pub const ROW: Row<4> = Row {
+    title: "Order",
+    setting: "The events are o1 Paid, o2 Paid, o1 Shipped, o2 Shipped. Paid is version 2 and takes 50 ms; Shipped is version 3 and\n\
+        takes 5 ms. Only the right ways acknowledge, durably, before a key's next event. The guard gets Shipped first.",
+    ways: [
+        ("naive: the batch in parallel", "o1 Paid v2, o2 Paid v2"),
+        (
+            "naive: one after another",
+            "o1 Shipped v3, o2 Shipped v3 (112 ms)",
+        ),
+        (
+            "right: in parallel per key",
+            "o1 Shipped v3, o2 Shipped v3 (59 ms)",
+        ),
+        ("right: a guard", "rejects Shipped at v1, takes Paid"),
+    ],
+};
+
+const PAID: (&str, i64, u64) = ("Paid", 2, 50);
+const SHIPPED: (&str, i64, u64) = ("Shipped", 3, 5);
+
+#[derive(Deserialize)]
+struct Change {
+    order: String,
+    state: String,
+    version: i64,
+    takes_ms: u64,
+}
+
+fn event(key: &str, order: &str, (state, version, takes_ms): (&str, i64, u64)) -> Value {
+    let id = format!("{order}-{state}");
+    json!({"id": id, "key": key, "order": order, "state": state, "version": version, "takes_ms": takes_ms})
+}
+
+/// A table of two orders at version 1, and what their handlers did.
+struct Orders {
+    sql: Sql,
+    /// When a handler began or ended.
+    times: Mutex<Vec<Instant>>,
+    at_work: AtomicUsize,
+    most_at_work: AtomicUsize,
+    /// What the guard said, without repeats.
+    verdicts: Mutex<Vec<String>>,
+}
+
+type Handled = Result<(), hookgate_consumer::Failure>;
+
+impl Orders {
+    async fn new(stage: &Stage) -> Result<Arc<Self>, Failure> {
+        let sql = stage.postgres.database().await?;
+        let table = "CREATE TABLE orders (id text PRIMARY KEY, state text, version bigint);
+            INSERT INTO orders VALUES ('o1', 'Created', 1), ('o2', 'Created', 1)";
+        sql.ask(table).await;
+        Ok(Arc::new(Self {
+            sql,
+            times: Mutex::default(),
+            at_work: AtomicUsize::new(0),
+            most_at_work: AtomicUsize::new(0),
+            verdicts: Mutex::default(),
+        }))
+    }
+
+    async fn apply(self: Arc<Self>, change: Change) -> Handled {
+        self.times.lock().await.push(Instant::now());
+        let at_work = self.at_work.fetch_add(1, Relaxed) + 1;
+        self.most_at_work.fetch_max(at_work, Relaxed);
+        sleep(Duration::from_millis(change.takes_ms)).await;
+        let (update, client) = (
+            "UPDATE orders SET state = $2, version = $3 WHERE id = $1",
+            &self.sql.client,
+        );
+        client
+            .execute(update, &[&change.order, &change.state, &change.version])
+            .await?;
+        self.at_work.fetch_sub(1, Relaxed);
+        self.times.lock().await.push(Instant::now());
+        Ok(())
+    }
+
+    async fn apply_if_next(self: Arc<Self>, change: Change) -> Handled {
+        let version = "SELECT version FROM orders WHERE id = $1";
+        let has = self.sql.client.query_one(version, &[&change.order]).await?;
+        let (has, state) = (has.try_get(0)?, &change.state);
+        let judged = guard::expect_next(has, change.version);
+        let verdict = match judged {
+            Ok(()) => format!("takes {state}"),
+            Err(_) => format!("rejects {state} at v{has}"),
+        };
+        let mut verdicts = self.verdicts.lock().await;
+        if !verdicts.contains(&verdict) {
+            verdicts.push(verdict);
+        }
+        drop(verdicts);
+        judged?;
+        self.apply(change).await
+    }
+
+    /// Returns the orders' states, and the time from the first handler's begin to the last one's end.
+    async fn result(&self) -> String {
+        let states = "SELECT string_agg(format('%s %s v%s', id, state, version), ', ' ORDER BY id) FROM orders";
+        let (states, times) = (self.sql.ask(states).await, self.times.lock().await);
+        let span = times.first().zip(times.last());
+        let took = span.map_or(0, |(first, last)| (*last - *first).as_millis());
+        format!("{states} ({took} ms)")
+    }
+}
+
+pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+    Ok([
+        naive(stage, "in-parallel", 4).await?,
+        naive(stage, "one-after-another", 1).await?,
+        per_key(stage).await?,
+        guarded(stage).await?,
+    ])
+}
+
+/// Returns a site whose queue holds the four events.
+async fn filled(stage: &Stage, name: &str) -> Result<Site, Failure> {
+    let site = stage.site(name).await?;
+    for step in [PAID, SHIPPED] {
+        for order in ["o1", "o2"] {
+            site.send(&event(order, order, step)).await?;
+        }
+    }
+    Ok(site)
+}
+
+/// Takes the four events as one batch, and handles so many at once.
+async fn naive(stage: &Stage, name: &str, at_once: usize) -> Result<String, Failure> {
+    let (site, orders) = (filled(stage, name).await?, Orders::new(stage).await?);
+    for messages in Queue::of(&site).batch().await?.chunks(at_once) {
+        let mut handlers = JoinSet::new();
+        for message in messages {
+            handlers.spawn(Arc::clone(&orders).apply(serde_json::from_slice(body(message))?));
+        }
+        handlers.join_all().await.into_iter().collect::<Handled>()?;
+    }
+    Ok(orders.result().await)
+}
+
+async fn per_key(stage: &Stage) -> Result<String, Failure> {
+    let (site, orders) = (filled(stage, "per-key").await?, Orders::new(stage).await?);
+    let shared = Arc::clone(&orders);
+    let handler = move |event| {
+        let orders = Arc::clone(&shared);
+        async move { orders.apply(change(&event)?).await }
+    };
+    site.consume(handler, async { Ok(()) }).await?;
+    Ok(match orders.most_at_work.load(Relaxed) {
+        2 => orders.result().await,
+        other => format!("{other} at once: {}", orders.result().await),
+    })
+}
+
+/// Has Shipped come before Paid. Each has a key of its own, or Paid would wait for Shipped.
+async fn guarded(stage: &Stage) -> Result<String, Failure> {
+    let (site, orders) = (stage.site("guard").await?, Orders::new(stage).await?);
+    let shared = Arc::clone(&orders);
+    let handler = move |event| {
+        let orders = Arc::clone(&shared);
+        async move { orders.apply_if_next(change(&event)?).await }
+    };
+    let provider = async {
+        site.send(&event("shipping", "o1", SHIPPED)).await?;
+        until("the guard's verdict on Shipped", async || {
+            Ok(!orders.verdicts.lock().await.is_empty())
+        })
+        .await?;
+        site.send(&event("payments", "o1", PAID)).await
+    };
+    site.consume(handler, provider).await?;
+    let verdicts = orders.verdicts.lock().await;
+    Ok(match verdicts.split_last() {
+        Some((last, before)) if last == "takes Shipped" => {
+            format!("{} (then Shipped)", before.join(", "))
+        }
+        _ => format!("{}, and never Shipped", verdicts.join(", ")),
+    })
+}
+
+fn change(event: &Webhook) -> Result<Change, hookgate_consumer::Failure> {
+    serde_json::from_slice(&event.body)
+        .map_err(|error| hookgate_consumer::Failure::Permanent(error.to_string()))
+}

@@ -1,0 +1,145 @@
+//! An event that its handler refuses every time, amid the events of five customers.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use hookgate_tests::wait::{Failure, until};
+use hookgate_tests::worker::{self, Destination, Worker};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::naive::{Queue, body};
+use crate::stage::{ACCESS_KEY, Site, Stage, beside};
+use crate::table::Row;
+
+pub const ROW: Row<4> = Row {
+    title: "A poison event",
+    setting: "Five customers send an event each, in four rounds. The handler refuses ann-2 until it is repaired. The lag is the number\n\
+        of events that are not acknowledged after each round.",
+    ways: [
+        (
+            "naive: one partition, retry until it works",
+            "the lag grows (for ever)",
+        ),
+        ("right: the worker parks the key", "other keys go on"),
+        ("right: the parked key", "waits"),
+        ("right: repair, and replay", "it comes in order"),
+    ],
+};
+
+const CUSTOMERS: [&str; 5] = ["ann", "ben", "cat", "dan", "eve"];
+const ROUNDS: [usize; 4] = [1, 2, 3, 4];
+const POISON: &str = "ann-2";
+
+fn objection(body: &[u8]) -> Option<&'static str> {
+    let event: Value = serde_json::from_slice(body).ok()?;
+    (event["id"] == POISON).then_some("the total is no number")
+}
+
+/// Sends the rounds, under a key for each customer or all under one. Returns the lag once each round has settled.
+async fn rounds(
+    site: &Site,
+    one_key: Option<&str>,
+    settled: impl AsyncFn() -> Result<(), Failure>,
+) -> Result<Vec<usize>, Failure> {
+    let mut lags = Vec::new();
+    for round in ROUNDS {
+        for customer in CUSTOMERS {
+            let (id, key) = (format!("{customer}-{round}"), one_key.unwrap_or(customer));
+            site.send(&json!({"id": id, "key": key})).await?;
+        }
+        settled().await?;
+        lags.push(site.lag().await?);
+    }
+    Ok(lags)
+}
+
+pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+    let naive = naive(stage).await?;
+
+    let (site, shop) = (stage.site("parking").await?, Destination::default());
+    shop.object(objection);
+    let config = format!(
+        "queue = {{ url = '{}', access_key = '{ACCESS_KEY}', secret = 'file:../secret' }}\n\
+         admin.listen = '127.0.0.1:0'\n\
+         destinations.shop = {{ url = 'http://{}/', secrets = ['file:../secret'], allow_private = true }}\n\
+         routes = [{{ to = ['shop'] }}]\n",
+        site.queue_url(),
+        shop.listen().await?
+    );
+    std::fs::write(site.directory.join("worker.toml"), config)?;
+    let _worker = Worker::start(&site.directory, &[]).await?;
+    let lags = rounds(&site, None, async || site.emptied().await).await?;
+    let have_all = |customer: &&str| effects(&shop, customer) == ROUNDS;
+    let others = match CUSTOMERS[1..].iter().all(have_all) {
+        true => format!("other keys go on (lag {})", listed(&lags)),
+        false => format!("other keys lack events: {:?}", shop.called()),
+    };
+
+    let parked: Value =
+        serde_json::from_slice(&operate(&site, &["parked", "list", "--json"]).await?)?;
+    let (parked, done) = (&parked["keys"][0], effects(&shop, "ann"));
+    let waiting = match parked["first"] == POISON && done == [1] {
+        true => format!("waits ({} events, from {POISON})", parked["events"]),
+        false => format!("has had {done:?}; parked is {parked}"),
+    };
+
+    shop.heal();
+    operate(&site, &["replay", "--key", "acme.shop.ann"]).await?;
+    let replayed = match effects(&shop, "ann") {
+        all if all == ROUNDS => format!("it comes in order (ann-{})", listed(&all)),
+        all => format!("it comes as {all:?}"),
+    };
+    Ok([naive, others, waiting, replayed])
+}
+
+/// Consumes one message group in order, as a partition is, and never gives up on an event.
+async fn naive(stage: &Stage) -> Result<String, Failure> {
+    let (site, refusals) = (stage.site("partition").await?, AtomicUsize::new(0));
+    let queue = Queue::of(&site);
+    let consumer = async {
+        loop {
+            for message in queue.batch().await? {
+                while objection(body(&message)).is_some() {
+                    refusals.fetch_add(1, Relaxed);
+                    sleep(Duration::from_millis(10)).await;
+                }
+                queue.acknowledge(message).await?;
+            }
+        }
+    };
+    let settled = async || {
+        let enough = refusals.load(Relaxed) + 20;
+        until("an empty queue, or 20 more refusals", async || {
+            Ok(site.lag().await? == 0 || refusals.load(Relaxed) >= enough)
+        })
+        .await
+    };
+    let lags = beside(consumer, rounds(&site, Some("partition"), settled)).await?;
+    Ok(match lags.is_sorted_by(|before, after| before < after) {
+        true => format!("the lag grows ({})", listed(&lags)),
+        false => format!("the lag is {lags:?}"),
+    })
+}
+
+/// Returns the rounds of a customer's events that reached the shop, as they came.
+fn effects(shop: &Destination, customer: &str) -> Vec<usize> {
+    let begin = format!("/acme/shop {customer}-");
+    let round = |event: &String| event.strip_prefix(&begin)?.parse().ok();
+    shop.called().iter().filter_map(round).collect()
+}
+
+fn listed(numbers: &[usize]) -> String {
+    let numbers: Vec<_> = numbers.iter().map(usize::to_string).collect();
+    numbers.join(", ")
+}
+
+/// Runs a command of the worker. Returns what it printed.
+async fn operate(site: &Site, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
+    let output = worker::run(&site.directory, arguments).await?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("`hookgate-worker {}` failed: {said}", arguments.join(" ")).into());
+    }
+    Ok(output.stdout)
+}

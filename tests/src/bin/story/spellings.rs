@@ -1,0 +1,92 @@
+//! One JSON value in four spellings, each signed as it is sent.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::sign::now;
+use hookgate_tests::wait::Failure;
+use http::{HeaderMap, StatusCode};
+use serde_json::Value;
+
+use crate::naive;
+use crate::stage::{SIGNATURE, Stage, TIMESTAMP, signature, signed};
+use crate::table::Row;
+
+pub const ROW: Row<4> = Row {
+    title: "Four spellings of one body",
+    setting: "Compact, spaced, with `100.50` for `100.5`, and with `\\u00e9` for `é`. Each is signed as it is sent.",
+    ways: [
+        (
+            "naive: verify re-serialised JSON",
+            "2xx, 401, 401, 401 (200)",
+        ),
+        ("right: verify the raw bytes", "2xx, 2xx, 2xx, 2xx (200)"),
+        ("right: signed 10 minutes ago", "401"),
+        (
+            "right: a signature of another length",
+            "refused, and no crash",
+        ),
+    ],
+};
+
+const SPELLINGS: [&str; 4] = [
+    r#"{"amount":100.5,"id":"paid-1","key":"café"}"#,
+    r#"{"amount": 100.5, "id": "paid-1", "key": "café"}"#,
+    r#"{"amount":100.50,"id":"paid-1","key":"café"}"#,
+    r#"{"amount":100.5,"id":"paid-1","key":"caf\u00e9"}"#,
+];
+
+pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
+    let endpoint = naive::endpoint(async |headers, body| verify_parsed(&headers, &body)).await?;
+    let site = stage.site("spellings").await?;
+    let (gateway, spellings) = (
+        site.gateway.ingress,
+        SPELLINGS.map(|body| signed(body, now())),
+    );
+    let naive = answers(endpoint, &spellings).await?;
+    let right = answers(gateway, &spellings).await?;
+    let old = answers(gateway, &[signed(SPELLINGS[0], now() - 600)]).await?;
+
+    let mut cut = spellings[0].clone();
+    for (_, value) in cut.headers.iter_mut().filter(|(name, _)| name == SIGNATURE) {
+        value.truncate(32);
+    }
+    let cut = match &*answers(gateway, &[cut]).await? {
+        "401" => "refused, and no crash (401)".to_owned(),
+        other => other.to_owned(),
+    };
+    site.send(&serde_json::json!({"id": "after-the-cut"}))
+        .await?;
+    Ok([naive, right, old, cut])
+}
+
+/// Verifies as a handler does whose framework has parsed the body already.
+fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
+    let at = header(TIMESTAMP).unwrap_or_default();
+    match header(SIGNATURE) == Some(&signature(at, parsed.to_string().as_bytes())) {
+        true => StatusCode::OK,
+        false => StatusCode::UNAUTHORIZED,
+    }
+}
+
+/// Returns the statuses of deliveries. To a provider every 2xx is the same, so those are figures.
+async fn answers(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failure> {
+    let (mut provider, mut all, mut promises) = (Connection::to(to), Vec::new(), Vec::new());
+    for delivery in deliveries {
+        let answer = provider.deliver(delivery).await?;
+        if answer.is_promise() {
+            all.push("2xx".to_owned());
+            promises.push(answer.status.to_string());
+        } else {
+            all.push(answer.status.to_string());
+        }
+    }
+    promises.dedup();
+    Ok(match promises.is_empty() {
+        true => all.join(", "),
+        false => format!("{} ({})", all.join(", "), promises.join(", ")),
+    })
+}

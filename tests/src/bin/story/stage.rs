@@ -1,0 +1,164 @@
+//! The real parts: PostgreSQL, and for each way a gateway with an empty queue, its provider and its consumers.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_consumer::aws::AccessKey;
+use hookgate_consumer::worker::ParkingSettings;
+use hookgate_consumer::{Consumer, Webhook};
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::sign::{self, now};
+use hookgate_tests::wait::{Failure, until};
+use serde_json::Value;
+
+/// Signs deliveries, and is the secret of the queue's access key.
+pub const SECRET: &str = "a secret that only this story knows";
+pub const ACCESS_KEY: &str = "story";
+pub const TIMESTAMP: &str = "x-timestamp";
+pub const SIGNATURE: &str = "x-signature";
+
+const GATEWAY: &str = r#"
+[server]
+listen = "127.0.0.1:0"
+
+[admin]
+listen = "127.0.0.1:0"
+
+[plugins]
+directory = "../plugins"
+cache = "../compiled"
+
+[queue.listen]
+address = "127.0.0.1:0"
+access_keys.story = "file:../secret"
+
+[tenants.acme.sources.shop]
+plugin = "hmac"
+secrets.secret = ["file:../secret"]
+options.header = "X-Signature"
+options.signed = "{timestamp}.{body}"
+options.timestamp = "header:X-Timestamp"
+options.id = "json:/id"
+options.ordering_key = "json:/key"
+"#;
+
+pub struct Stage {
+    directory: PathBuf,
+    pub postgres: Postgres,
+}
+
+/// A gateway in a directory of its own.
+pub struct Site {
+    pub gateway: Gateway,
+    pub directory: PathBuf,
+    /// The address of its queue's listener, as a URL.
+    pub endpoint: String,
+}
+
+impl Stage {
+    pub fn new(directory: &Path) -> Result<Self, Failure> {
+        let plugin = gateway::plugins().join("hmac.wasm").canonicalize();
+        let plugin = plugin.map_err(|_| "no plugin `hmac`\nhint: `make story` builds it")?;
+        fs::create_dir(directory.join("plugins"))?;
+        symlink(plugin, directory.join("plugins/hmac.wasm"))?;
+        fs::write(directory.join("secret"), SECRET)?;
+        Ok(Self {
+            directory: directory.to_owned(),
+            postgres: Postgres::start("", &[])?,
+        })
+    }
+
+    pub async fn site(&self, name: &str) -> Result<Site, Failure> {
+        let directory = self.directory.join(name);
+        fs::create_dir(&directory)?;
+        fs::write(directory.join("hookgate.toml"), GATEWAY)?;
+        let gateway = Gateway::start(&directory, &[]).await?;
+        let queue = gateway.queue.ok_or("the gateway has no queue listener")?;
+        Ok(Site {
+            gateway,
+            directory,
+            endpoint: format!("http://{queue}"),
+        })
+    }
+}
+
+/// Returns a delivery of a body, signed with the timestamp `at`.
+pub fn signed(body: &str, at: u64) -> Signed {
+    let at = at.to_string();
+    let signature = signature(&at, body.as_bytes());
+    let headers = [(TIMESTAMP, &*at), (SIGNATURE, &signature)];
+    Signed::post("acme/shop", &headers, body.to_owned())
+}
+
+pub fn signature(at: &str, body: &[u8]) -> String {
+    sign::hmac_sha256_hex(SECRET, &[at.as_bytes(), b".", body])
+}
+
+impl Site {
+    pub fn queue_url(&self) -> String {
+        format!("{}/000000000000/events.fifo", self.endpoint)
+    }
+
+    /// Delivers a new event.
+    pub async fn send(&self, event: &Value) -> Result<(), Failure> {
+        let delivery = signed(&event.to_string(), now());
+        let mut provider = Connection::to(self.gateway.ingress);
+        match provider.deliver(&delivery).await?.status {
+            202 => Ok(()),
+            status => Err(format!("the gateway answered {status} to {event}").into()),
+        }
+    }
+
+    /// Returns the number of events that are not acknowledged.
+    pub async fn lag(&self) -> Result<usize, Failure> {
+        Ok(self.gateway.events().await?.len())
+    }
+
+    pub async fn emptied(&self) -> Result<(), Failure> {
+        until("an empty queue", async || Ok(self.lag().await? == 0)).await
+    }
+
+    pub fn consumer(&self) -> Consumer {
+        let mut consumer = Consumer::new(&self.queue_url());
+        consumer.key = Some(AccessKey {
+            id: ACCESS_KEY.to_owned(),
+            secret: SECRET.to_owned().into(),
+        });
+        consumer.parking = ParkingSettings::File(self.directory.join("parking"));
+        consumer
+    }
+
+    /// Runs a handler in Hookgate's consumer until the provider is done and the queue is empty. Returns the provider's
+    /// result.
+    pub async fn consume<T, F>(
+        &self,
+        handler: impl Fn(Webhook) -> F + Send + Sync + 'static,
+        provider: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<(), hookgate_consumer::Failure>> + Send,
+    {
+        let done = async {
+            let result = provider.await?;
+            self.emptied().await.map(|()| result)
+        };
+        let consumer = self.consumer().run_until(handler, std::future::pending());
+        beside(async { Ok(consumer.await?) }, done).await
+    }
+}
+
+/// Runs a consumer for as long as some other work takes.
+pub fn beside<T>(
+    consumer: impl Future<Output = Result<(), Failure>>,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> impl Future<Output = Result<T, Failure>> {
+    Box::pin(async {
+        tokio::select! {
+            ended = consumer => Err(ended.err().unwrap_or("the consumer ended early".into())),
+            result = work => result,
+        }
+    })
+}

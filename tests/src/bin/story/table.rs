@@ -1,0 +1,98 @@
+//! The story's rows as Markdown, and the comparison of each outcome with its reference.
+//!
+//! A result is an outcome, and perhaps figures in parentheses. Only outcomes are compared.
+
+use std::fmt::Write as _;
+
+use hookgate_tests::wait::Failure;
+
+/// One situation, and the ways to meet it.
+pub struct Row<const N: usize> {
+    pub title: &'static str,
+    pub setting: &'static str,
+    /// Each way, and the reference's result of it.
+    pub ways: [(&'static str, &'static str); N],
+}
+
+#[derive(Default)]
+pub struct Table {
+    rows: usize,
+    outcomes: usize,
+    differing: usize,
+}
+
+/// Returns a result without its figures.
+pub fn outcome(result: &str) -> &str {
+    result.split(" (").next().unwrap_or(result)
+}
+
+/// Returns a number with its noun.
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Table {
+    /// Compares the results of a row's ways. Returns the row's text, whose columns are aligned for a terminal.
+    pub fn add<const N: usize>(&mut self, row: &Row<N>, results: [String; N]) -> String {
+        let mut lines = vec![["way", "reference", "this run"].map(str::to_owned)];
+        for ((way, reference), mut result) in row.ways.into_iter().zip(results) {
+            if outcome(&result) != outcome(reference) {
+                self.differing += 1;
+                result.insert_str(0, "**DIFFERS:** ");
+            }
+            lines.push([way.to_owned(), reference.to_owned(), result]);
+        }
+        self.rows += 1;
+        self.outcomes += N;
+
+        let widest = |column: usize| lines.iter().map(|line| line[column].len()).max();
+        let widths = [0, 1, 2].map(|column| widest(column).unwrap_or_default());
+        lines.insert(1, widths.map(|width| "-".repeat(width)));
+        let mut text = format!("\n## {}. {}\n{}\n", self.rows, row.title, row.setting);
+        for line in lines {
+            text += "\n|";
+            for (cell, width) in line.iter().zip(widths) {
+                let _ = write!(text, " {cell:width$} |");
+            }
+        }
+        text
+    }
+
+    /// Returns the verdict, as an error if an outcome differs.
+    pub fn close(&self) -> Result<String, Failure> {
+        let all = self.outcomes;
+        match self.differing {
+            0 => Ok(format!("All {all} outcomes are the reference's")),
+            some => Err(format!("outcomes that are not the reference's: {some} of {all}").into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_figure_passes_and_another_outcome_fails_the_story() {
+        let row = Row {
+            title: "Title",
+            setting: "Setting.",
+            ways: [("right", "once (59 ms)")],
+        };
+        let mut table = Table::default();
+        assert_eq!(
+            table.add(&row, ["once (7 ms)".into()]),
+            "\n## 1. Title\nSetting.\n\n\
+             | way   | reference    | this run    |\n\
+             | ----- | ------------ | ----------- |\n\
+             | right | once (59 ms) | once (7 ms) |"
+        );
+        assert!(table.close().is_ok());
+        let text = table.add(&row, ["twice (59 ms)".into()]);
+        assert!(text.ends_with("| **DIFFERS:** twice (59 ms) |"), "{text}");
+        assert_eq!(
+            table.close().unwrap_err().to_string(),
+            "outcomes that are not the reference's: 1 of 2"
+        );
+    }
+}

@@ -1,0 +1,130 @@
+//! One event in two handlers at once.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use hookgate_backends::postgres::Sql;
+use hookgate_consumer::{DatabaseSettings, Transaction};
+use hookgate_tests::wait::Failure;
+use serde_json::json;
+use tokio::sync::Barrier;
+use tokio::time::sleep;
+
+use crate::stage::{Site, Stage, beside};
+use crate::table::{Row, counted};
+
+pub const ROW: Row<3> = Row {
+    title: "One event in two handlers at once",
+    setting: "It adds 100 to a balance, with 30 ms between look and write. The right way is `Consumer::run_in`, twice: each has the\n\
+        event from a gateway of its own.",
+    ways: [
+        (
+            "naive: look first, no unique key",
+            "applied, applied; balance 200; 2 rows",
+        ),
+        (
+            "naive: look first, primary key",
+            "applied, error 23505; balance 100; 1 row",
+        ),
+        (
+            "right: INSERT ON CONFLICT first",
+            "applied, skip; balance 100; 1 row",
+        ),
+    ],
+};
+
+const BETWEEN: Duration = Duration::from_millis(30);
+const WALLET: &str = "CREATE TABLE wallet AS SELECT 0 AS balance";
+const CREDIT: &str = "UPDATE wallet SET balance = balance + 100";
+
+/// The calls of the right way's handler.
+static CALLS: AtomicUsize = AtomicUsize::new(0);
+
+pub async fn tell(stage: &Stage) -> Result<[String; 3], Failure> {
+    Ok([
+        naive(stage, "").await?,
+        naive(stage, "PRIMARY KEY").await?,
+        right(stage).await?,
+    ])
+}
+
+async fn naive(stage: &Stage, key: &str) -> Result<String, Failure> {
+    let sql = stage.postgres.database().await?;
+    sql.ask(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
+        .await;
+    // So that both look before either writes, however slow the machine is.
+    let both = Barrier::new(2);
+    let handler = async || {
+        let own = stage.postgres.connect(&sql.name).await?;
+        let seen = own
+            .ask("BEGIN; SELECT id FROM processed WHERE id = 'paid-1'")
+            .await;
+        both.wait().await;
+        if !seen.is_empty() {
+            return Ok::<_, Failure>("skip".to_owned());
+        }
+        sleep(BETWEEN).await;
+        let write = format!("{CREDIT}; INSERT INTO processed VALUES ('paid-1'); COMMIT");
+        match own.client.batch_execute(&write).await {
+            Ok(()) => Ok("applied".to_owned()),
+            Err(error) => match error.code() {
+                Some(state) => Ok(format!("error {}", state.code())),
+                None => Err(error.into()),
+            },
+        }
+    };
+    let mut ends: [_; 2] = tokio::try_join!(handler(), handler())?.into();
+    ends.sort();
+    result(&sql, &ends.join(", "), "processed").await
+}
+
+async fn right(stage: &Stage) -> Result<String, Failure> {
+    let sql = stage.postgres.database().await?;
+    sql.ask(WALLET).await;
+    let database = DatabaseSettings::from_url(&sql.url)?;
+    database.migrate().await?;
+    let consume = async |site: &Site| {
+        site.send(&json!({"id": "paid-1", "key": "ann"})).await?;
+        let consumer = site.consumer().run_in_until(
+            database.clone(),
+            |_, transaction| Box::pin(credit(transaction)),
+            std::future::pending(),
+        );
+        beside(async { Ok(consumer.await?) }, site.emptied()).await
+    };
+    let (one, other) = (
+        stage.site("handler-1").await?,
+        stage.site("handler-2").await?,
+    );
+    tokio::try_join!(consume(&one), consume(&other))?;
+
+    let table = "hookgate.processed_events";
+    let skips = sql
+        .ask(&format!("SELECT coalesce(sum(repeats), 0) FROM {table}"))
+        .await;
+    let ends = [
+        ["applied"].repeat(CALLS.load(Relaxed)),
+        ["skip"].repeat(skips.parse()?),
+    ];
+    result(&sql, &ends.concat().join(", "), table).await
+}
+
+/// Credits the wallet, once the other consumer waits for this transaction: only then are both at the event at once.
+async fn credit(transaction: &Transaction<'_>) -> Result<(), hookgate_consumer::Failure> {
+    CALLS.fetch_add(1, Relaxed);
+    let waiting = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted";
+    while transaction.query(waiting, &[]).await?.is_empty() && CALLS.load(Relaxed) < 2 {
+        sleep(BETWEEN).await;
+    }
+    sleep(BETWEEN).await;
+    Ok(transaction.batch_execute(CREDIT).await?)
+}
+
+async fn result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
+    let balance = sql.ask("SELECT balance FROM wallet").await;
+    let rows = sql.ask(&format!("SELECT count(*) FROM {table}")).await;
+    Ok(format!(
+        "{ends}; balance {balance}; {}",
+        counted(rows.parse()?, "row")
+    ))
+}
