@@ -11,6 +11,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
@@ -20,11 +21,14 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::world::{self, head, order, plugin, until};
+use crate::world::{self, head, order, plugin, until, until_within};
 
 /// Swaps of the test under load, and how many connections deliver meanwhile.
 const SWAPS: usize = 200;
 const SENDERS: usize = 4;
+
+/// The longest wait for a reload. It may compile for seconds, on a thread that gets a tenth of a busy core.
+const COMPILING: Duration = Duration::from_mins(3);
 
 const KEYS: [&str; 2] = [
     "the key of the first version",
@@ -109,7 +113,8 @@ async fn readyz(gateway: &Gateway) -> Value {
 /// Waits until one more change came to this.
 async fn reload(gateway: &Gateway, result: &str, before: i64) {
     let what = format!("a reload that is {result}, after {before}");
-    until(&what, || async { reloads(gateway, result).await > before }).await;
+    let is_counted = || async { reloads(gateway, result).await > before };
+    until_within(COMPILING, &what, is_counted).await;
 }
 
 /// Delivers until it is told to stop; how many were accepted.

@@ -105,15 +105,21 @@ pub fn tell(line: &str) {
 }
 
 /// Waits until something holds.
-pub async fn until<F: Future<Output = bool>>(what: &str, mut holds: impl FnMut() -> F) {
+pub async fn until<F: Future<Output = bool>>(what: &str, holds: impl FnMut() -> F) {
+    until_within(DEADLINE, what, holds).await;
+}
+
+/// Waits until something holds, for so long at most.
+pub async fn until_within<F: Future<Output = bool>>(
+    limit: Duration,
+    what: &str,
+    mut holds: impl FnMut() -> F,
+) {
     let wait = async {
         while !holds().await {
             tokio::time::sleep(POLL).await;
         }
     };
-    let came = tokio::time::timeout(DEADLINE, wait).await;
-    assert!(
-        came.is_ok(),
-        "this did not come about in {DEADLINE:?}: {what}"
-    );
+    let came = tokio::time::timeout(limit, wait).await;
+    assert!(came.is_ok(), "this did not come about in {limit:?}: {what}");
 }
