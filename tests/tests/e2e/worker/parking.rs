@@ -64,11 +64,20 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
             .contains("parking_failures_total 0")
     );
     site.logs("the parking database is open again").await;
-    let queued = site.consumed.gateway.events().await.unwrap().len();
-    assert_eq!(
-        site.json("parked list").await["keys"][0]["events"],
-        30 - queued
-    );
+    // Each attempt to park fails anew, and the file refuses reads until it is opened again.
+    until("each event is either parked or queued", || async {
+        let queued = site.consumed.gateway.events().await.unwrap().len();
+        let listed = worker::run(site.path(), &["parked", "list", "--json"]).await;
+        let listed = listed.unwrap();
+        if !listed.status.success() {
+            let said = String::from_utf8_lossy(&listed.stderr);
+            assert!(said.contains("File too large"), "{said}");
+            return false;
+        }
+        let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
+        listed["keys"][0]["events"] == 30 - queued
+    })
+    .await;
 
     prlimit(worker.pid(), Resource::Fsize, large).unwrap();
     site.emptied().await;
