@@ -27,7 +27,7 @@ use crate::world::{self, head, order, plugin, until, until_within};
 const SWAPS: usize = 200;
 const SENDERS: usize = 4;
 
-/// The longest wait for a reload. It may compile for seconds, on a thread that gets a tenth of a busy core.
+/// The longest wait for a reload under load. It may compile for seconds, on a thread that gets a tenth of a busy core.
 const COMPILING: Duration = Duration::from_mins(3);
 
 const KEYS: [&str; 2] = [
@@ -112,9 +112,13 @@ async fn readyz(gateway: &Gateway) -> Value {
 
 /// Waits until one more change came to this.
 async fn reload(gateway: &Gateway, result: &str, before: i64) {
+    reload_within(world::DEADLINE, gateway, result, before).await;
+}
+
+async fn reload_within(patience: Duration, gateway: &Gateway, result: &str, before: i64) {
     let what = format!("a reload that is {result}, after {before}");
     let is_counted = || async { reloads(gateway, result).await > before };
-    until_within(COMPILING, &what, is_counted).await;
+    until_within(patience, &what, is_counted).await;
 }
 
 /// Delivers until it is told to stop; how many were accepted.
@@ -168,7 +172,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
         if n % 3 == 0 {
             gateway.signal(Signal::HUP).unwrap();
         }
-        reload(&gateway, result, before).await;
+        reload_within(COMPILING, &gateway, result, before).await;
         let moved = || async { all.load(Ordering::SeqCst) >= delivered + SENDERS };
         until("deliveries between two swaps", moved).await;
     }
