@@ -5,9 +5,8 @@
 
 pub mod identity;
 pub mod message;
+pub mod url;
 pub mod withheld;
-
-use std::borrow::Cow;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method};
@@ -41,37 +40,6 @@ impl Delivery {
     /// Returns the raw query, without its `?`.
     pub fn query(&self) -> Option<&str> {
         self.target.split_once('?').map(|(_, query)| query)
-    }
-
-    /// Returns the URL that the provider called, where the source has a public URL: that as the provider was told it, with
-    /// what this delivery has beyond it in path and query. A fragment is never sent.
-    pub fn external_url(&self, public_url: &str) -> String {
-        let told = public_url
-            .split_once('#')
-            .map_or(public_url, |(url, _)| url);
-        let (path, told_query) = match told.split_once('?') {
-            Some((path, query)) => (path, Some(query)),
-            None => (told, None),
-        };
-        // A slash or more at its end is in the request's path too.
-        let path = path.strip_suffix(&*self.rest).unwrap_or(path);
-        let mut url = format!("{path}{}", self.rest);
-        let is_told = |query: &str| {
-            told_query.is_none_or(|told| {
-                let more = query.strip_prefix(told);
-                more.is_some_and(|more| more.is_empty() || more.starts_with('&'))
-            })
-        };
-        // What a proxy has taken from the query was signed all the same.
-        let query = match (told_query, self.query()) {
-            (Some(told), Some(query)) if !is_told(query) => Some(format!("{told}&{query}").into()),
-            (told, query) => query.or(told).map(Cow::from),
-        };
-        if let Some(query) = query {
-            url.push('?');
-            url.push_str(&query);
-        }
-        url
     }
 }
 
@@ -234,42 +202,6 @@ mod body_text {
                 .decode(base64.as_bytes())
                 .map(Bytes::from)
                 .map_err(serde::de::Error::custom),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_url_that_was_called_is_the_one_that_the_provider_was_told() {
-        let url = |told: &str, rest: &str, query: &str| {
-            let delivery = Delivery {
-                id: uuid::Uuid::nil(),
-                received_at: 0,
-                method: Method::POST,
-                target: format!("/in/t/s{rest}{query}"),
-                rest: rest.into(),
-                headers: HeaderMap::new(),
-                body: Bytes::new(),
-            };
-            delivery.external_url(told)
-        };
-        for (told, rest, query, called) in [
-            ("https://h/p", "", "", "https://h/p"),
-            ("https://h/p", "/a//b", "?c=%2f", "https://h/p/a//b?c=%2f"),
-            ("https://h/p/", "/", "", "https://h/p/"),
-            // A proxy has taken the slash, or the query.
-            ("https://h/p/", "", "", "https://h/p/"),
-            ("https://h/p?a=1", "", "", "https://h/p?a=1"),
-            ("https://h/p?a=1", "", "?a=1", "https://h/p?a=1"),
-            ("https://h/p?a=1", "", "?a=1&b=2", "https://h/p?a=1&b=2"),
-            ("https://h/p?a=1", "", "?a=12", "https://h/p?a=1&a=12"),
-            ("https://h/p#rc=3&rp=all", "", "", "https://h/p"),
-            ("https://h/p#rc=3", "", "?step=2", "https://h/p?step=2"),
-        ] {
-            assert_eq!(url(told, rest, query), called, "{told} {rest} {query}");
         }
     }
 }

@@ -1,0 +1,202 @@
+//! The URL that a provider called, and how a log may show it.
+//!
+//! What a provider signs is text: nothing here normalises a URL, and a source's `public_url` keeps every byte.
+
+use std::borrow::Cow;
+
+use super::Delivery;
+
+/// The bytes of a URL that a line of the log may hold.
+const MAX_SHOWN: usize = 256;
+
+/// The parts of a URL, or of a path and query, as they are written. A fragment is never sent, and is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Url<'a> {
+    /// Such as `https://`; empty where there is none.
+    pub scheme: &'a str,
+    /// User and password, with their `@`; mostly empty.
+    pub user: &'a str,
+    /// The host, with its port where one is written.
+    pub host: &'a str,
+    /// The path, with its first `/`.
+    pub path: &'a str,
+    /// The query, without its `?`.
+    pub query: Option<&'a str>,
+}
+
+impl<'a> Url<'a> {
+    /// Takes any text apart.
+    pub fn of(text: &'a str) -> Self {
+        let text = text.split_once('#').map_or(text, |(sent, _)| sent);
+        let (text, query) = match text.split_once('?') {
+            Some((before, query)) => (before, Some(query)),
+            None => (text, None),
+        };
+        let scheme = text.find("://").filter(|_| !text.starts_with('/'));
+        let (scheme, text) = text.split_at(scheme.map_or(0, |at| at + "://".len()));
+        let (authority, path) = text.split_at(text.find('/').unwrap_or(text.len()));
+        let (user, host) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
+        Self {
+            scheme,
+            user,
+            host,
+            path,
+            query,
+        }
+    }
+
+    /// Puts the parts together again.
+    pub fn text(&self) -> String {
+        let (mark, query) = self.query.map_or(("", ""), |query| ("?", query));
+        [self.scheme, self.user, self.host, self.path, mark, query].concat()
+    }
+
+    /// Returns the URL for the log: bounded, and with `…` for user, password and query, where people keep secrets.
+    pub fn shown(&self) -> String {
+        let mut shown = Url {
+            user: if self.user.is_empty() { "" } else { "…@" },
+            query: self.query.map(|_| "…"),
+            ..*self
+        }
+        .text();
+        if shown.len() > MAX_SHOWN {
+            shown.truncate(shown.floor_char_boundary(MAX_SHOWN));
+            shown.push('…');
+        }
+        shown
+    }
+}
+
+impl Delivery {
+    /// Returns the URL that the provider called: the public URL as the provider was told it, with what this delivery has
+    /// beyond it in path and query.
+    pub fn external_url(&self, public_url: &str) -> String {
+        let told = Url::of(public_url);
+        let path = [self.before_rest(told.path), &self.rest].concat();
+        let query = match (told.query, self.query()) {
+            (Some(told), Some(came)) => Some(called_query(told, came)),
+            (told, came) => came.or(told).map(Cow::from),
+        };
+        let query = query.as_deref();
+        Url {
+            path: &path,
+            query,
+            ..told
+        }
+        .text()
+    }
+
+    /// Returns the told path without the end that this delivery's path has too.
+    fn before_rest<'a>(&self, told: &'a str) -> &'a str {
+        if let Some(before) = told.strip_suffix(&*self.rest) {
+            return before;
+        }
+        let path = Url::of(&self.target).path;
+        let route = path.strip_suffix(&*self.rest).unwrap_or(path);
+        let told = told.strip_suffix('/').unwrap_or(told);
+        let own = told.rfind(route).map(|at| told.split_at(at + route.len()));
+        let is_repeated = |more: &str| {
+            let beyond = self.rest.strip_prefix(more);
+            beyond.is_some_and(|beyond| beyond.starts_with('/'))
+        };
+        own.filter(|(_, more)| is_repeated(more))
+            .map_or(told, |(before, _)| before)
+    }
+}
+
+/// Returns the query that was called, of the one that the provider was told and the one that came.
+fn called_query<'a>(told: &'a str, came: &'a str) -> Cow<'a, str> {
+    let more = came.strip_prefix(told);
+    if more.is_some_and(|more| more.is_empty() || more.starts_with('&')) || told.is_empty() {
+        return came.into();
+    }
+    let mut others: Vec<_> = came.split('&').collect();
+    for parameter in told.split('&') {
+        let Some(at) = others.iter().position(|other| *other == parameter) else {
+            // A proxy has taken the told part, which was signed all the same.
+            return format!("{told}&{came}").into();
+        };
+        others.swap_remove(at);
+    }
+    // A proxy has sorted the told parameters, or the provider has put its own among them.
+    if others.is_empty() { told } else { came }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use http::{HeaderMap, Method};
+
+    use super::*;
+
+    fn called(told: &str, rest: &str, query: &str) -> String {
+        let delivery = Delivery {
+            id: uuid::Uuid::nil(),
+            received_at: 0,
+            method: Method::POST,
+            target: format!("/in/t/s{rest}{query}"),
+            rest: rest.into(),
+            headers: HeaderMap::new(),
+            body: Bytes::new(),
+        };
+        delivery.external_url(told)
+    }
+
+    #[test]
+    fn the_path_that_was_called_is_the_told_one_and_what_came_beyond_it() {
+        for (told, rest, expected) in [
+            ("https://h/p", "", "https://h/p"),
+            ("https://h/p", "/a//b", "https://h/p/a//b"),
+            ("https://h/p/", "/", "https://h/p/"),
+            ("https://h/p/", "/a", "https://h/p/a"),
+            // A proxy has taken the slash.
+            ("https://h/p/", "", "https://h/p/"),
+            ("https://h/in/t/s/a", "/a", "https://h/in/t/s/a"),
+            ("https://h/in/t/s/a", "/a/b", "https://h/in/t/s/a/b"),
+            ("https://h/x/in/t/s/a/", "/a/b", "https://h/x/in/t/s/a/b"),
+            ("https://h/in/t/s/a", "/ab", "https://h/in/t/s/a/ab"),
+            // A proxy has put the source's route in the place of the told path.
+            ("https://h/a", "/a/b", "https://h/a/a/b"),
+            ("https://h", "/h", "https://h/h"),
+            ("https://u:p%40@h:8443/p", "", "https://u:p%40@h:8443/p"),
+            ("https://h/p#rc=3&rp=all", "", "https://h/p"),
+        ] {
+            assert_eq!(called(told, rest, ""), expected, "{told} {rest}");
+        }
+    }
+
+    #[test]
+    fn the_query_that_was_called_holds_the_told_one_once() {
+        for (told, came, expected) in [
+            ("", "?c=%2f", "?c=%2f"),
+            ("#rc=3", "?step=2", "?step=2"),
+            ("?", "?a=1", "?a=1"),
+            ("?a=1", "", "?a=1"),
+            ("?a=1", "?a=1", "?a=1"),
+            ("?a=1", "?a=1&b=2", "?a=1&b=2"),
+            ("?a=1", "?b=2&a=1", "?b=2&a=1"),
+            ("?a=1", "?a=12", "?a=1&a=12"),
+            ("?b=2&a=%2f", "?a=%2f&b=2", "?b=2&a=%2f"),
+            // What a consumer would read as another value is not the told one.
+            ("?a=1%2B2", "?a=1+2", "?a=1%2B2&a=1+2"),
+            ("?a=1&a=1", "?a=1", "?a=1&a=1&a=1"),
+        ] {
+            let url = called(&format!("https://h/p{told}"), "", came);
+            assert_eq!(url, format!("https://h/p{expected}"), "{told} {came}");
+        }
+    }
+
+    #[test]
+    fn a_url_is_shown_without_what_may_be_secret() {
+        let shown = |url: &str| Url::of(url).shown();
+        assert_eq!(shown("https://h:1/p/"), "https://h:1/p/");
+        assert_eq!(shown("https://u:p@w@h/a@b?k=v#f"), "https://…@h/a@b?…");
+        assert_eq!(shown("u:p@h/p"), "…@h/p");
+        assert_eq!(shown("/in/t/s/http://a?k"), "/in/t/s/http://a?…");
+        let long = shown(&format!("/{}", "é".repeat(10_000)));
+        assert!(
+            long.len() <= MAX_SHOWN + 3 && long.ends_with("é…"),
+            "{long}"
+        );
+    }
+}
