@@ -84,7 +84,7 @@ pub(crate) struct Server {
     /// The certificate's private key, as PEM: a file, or `"env:NAME"`.
     pub tls_key: Option<PathBuf>,
     /// The largest body. Default `"1MiB"`. A larger one is answered 413.
-    pub max_body: Size,
+    pub max_body: Option<Size>,
     /// The largest head of a request. Default `"32KiB"`; less than 8 KiB counts as that. A larger one is
     /// answered 431.
     pub max_header_bytes: Size,
@@ -118,6 +118,14 @@ pub(crate) struct Server {
     pub drain_delay: Time,
 }
 
+impl Server {
+    /// Returns the largest body, in bytes.
+    fn max_body(&self) -> usize {
+        let default = crate::http::Limits::default().max_body;
+        self.max_body.map_or(default, |size| size.0)
+    }
+}
+
 impl Default for Server {
     fn default() -> Self {
         let limits = crate::http::Limits::default();
@@ -125,7 +133,7 @@ impl Default for Server {
             listen: "127.0.0.1:8080".into(),
             tls_certificate: None,
             tls_key: None,
-            max_body: Size(limits.max_body),
+            max_body: None,
             max_header_bytes: Size(limits.max_header_bytes),
             max_headers: limits.max_headers,
             header_timeout: Time(limits.header_timeout),
@@ -269,7 +277,8 @@ pub(crate) struct Source {
     /// to is the raw key of Ed25519 or of an uncompressed P-256 or P-384 point, or DER. Default: as the plugin
     /// says.
     pub key_forms: BTreeMap<String, KeyForm>,
-    /// The URL that the provider is told to call, exactly as it is told. Required where the provider signs it.
+    /// The URL that the provider is told to call, exactly as it is told. Required where the provider signs it. A fragment
+    /// is left out, and what a request has beyond it in path and query is added.
     pub public_url: Option<String>,
     /// The plugin's options: text as it is, anything else as JSON.
     pub options: BTreeMap<String, toml::Value>,

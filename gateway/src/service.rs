@@ -172,7 +172,7 @@ impl Service {
             running: None,
         };
         let parts = start::assemble(file, &given, &mut Serve)?;
-        let tenants = parts.tenants.unwrap_or_default();
+        let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         let settings = &parts.loaded.settings;
         let access = Access {

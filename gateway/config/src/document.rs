@@ -257,10 +257,15 @@ fn config<T: Shape>(
         problem.line = error.span().map(|span| lines.line(span.start));
         problems.add(problem);
         if !known {
-            break;
+            return T::default();
         }
     }
-    T::default()
+    T::deserialize(Deserializer::from(root)).unwrap_or_else(|_| {
+        let what =
+            format!("it has more than {MAX_MISTAKES} such mistakes, and is not read further");
+        problems.add(Problem::error(KeyPath::default(), what).hint("mend these, and check again"));
+        T::default()
+    })
 }
 
 /// Empties the lists that stand where tables must: the deserializer would read a

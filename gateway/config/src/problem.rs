@@ -222,6 +222,11 @@ impl Problems {
         self.list.extend(later.list.into_iter().filter(is_new));
     }
 
+    /// Keeps those for which `keep` returns true.
+    pub fn retain(&mut self, keep: impl FnMut(&Problem) -> bool) {
+        self.list.retain(keep);
+    }
+
     /// Returns whether an error is in one of these sections.
     pub fn has_errors_in(&self, sections: &[&str]) -> bool {
         let is_in = |problem: &Problem| {

@@ -2,17 +2,18 @@
 
 use super::Config;
 use super::problem::{KeyPath, Problem};
+use crate::delivery::MAX_MESSAGE;
 use crate::http::Limits;
 
 /// What a message holds beside its body, in bytes: the attribute `hookgate`, of at most 8 KiB, and the others, which
 /// are shorter together.
 const ATTRIBUTES: usize = 12 << 10;
 
-/// Compares the largest body that somebody chose with the largest message. The default contradicts nothing: what a
-/// smaller queue does not hold is answered 413.
+/// Compares the largest body with the largest message, where somebody chose the body's limit or a smaller message.
 pub(super) fn contradiction(config: &Config) -> Option<Problem> {
-    let (body, message) = (config.server.max_body.0, config.queue.max_message.0);
-    if body == Limits::default().max_body || body == 0 || message == 0 {
+    let (body, message) = (config.server.max_body(), config.queue.max_message.0);
+    let is_chosen = body != Limits::default().max_body || message < MAX_MESSAGE;
+    if !is_chosen || body == 0 || message == 0 {
         return None;
     }
     let text = message.saturating_sub(ATTRIBUTES);
@@ -27,7 +28,12 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         let what =
             format!("{body} bytes are more than a message can hold: {room}; more is answered 413");
         let hint = "lower it, or raise `queue.max_message` where the queue takes more";
-        return Some(Problem::warning(at(), what).hint(hint));
+        // Whoever leaves it out takes what the queue holds.
+        let problem = match config.server.max_body {
+            Some(_) => Problem::warning(at(), what),
+            None => Problem::note(at(), what),
+        };
+        return Some(problem.hint(hint));
     }
     (body > binary).then(|| {
         let what =
@@ -44,7 +50,7 @@ mod tests {
 
     fn of(body: usize, message: usize) -> Option<Problem> {
         let mut config = Config::default();
-        config.server.max_body = Size(body);
+        config.server.max_body = Some(Size(body));
         config.queue.max_message = Size(message);
         contradiction(&config)
     }
@@ -52,7 +58,15 @@ mod tests {
     #[test]
     fn a_body_that_no_message_holds_is_named_with_the_numbers() {
         assert_eq!(of(1 << 20, 1 << 20), None, "the defaults");
-        assert_eq!(of(1 << 20, 256 << 10), None, "a smaller queue alone");
+        let smaller_queue = of(1 << 20, 256 << 10).unwrap();
+        assert_eq!(smaller_queue.severity, Severity::Warning);
+        let mut left_out = Config::default();
+        left_out.queue.max_message = Size(256 << 10);
+        let left_out = contradiction(&left_out).unwrap();
+        assert_eq!(
+            (left_out.severity, left_out.what),
+            (Severity::Note, smaller_queue.what)
+        );
         assert_eq!(of(700_000, 1 << 20), None, "any body fits");
         let problem = of(2 << 20, 256 << 10).unwrap();
         assert_eq!(problem.severity, Severity::Warning);

@@ -2,6 +2,7 @@
 //! secrets. Collects every problem.
 
 mod backends;
+mod public_url;
 mod sources;
 
 use std::collections::HashMap;
@@ -53,8 +54,10 @@ pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problem
 fn relations(settings: &Settings, problems: &mut Problems) {
     let http = &settings.http;
     if http.memory_budget < http.max_body {
-        let what =
-            "it is less than `server.max_body`: the largest body would always be answered 503";
+        let what = format!(
+            "{} bytes are less than `server.max_body` ({} bytes): the largest body would always be answered 503",
+            http.memory_budget, http.max_body
+        );
         problems.add_new(Problem::error(
             KeyPath::new(&["server", "memory_budget"]),
             what,
@@ -149,7 +152,7 @@ fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<Tls
 fn positive(config: &Config, problems: &mut Problems) {
     let (server, plugins) = (&config.server, &config.plugins);
     let zero = [
-        ("server", "max_body", server.max_body.0 == 0),
+        ("server", "max_body", server.max_body() == 0),
         ("server", "max_header_bytes", server.max_header_bytes.0 == 0),
         ("server", "max_headers", server.max_headers == 0),
         (
@@ -200,7 +203,7 @@ fn http_limits(config: &Config) -> http::Limits {
     // It was part of `header_timeout` once: who made that longer for a balancer keeps its connections.
     let idle_timeout = plain.idle_timeout.max(server.header_timeout.0);
     http::Limits {
-        max_body: server.max_body.0,
+        max_body: server.max_body(),
         max_header_bytes: server.max_header_bytes.0,
         max_headers: server.max_headers,
         header_timeout: server.header_timeout.0,
@@ -224,7 +227,7 @@ fn plugin_limits(config: &Config, directory: &Path) -> plugin::Limits {
         wall_clock: plugins.wall_clock.0,
         concurrent_calls: plugins.concurrent_calls,
         cache: plugins.cache.as_ref().map(|cache| directory.join(cache)),
-        max_body: config.server.max_body.0,
+        max_body: config.server.max_body(),
         ..plugin::Limits::of(plugins.runtimes)
     }
 }

@@ -17,6 +17,7 @@ use crate::config::secret::Process;
 use crate::config::{self, Loaded, Problem, Problems};
 use crate::http::client;
 use crate::plugin::SandboxError;
+use crate::plugin::registry::Registry;
 use crate::telemetry::{self, SharedTelemetry, Telemetry};
 use crate::tenants::Tenants;
 
@@ -36,13 +37,25 @@ pub enum Reach {
 }
 
 /// Every problem is worth knowing: none ends the check but where there is nothing to go on with.
-struct Collect(Problems);
+struct Collect {
+    problems: Problems,
+    /// True if a mistake in `[plugins]` may be why there are none: that each source lacks its plugin is no news then.
+    lacks_plugins: bool,
+}
 
 impl Policy for Collect {
     type Refusal = Problems;
 
-    fn judge(&mut self, _: Stage, found: Problems) -> Result<(), Problems> {
-        self.0.extend_new(found);
+    fn judge(&mut self, stage: Stage, mut found: Problems) -> Result<(), Problems> {
+        if stage == Stage::Configuration {
+            self.lacks_plugins = found.has_errors_in(&["plugins"]);
+        }
+        if stage == Stage::Sources && self.lacks_plugins {
+            found.retain(
+                |problem| !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin"),
+            );
+        }
+        self.problems.extend_new(found);
         Ok(())
     }
 
@@ -51,7 +64,7 @@ impl Policy for Collect {
     }
 
     fn no_sandbox(&mut self, error: &SandboxError) -> Problems {
-        let mut all = self.0.clone();
+        let mut all = self.problems.clone();
         all.add(Problem::error(
             KeyPath::new(&["plugins"]),
             error.to_string(),
@@ -59,8 +72,9 @@ impl Policy for Collect {
         all
     }
 
-    fn knows_plugins(&self) -> bool {
-        !self.0.has_errors_in(&["plugins"])
+    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
+        self.lacks_plugins &= plugins.names().next().is_none();
+        Ok(())
     }
 }
 
@@ -77,15 +91,16 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
         telemetry: &telemetry,
         running: None,
     };
-    let mut collect = Collect(Problems::of(file));
+    let mut collect = Collect {
+        problems: Problems::of(file),
+        lacks_plugins: false,
+    };
     let parts = match start::assemble(file, &given, &mut collect) {
         Ok(parts) => parts,
         Err(problems) => return problems,
     };
-    let (loaded, mut problems) = (&parts.loaded, collect.0);
-    if let Some(tenants) = &parts.tenants {
-        problems.extend(loaded.located(rules(loaded, tenants)));
-    }
+    let (loaded, mut problems) = (&parts.loaded, collect.problems);
+    problems.extend(loaded.located(rules(loaded, &parts.tenants)));
     if !problems.has_errors_in(&["store", "queue"]) {
         problems.extend(loaded.embedded_limits());
     }

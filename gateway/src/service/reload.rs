@@ -192,7 +192,7 @@ impl Reload {
             let sections = parts.fixed.join(", ");
             tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
         }
-        let tenants = parts.tenants.unwrap_or_default();
+        let tenants = parts.tenants;
         let count = tenants.sources().count();
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         tenants.follow(&self.gateway.tenants.load());

@@ -63,11 +63,6 @@ pub(super) trait Policy {
     fn judge_sources(&mut self, _tenants: &Tenants) -> Result<(), Self::Refusal> {
         Ok(())
     }
-
-    /// Returns whether sources can be judged: where it is not known which plugins there are, each source would lack its own.
-    fn knows_plugins(&self) -> bool {
-        true
-    }
 }
 
 /// The inputs of the stages, beside the file.
@@ -96,8 +91,8 @@ pub(super) struct Parts {
     pub registry: Registry,
     /// The fetcher of keys by URL.
     pub keys: Option<Arc<Keys>>,
-    /// The sources; `None` if it is not known which plugins there are.
-    pub tenants: Option<Tenants>,
+    /// The sources.
+    pub tenants: Tenants,
     /// The sections of the file that a running gateway cannot take, and has put back.
     pub fixed: Vec<&'static str>,
 }
@@ -125,7 +120,6 @@ pub(super) fn assemble<P: Policy>(
         let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
         (Arc::new(sandbox), Vec::new())
     };
-    let knows_plugins = policy.knows_plugins();
     let (registry, found) = match given.running {
         Some((_, live)) => loaded.plugins_after(&sandbox, &live.registry),
         None => loaded.plugins(&sandbox),
@@ -138,13 +132,9 @@ pub(super) fn assemble<P: Policy>(
         None => loaded.keys(given.clock, given.telemetry),
     };
     policy.judge(Stage::Keys, found)?;
-    let mut tenants = None;
-    if knows_plugins {
-        let (built, found) = loaded.tenants(&registry, &Process, given.telemetry, keys.as_ref());
-        policy.judge(Stage::Sources, found)?;
-        policy.judge_sources(&built)?;
-        tenants = Some(built);
-    }
+    let (tenants, found) = loaded.tenants(&registry, &Process, given.telemetry, keys.as_ref());
+    policy.judge(Stage::Sources, found)?;
+    policy.judge_sources(&tenants)?;
     Ok(Parts {
         loaded,
         tls,

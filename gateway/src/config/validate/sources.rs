@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::fixed;
+use super::{fixed, public_url};
 use crate::config::problem::{KeyPath, Problem, Problems};
 use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
@@ -23,6 +23,11 @@ pub(super) fn sources(
             // First, since a source that could not be read has no other mistakes.
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
+            }
+            if let Some(url) = &written.public_url {
+                let route = format!("/in/{tenant}/{source}");
+                let found = public_url::check(url, &route, path.then("public_url"));
+                problems.add_all(found.into_iter().collect());
             }
             let source_name = name(source, &path, problems);
             if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
@@ -72,17 +77,6 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
                 format!("the source has no secret {name:?}"),
             ));
         }
-    }
-    if let Some(url) = &source.public_url
-        && !["https://", "http://"]
-            .iter()
-            .any(|scheme| url.starts_with(scheme))
-    {
-        let what = "it does not begin with https:// or http://, as what providers sign does";
-        problems.add_new(
-            Problem::warning(path.then("public_url"), what)
-                .hint("write it exactly as the provider is told it"),
-        );
     }
     for host in source
         .key_hosts

@@ -1,0 +1,111 @@
+//! A source's `public_url` that no provider can have called.
+//!
+//! Each finding is a warning, since the plugin gets the text as it stands. None repeats the URL, which may hold a password.
+
+use crate::config::problem::{KeyPath, Problem};
+use crate::delivery::url::Url;
+
+/// Returns what is to be said of the URL of the source that is served at `route`.
+pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
+    let url = Url::of(text);
+    if let Some(what) = impossible(text, &url) {
+        let hint = "write it exactly as the provider is told it";
+        return Some(Problem::warning(path, what).hint(hint));
+    }
+    if names_another_route(url.path, route) {
+        let what = format!("its path is that of another source: this one is served at {route}");
+        let hint = "write this source's own URL, unless a proxy changes the path";
+        return Some(Problem::warning(path, what).hint(hint));
+    }
+    let what = "no provider sends what follows its `#`: signatures are verified without that";
+    text.contains('#').then(|| Problem::note(path, what))
+}
+
+fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
+    let sent = url.text();
+    let port = url
+        .host
+        .rsplit_once(':')
+        .filter(|_| !url.host.ends_with(']'));
+    Some(
+        if text.contains(|c: char| c.is_whitespace() || c.is_control()) {
+            "it holds white space, which no URL that is called does"
+        } else if sent.contains(['{', '}', '<', '>'])
+            || sent.contains("$(")
+            || url.host.contains('$')
+        {
+            "it holds a placeholder that nothing has replaced"
+        } else if !["https://", "http://"].contains(&url.scheme) {
+            "it does not begin with https:// or http://, as what providers sign does"
+        } else if url.host.is_empty() || url.host.starts_with(':') {
+            "it has no host"
+        } else if port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
+            "its port is no number up to 65535"
+        } else if !sent.is_ascii() || sent.contains(['"', '\\']) {
+            "it holds a quote, a backslash or a character beyond ASCII, which most providers escape before they sign"
+        } else {
+            return None;
+        },
+    )
+}
+
+fn names_another_route(path: &str, route: &str) -> bool {
+    let own = path.find(route).map(|at| &path[at + route.len()..]);
+    let is_own = own.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    let names = path.split_once("/in/").map_or("", |(_, names)| names);
+    !is_own && names.trim_end_matches('/').contains('/')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::problem::Severity;
+
+    fn of(url: &str) -> Option<Problem> {
+        check(url, "/in/acme/s", KeyPath::default())
+    }
+
+    #[test]
+    fn what_no_provider_can_have_called_is_named_and_not_repeated() {
+        for (url, says) in [
+            ("", "https://"),
+            ("hooks.example/in/acme/s", "https://"),
+            ("HTTPS://hooks.example/", "https://"),
+            ("\"https://hooks.example/\"", "https://"),
+            (" https://hooks.example/", "white space"),
+            ("https://hooks.example/\r", "white space"),
+            ("https://hooks.example/\u{a0}", "white space"),
+            ("https://${HOST}/hooks", "placeholder"),
+            ("https://$HOST/hooks", "placeholder"),
+            ("https://hooks.example/<tenant>", "placeholder"),
+            ("https:///hooks", "no host"),
+            ("https://hooks.example:99999/", "port"),
+            ("https://https://hooks.example/", "port"),
+            ("https://hooks.example/\u{200b}", "beyond ASCII"),
+            ("https://hooks.example/in/acme/other", "/in/acme/s"),
+            ("https://hooks.example/prod/in/acme/s2/", "/in/acme/s"),
+        ] {
+            let problem = of(url).unwrap_or_else(|| panic!("{url:?} passes"));
+            assert_eq!(problem.severity, Severity::Warning, "{url:?}");
+            assert!(problem.what.contains(says), "{url:?}: {problem}");
+            assert!(!problem.what.contains("hooks"), "{problem}");
+        }
+    }
+
+    #[test]
+    fn what_providers_are_told_is_no_problem() {
+        for url in [
+            "https://hooks.example",
+            "https://hooks.example/in/acme/s/?a=1",
+            "https://hooks.example/prod/in/acme/s/more",
+            "https://hooks.example/in/square/",
+            "http://user:pa55%40word@hooks.example:8080/$default/square",
+            "https://[2001:db8::1]/hooks",
+            "https://[2001:db8::1]:8443/hooks",
+        ] {
+            assert_eq!(of(url), None, "{url}");
+        }
+        let fragment = of("https://hooks.example/in/acme/s#rc=3&rp=all").unwrap();
+        assert_eq!(fragment.severity, Severity::Note);
+    }
+}
