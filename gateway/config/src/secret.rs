@@ -3,6 +3,8 @@
 //! A value is read, made into a key and forgotten; it never stands in the configuration, in a message or in
 //! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Surroundings`], so that tests own it.
 
+mod oddity;
+
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -52,58 +54,8 @@ impl SecretValue {
 
     /// Returns what an editor or a shell has most likely added to it, if anything. Never a part of the value.
     pub fn oddity(&self) -> Option<&'static str> {
-        let value = self.expose();
-        if is_utf16(value) {
-            return Some("it is written as UTF-16, each character as two bytes");
-        }
-        // What is no text may begin and end with anything.
-        let text = std::str::from_utf8(value).ok()?;
-        let text = match text.strip_prefix('\u{feff}') {
-            Some(_) => return Some("it begins with a byte order mark"),
-            None => text,
-        };
-        if text.ends_with(['\n', '\r']) {
-            return Some("it ends in a newline that is taken as a part of it");
-        }
-        if text.trim() != text {
-            return Some("it begins or ends with white space, which is taken as a part of it");
-        }
-        if is_quoted(text) {
-            return Some("it is in quotes, which are taken as a part of it");
-        }
-        is_assignment(text)
-            .then_some("it looks like NAME=value, all of which is taken as the secret")
+        oddity::of(self.expose())
     }
-}
-
-/// Returns whether, with its byte order mark, and so every other byte of plain letters and digits zero.
-fn is_utf16(value: &[u8]) -> bool {
-    let zero = match value {
-        [0xff, 0xfe, ..] => 1,
-        [0xfe, 0xff, ..] => 0,
-        _ => return false,
-    };
-    let mut characters = value[2..].chunks(2);
-    value.len() > 2 && characters.all(|pair| pair.get(zero).is_none_or(|byte| *byte == 0))
-}
-
-fn is_quoted(text: &str) -> bool {
-    ['"', '\'', '`']
-        .iter()
-        .any(|quote| text.len() > 1 && text.starts_with(*quote) && text.ends_with(*quote))
-}
-
-/// Returns whether it is `NAME=value`, as in a shell's or a container's file of variables. Base64 that ends in `=` is none.
-fn is_assignment(text: &str) -> bool {
-    let exported = text.strip_prefix("export ");
-    let Some((name, value)) = exported.unwrap_or(text).split_once('=') else {
-        return false;
-    };
-    let is_of_name = |b: u8| b.is_ascii_uppercase() || b.is_ascii_digit() || b == b'_';
-    let is_name = name.len() > 1
-        && name.bytes().all(is_of_name)
-        && !name.starts_with(|c: char| c.is_ascii_digit());
-    (is_name || exported.is_some()) && !value.trim_end_matches('=').is_empty()
 }
 
 impl fmt::Debug for SecretValue {
@@ -227,63 +179,5 @@ impl<'de> Visitor<'de> for References {
             ));
         }
         Ok(SecretRefs(refs))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SECRET: &str = "an-ordinary-secret-0123456789";
-
-    #[test]
-    fn what_editors_and_shells_add_to_a_secret_is_told_and_its_value_is_not() {
-        let utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
-            format!("\u{feff}{SECRET}")
-                .encode_utf16()
-                .flat_map(endian)
-                .collect()
-        };
-        let odd: [(Vec<u8>, &str); 12] = [
-            (format!("\u{feff}{SECRET}").into(), "byte order mark"),
-            (utf16(u16::to_le_bytes), "UTF-16"),
-            (utf16(u16::to_be_bytes), "UTF-16"),
-            // The last newline is dropped without its other half.
-            (
-                [utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
-                "UTF-16",
-            ),
-            (format!("{SECRET}\n").into(), "newline"),
-            (format!("{SECRET}\r").into(), "newline"),
-            (format!("{SECRET} ").into(), "white space"),
-            (format!("\t{SECRET}").into(), "white space"),
-            (format!("\"{SECRET}\"").into(), "quotes"),
-            (format!("'{SECRET}'").into(), "quotes"),
-            (format!("WEBHOOK_SECRET={SECRET}").into(), "NAME=value"),
-            (format!("export webhook={SECRET}").into(), "NAME=value"),
-        ];
-        for (value, expected) in odd {
-            let said = SecretValue::new(value.clone()).oddity().unwrap_or_default();
-            assert!(said.contains(expected), "{value:?}: {said}");
-            assert!(!said.contains("ordinary"));
-        }
-    }
-
-    #[test]
-    fn what_secrets_look_like_is_not_odd() {
-        let plain: [&[u8]; 9] = [
-            SECRET.as_bytes(),
-            b"",
-            b"\"",
-            b"QUJDREVGRw==",
-            b"ABCDEFGHIJ=",
-            b"key:va=lue",
-            b"a=b",
-            b"\xff\xfe\x01\x02\x03\x04 ",
-            b"-----BEGIN PUBLIC KEY-----\nMCow\n-----END PUBLIC KEY-----",
-        ];
-        for value in plain {
-            assert_eq!(SecretValue::new(value.to_vec()).oddity(), None, "{value:?}");
-        }
     }
 }

@@ -113,8 +113,12 @@ pub(super) fn make(asked: &Asked, out: &mut dyn Write) -> Result<Finding, Plugin
     let whole = fits(request);
     let is_whole = whole.is_some();
     let found = whole.or_else(|| trimmed.and_then(fits));
-    let (proof, request) =
-        found.ok_or_else(|| PresetCommandError::NothingFits(asked.request.clone()))?;
+    let (proof, request) = found.ok_or_else(|| match secret.oddity() {
+        Some(odd) => {
+            PresetCommandError::Secret(format!("nothing fits, and {} is odd: {odd}", asked.secret))
+        }
+        None => PresetCommandError::NothingFits(asked.request.clone()),
+    })?;
     tell(&proof, out)?;
     if !is_whole {
         writeln!(

@@ -1,0 +1,166 @@
+//! What editors, shells and files of variables add to a secret.
+//!
+//! Nothing is taken off, since any bytes may be a secret: an oddity is only named, by a fixed text that holds no part of
+//! the value.
+
+/// Returns the first thing that is odd about a value.
+pub(super) fn of(value: &[u8]) -> Option<&'static str> {
+    if is_utf16(value) {
+        return Some("it is written as UTF-16, each character as two bytes");
+    }
+    // What is no text may begin and end with anything.
+    let text = std::str::from_utf8(value).ok()?;
+    let is_document = text.starts_with("-----BEGIN") || text.starts_with('{');
+    Some(if text.starts_with('\u{feff}') {
+        "it begins with a byte order mark"
+    } else if text.ends_with('\n') {
+        "it ends in a newline that is taken as a part of it"
+    } else if text.ends_with('\r') {
+        "it ends in a carriage return, half of a Windows newline, which is taken as a part of it"
+    } else if text.trim() != text {
+        "it begins or ends with white space, which is taken as a part of it"
+    } else if text.contains(is_invisible) {
+        "it holds an invisible character, as text from a web page may"
+    } else if is_quoted(text) {
+        "it is in quotes, which are taken as a part of it"
+    } else if text.ends_with(r"\n") || (is_document && text.contains(r"-\n")) {
+        "it has a backslash and an n where a line break was meant"
+    } else if is_document {
+        return None;
+    } else if text.contains(['\n', '\r']) {
+        "it has several lines, all of which are taken as one secret"
+    } else if is_assignment(text) {
+        "it looks like NAME=value, all of which is taken as the secret"
+    } else if text.contains(" #") {
+        "it seems to end in a comment, which is taken as a part of it"
+    } else {
+        return None;
+    })
+}
+
+/// Returns whether every other byte is zero, as in the UTF-16 of plain letters and digits.
+fn is_utf16(value: &[u8]) -> bool {
+    let (text, zero) = match value {
+        [0xff, 0xfe, text @ ..] => (text, 1),
+        [0xfe, 0xff, text @ ..] => (text, 0),
+        // Without a byte order mark, a few bytes prove nothing.
+        [first, ..] if value.len() >= 8 => (value, usize::from(*first != 0)),
+        _ => return false,
+    };
+    let is_letter = |pair: &[u8]| pair.len() < 2 || (pair[zero] == 0 && pair[1 - zero] != 0);
+    !text.is_empty() && text.chunks(2).all(is_letter)
+}
+
+fn is_invisible(character: char) -> bool {
+    matches!(
+        character,
+        '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}'
+    )
+}
+
+fn is_quoted(text: &str) -> bool {
+    let pairs = [('"', '"'), ('\'', '\''), ('`', '`'), ('“', '”'), ('‘', '’')];
+    let is_between = |(open, close)| {
+        text.strip_prefix(open)
+            .is_some_and(|rest: &str| rest.ends_with(close))
+    };
+    pairs.into_iter().any(is_between)
+}
+
+/// Returns whether it is a line of a shell's or a container's file of variables. Base64 that ends in `=` is not.
+fn is_assignment(text: &str) -> bool {
+    let commands = ["export ", "set ", "$env:"];
+    let commanded = commands
+        .iter()
+        .find_map(|command| text.strip_prefix(command));
+    let line = commanded.unwrap_or(text);
+    let Some((name, value)) = line.split_once(": ").or_else(|| line.split_once('=')) else {
+        return false;
+    };
+    let name = name.trim_end();
+    let is_word = name.len() > 1
+        && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
+        && !name.starts_with(|c: char| c.is_ascii_digit());
+    let is_of_secret = ["secret", "key", "token", "password"]
+        .iter()
+        .any(|word| name.ends_with(word));
+    let is_name = is_word && (is_of_secret || !name.bytes().any(|b| b.is_ascii_lowercase()));
+    (is_name || commanded.is_some()) && !value.trim_end_matches('=').is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "an-ordinary-secret-0123456789";
+
+    #[test]
+    fn what_editors_and_shells_add_to_a_secret_is_told_and_its_value_is_not() {
+        let utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            format!("\u{feff}{SECRET}")
+                .encode_utf16()
+                .flat_map(endian)
+                .collect()
+        };
+        let odd: &[(Vec<u8>, &str)] = &[
+            (format!("\u{feff}{SECRET}").into(), "byte order mark"),
+            (utf16(u16::to_le_bytes), "UTF-16"),
+            (utf16(u16::to_be_bytes), "UTF-16"),
+            // The last newline is dropped without its other half.
+            (
+                [utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
+                "UTF-16",
+            ),
+            (format!("{SECRET}\n").into(), "newline"),
+            (utf16(u16::to_le_bytes)[2..].to_vec(), "UTF-16"),
+            (utf16(u16::to_be_bytes)[2..].to_vec(), "UTF-16"),
+            (format!("{SECRET}\r").into(), "carriage return"),
+            (format!("{SECRET}\\n").into(), "backslash"),
+            (r"-----BEGIN PUBLIC KEY-----\nMCow".into(), "backslash"),
+            (format!("{SECRET}\u{a0}").into(), "white space"),
+            (format!("{SECRET}\u{200b}").into(), "invisible"),
+            (format!("# the secret\n{SECRET}").into(), "several lines"),
+            (format!("{SECRET}\r{SECRET}").into(), "several lines"),
+            (format!("{SECRET} # of staging").into(), "comment"),
+            (format!("“{SECRET}”").into(), "quotes"),
+            (format!("webhook_secret={SECRET}").into(), "NAME=value"),
+            (format!("SECRET = \"{SECRET}\"").into(), "NAME=value"),
+            (format!("WEBHOOK_SECRET: {SECRET}").into(), "NAME=value"),
+            (format!("$env:hook='{SECRET}'").into(), "NAME=value"),
+            (format!("{SECRET} ").into(), "white space"),
+            (format!("\t{SECRET}").into(), "white space"),
+            (format!("\"{SECRET}\"").into(), "quotes"),
+            (format!("'{SECRET}'").into(), "quotes"),
+            (format!("WEBHOOK_SECRET={SECRET}").into(), "NAME=value"),
+            (format!("export webhook={SECRET}").into(), "NAME=value"),
+        ];
+        for (value, expected) in odd {
+            let said = of(value).unwrap_or_default();
+            assert!(said.contains(expected), "{value:?}: {said}");
+            assert!(!said.contains("ordinary"));
+        }
+    }
+
+    #[test]
+    fn what_secrets_look_like_is_not_odd() {
+        let plain: &[&[u8]] = &[
+            SECRET.as_bytes(),
+            b"",
+            b"\"",
+            b"QUJDREVGRw==",
+            b"ABCDEFGHIJ=",
+            b"key:va=lue",
+            b"a=b",
+            b"aKeyInBase64AAAA==",
+            b"KEY1:a-named-secret",
+            b"It's a Secret to Everybody",
+            b"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0",
+            b"{\n  \"kty\": \"OKP\"\n}",
+            b"\xff\xfe\x01\x02\x03\x04 ",
+            b"-----BEGIN PUBLIC KEY-----\nMCow\n-----END PUBLIC KEY-----",
+        ];
+        for value in plain {
+            assert_eq!(of(value), None, "{value:?}");
+        }
+    }
+}
