@@ -73,7 +73,9 @@ impl Signed {
                 signatures,
             });
         }
-        Err(Rejection::missing_signature("no signature header"))
+        Err(Rejection::missing_signature(
+            "header webhook-signature: absent, and so are svix-signature and finch-signature",
+        ))
     }
 
     fn verify(&self) -> Result<(), Rejection> {
