@@ -96,6 +96,14 @@ pub enum Mac {
     Plain(Hash),
 }
 
+impl Mac {
+    /// Returns how many bytes it has.
+    pub fn length(self) -> usize {
+        let (Self::Hmac(hash) | Self::Plain(hash)) = self;
+        hash.digest().output_len()
+    }
+}
+
 /// Returns the SHA-256 digest of these bytes.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     let mut digest = Sha256::new();
@@ -475,16 +483,18 @@ impl Key {
         }
     }
 
-    /// Returns the key that this one's bytes are the text of, where they are one.
+    /// Returns the key that this one's bytes are the text of, where they are that of another one.
     pub fn decoded(&self, form: KeyForm) -> Option<Self> {
-        Self::decode(form, &self.bytes, true).ok()
+        let key = Self::decode(form, &self.bytes, true).ok();
+        key.filter(|key| key.bytes != self.bytes)
     }
 
-    /// Returns the key that is this one's text in hexadecimal or base64; `None` of other forms.
+    /// Returns the key that is this one's text in hexadecimal, in base64 or after `whsec_`; `None` of other forms.
     pub fn written(&self, form: KeyForm) -> Option<Self> {
         let text = Zeroizing::new(match form {
             KeyForm::Hex => HEXLOWER.encode(&self.bytes),
             KeyForm::Base64 => BASE64.encode(&self.bytes),
+            KeyForm::Whsec => ["whsec_", &Zeroizing::new(BASE64.encode(&self.bytes))].concat(),
             _ => return None,
         });
         Self::decode(KeyForm::Raw, text.as_bytes(), true).ok()

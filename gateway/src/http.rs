@@ -5,6 +5,7 @@ pub mod admin;
 mod answer;
 mod budget;
 pub mod client;
+mod ended;
 mod ingress;
 mod peers;
 pub mod sqs;
@@ -30,7 +31,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::telemetry::{SharedTelemetry, Telemetry};
+use crate::telemetry::SharedTelemetry;
 
 use activity::{Activity, Connections, Over, Watched};
 pub use budget::Part;
@@ -185,6 +186,7 @@ pub async fn serve<H: Handle>(
             // Closed without a word: an answer would cost what the limit is to save.
             let Some(of_peer) = peers.place(from.ip()) else {
                 telemetry.connection_refused();
+                ended::tell_crowded(from, &server.limits, &telemetry);
                 return Ok(None);
             };
             let places = (of_peer, server.place().await);
@@ -203,7 +205,8 @@ pub async fn serve<H: Handle>(
                     telemetry.connections().inc();
                     let served = server.connection(stream, &open.activity, handler, ended);
                     if let Err(error) = served.await {
-                        server.tell(&*error, from, &telemetry);
+                        let read = open.activity.head_bytes();
+                        ended::tell(&*error, from, read, &server.limits, &telemetry);
                     }
                     telemetry.connections().dec();
                     drop((open, places));
@@ -275,29 +278,6 @@ impl Server {
             self.connections.make_room();
             // Others may be idle by then.
             let _ = timeout(Duration::from_millis(50), self.places.acquire()).await;
-        }
-    }
-
-    /// Logs how a connection ended. A head that is too large is answered before it is anybody's request.
-    fn tell(&self, error: &(dyn Error + 'static), from: SocketAddr, telemetry: &Telemetry) {
-        tracing::debug!(%error, "connection ended");
-        let error = error.downcast_ref::<hyper::Error>();
-        if error.is_some_and(hyper::Error::is_parse_too_large)
-            && let Some(line) = telemetry.head_line()
-        {
-            let (
-                Limits {
-                    max_header_bytes,
-                    max_headers,
-                    ..
-                },
-                left_out,
-            ) = (&self.limits, line.left_out);
-            tracing::warn!(
-                %from, max_header_bytes, max_headers, left_out,
-                "a head larger than that, or of more headers: refused with 431 (`server.max_header_bytes`, \
-                 `server.max_headers`)"
-            );
         }
     }
 
@@ -381,7 +361,7 @@ impl Server {
             _ = ended.changed() => Over::Idle,
         };
         if over == Over::SlowHead {
-            return Err("its head takes too long".into());
+            return Err(ended::SlowHead.into());
         }
         connection.as_mut().graceful_shutdown();
         activity.rests();

@@ -194,8 +194,12 @@ impl<B: Backend> Gateway<B> {
         arrived: Instant,
         hold: Hold,
     ) -> Outcome {
-        let Ok(ready) = &source.state else {
-            return Outcome::Unavailable;
+        let ready = match &source.state {
+            Ok(ready) => ready,
+            Err(unavailable) => {
+                not_now(source, "source-unavailable", &unavailable.reason);
+                return Outcome::Unavailable;
+            }
         };
         let deadline = arrived + source.policy.answer_deadline;
         let (event, verified) = match self.authenticate(source, ready, &delivery, deadline).await {
@@ -210,7 +214,7 @@ impl<B: Backend> Gateway<B> {
             hold,
         };
         match self.identify(source, ready, authenticated) {
-            Ok(work) => self.join(work).await,
+            Ok(work) => told(source, self.join(work).await),
             Err(outcome) => outcome,
         }
     }
@@ -452,6 +456,31 @@ impl Work {
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
             tokens: &self.tokens,
         }
+    }
+}
+
+/// Logs an authentic event that is not taken now. What a store or a queue has said of it has a line of its own.
+fn told(source: &Source, outcome: Outcome) -> Outcome {
+    let reason = match outcome {
+        Outcome::InFlight => "another delivery of its event is still at work",
+        Outcome::Overloaded { .. } => {
+            "too many events wait in the queue, or are at work (`queue.pressure`)"
+        }
+        Outcome::Unavailable => {
+            "its event is not in the queue by now: the store or the queue fails, or is slow"
+        }
+        _ => return outcome,
+    };
+    not_now(source, outcome.label().name(), reason);
+    outcome
+}
+
+/// Logs a delivery whose sender is told to come again.
+#[cold]
+fn not_now(source: &Source, kind: &'static str, reason: &str) {
+    if let Some(line) = source.metrics.refused(kind) {
+        let left_out = line.left_out;
+        tracing::info!(target: target::PIPELINE, kind, reason, left_out, "refused for now");
     }
 }
 

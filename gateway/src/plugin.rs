@@ -12,6 +12,7 @@ pub mod json;
 mod limits;
 pub mod manifest;
 mod nearly;
+pub mod otherwise;
 mod preset;
 pub mod registry;
 pub mod sample;
@@ -29,7 +30,7 @@ use crate::telemetry::{Line, Place};
 pub use host::{Asked, Said};
 pub use limits::Limits;
 pub use manifest::{ChallengeSpec, Manifest, SignedBody};
-pub use nearly::without_spaces;
+pub use nearly::Explanation;
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
 /// The most that is read of a coded body outside of a delivery, in bytes.
@@ -47,6 +48,8 @@ pub struct Setup {
     pub label: String,
     /// The source's keys, which stay in the host.
     pub keys: Keyring,
+    /// What is odd about values of its secrets, for the log of a refusal: never a part of a value.
+    pub odd_secrets: Vec<String>,
     /// The source's options: text as it is, anything else as JSON.
     pub options: BTreeMap<String, String>,
     /// The URL that the provider is told to call, verbatim.
@@ -116,10 +119,10 @@ pub trait Plugin: Send + Sync {
     /// Decides about a delivery. Blocks for at most a few milliseconds: computation is bounded by fuel.
     fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault>;
 
-    /// Says what would have to be otherwise for a signature that does not match to fit, where that is cheap to find
-    /// out. For the operator's log: as costly as another call, and never told to a sender.
-    fn explain(&self, _: &Arc<Delivery>, _: &Arc<Setup>) -> Option<String> {
-        None
+    /// Looks for the cause of a signature that does not match, whose refusal took so much fuel, for less than a
+    /// millisecond. For the operator's log: never told to a sender.
+    fn explain(&self, _: &Arc<Delivery>, _: &Arc<Setup>, _fuel: u64) -> Explanation {
+        Explanation::default()
     }
 
     /// Tries a source's setup with a delivery that the gateway makes itself.
@@ -139,6 +142,8 @@ pub enum TriedOut {
     Misconfigured(String),
     /// The sample is refused, although the manifest's own: a reason.
     Refused(String),
+    /// The plugin fails on the sample, and would do so again.
+    Failed(Fault),
 }
 
 /// What a plugin's reason begins with that is no delivery's fault: its options do not fit one another.

@@ -20,7 +20,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::delivery::Name;
 use crate::queue::Depth;
-use lines::Lines;
+use lines::{Lines, Refusals};
 
 pub use about::About;
 pub use lines::{Line, Place};
@@ -219,7 +219,7 @@ pub struct Telemetry {
     source_steps: SourceSteps,
     lines: Arc<Lines>,
     unroutable_lines: Place,
-    head_lines: Place,
+    connection_lines: Refusals,
     key_lines: Place,
 }
 
@@ -269,7 +269,7 @@ impl Default for Telemetry {
             source_steps: SourceSteps::default(),
             consumers: consumers::Consumers::default(),
             unroutable_lines: Place::of(&lines),
-            head_lines: Place::of(&lines),
+            connection_lines: Refusals::of(&lines),
             key_lines: Place::of(&lines),
             lines,
         };
@@ -512,8 +512,7 @@ impl Telemetry {
             steps: Default::default(),
             all_steps: self.source_steps.clone(),
             lines: Arc::clone(&self.lines),
-            rejected_lines: Place::of(&self.lines),
-            unread_lines: Place::of(&self.lines),
+            refusals: Refusals::of(&self.lines),
             tenant,
             source,
         }
@@ -534,9 +533,9 @@ impl Telemetry {
         self.key_lines.line()
     }
 
-    /// Returns the right to log a head that is too large, which reached no source.
-    pub fn head_line(&self) -> Option<Line> {
-        self.head_lines.line()
+    /// Counts a connection that was ended before it made a request. Returns the right to log it.
+    pub fn connection_line(&self, kind: &'static str) -> Option<Line> {
+        self.connection_lines.line(kind)
     }
 
     /// A step of a source's delivery took this long.
@@ -671,8 +670,7 @@ pub struct SourceMetrics {
     steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
     all_steps: SourceSteps,
     lines: Arc<Lines>,
-    rejected_lines: Place,
-    unread_lines: Place,
+    refusals: Refusals,
     tenant: String,
     source: String,
 }
@@ -705,14 +703,9 @@ impl SourceMetrics {
         self.lines.ended(outcome);
     }
 
-    /// Returns the right to log a delivery that was read and refused before it was known to be authentic.
-    pub fn rejected_line(&self) -> Option<Line> {
-        self.rejected_lines.line()
-    }
-
-    /// Returns the right to log a delivery that was refused unread.
-    pub fn unread_line(&self) -> Option<Line> {
-        self.unread_lines.line()
+    /// Counts a refusal of this kind for the minute's line. Returns the right to log it.
+    pub fn refused(&self, kind: &'static str) -> Option<Line> {
+        self.refusals.line(kind)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod filter;
 
+use std::borrow::Cow;
 use std::env::VarError;
 use std::ffi::OsStr;
 use std::fmt;
@@ -41,12 +42,13 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let format = Format::default().with_ansi(to.has_ansi_escapes());
-        let Some(about) = About::current() else {
-            return format.format_event(context, to, event);
-        };
         let mut line = String::new();
         format.format_event(context, Writer::new(&mut line), event)?;
-        writeln!(to, "{} {about}", line.trim_end())
+        let line = harmless(line.trim_end());
+        match About::current() {
+            Some(about) => writeln!(to, "{line} {about}"),
+            None => writeln!(to, "{line}"),
+        }
     }
 }
 
@@ -84,8 +86,22 @@ where
         let line = json!({
             "timestamp": timestamp, "level": level, "fields": fields, "target": target,
         });
-        writeln!(to, "{line}")
+        writeln!(to, "{}", harmless(&line.to_string()))
     }
+}
+
+/// Escapes, as JSON does, what a terminal would obey and HTTP lets through: controls beyond ASCII, and marks that break a
+/// line or turn the direction of writing.
+fn harmless(line: &str) -> Cow<'_, str> {
+    let is_obeyed = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !line.contains(is_obeyed) {
+        return line.into();
+    }
+    let escaped = |c: char| match is_obeyed(c) {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    line.chars().map(escaped).collect()
 }
 
 /// What an event says, as JSON.

@@ -1,7 +1,9 @@
 //! The live snapshot from settings, plugins and secrets: the second stage of checking.
 //!
 //! A source that has an error is in the snapshot as unavailable, with the reason, and stops no other; whoever
-//! only checks takes the problems. Values of secrets pass through here into keys and are told to nobody.
+//! only checks takes the problems.
+
+mod secrets;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,15 +13,15 @@ use std::sync::atomic::AtomicU64;
 use super::Loaded;
 use super::policy::{self, Provider};
 use super::problem::{KeyPath, Problem, Problems, Severity, file_hint, io_reason, nearest};
-use super::secret::{SecretRef, Surroundings};
+use super::secret::Surroundings;
 use super::settings::{Settings, SourceSettings};
-use crate::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
 use crate::keys::{HostPattern, Keys, Remote};
-use crate::plugin::manifest::{OptionSpec, SecretKind, SecretSpec};
+use crate::plugin::manifest::{OptionSpec, SecretSpec};
 use crate::plugin::registry::Registry;
 use crate::plugin::{Manifest, Plugin, Sandbox, Setup, TriedOut};
 use crate::telemetry::Telemetry;
 use crate::tenants::{Ready, Source, Tenants, Unavailable};
+use secrets::Secrets;
 
 /// The plugins at hand.
 pub trait Plugins {
@@ -160,7 +162,7 @@ fn prepare(
             hint += "\nfiles were refused that may be it: see the warnings for `plugins.directory`";
         }
         let mut problems = vec![Problem::error(path.then("plugin"), what).hint(hint)];
-        problems.extend(unreadable(source, surroundings, &path));
+        problems.extend(secrets::unreadable(source, surroundings, &path));
         let policy = policy::policy(source, &Provider::default(), &settings.timing);
         return (Err(unavailable(&problems)), policy, problems);
     };
@@ -168,7 +170,7 @@ fn prepare(
     let provider = Provider::of(manifest);
     let policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &path);
-    let keys = keyring(source, manifest, surroundings, &path, &mut problems);
+    let secrets = secrets::read(source, manifest, surroundings, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let errors: Vec<_> = problems
         .iter()
@@ -179,7 +181,7 @@ fn prepare(
     }
     let mut options = with_defaults(manifest, source);
     options.extend(key_names(source, manifest, &options, surroundings));
-    let ready = ready(source, Arc::clone(&plugin), keys, options, about);
+    let ready = ready(source, Arc::clone(&plugin), secrets, options, about);
     let found = try_out(&ready, &path);
     let state = match &found {
         Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
@@ -222,6 +224,11 @@ fn try_out(ready: &Ready, path: &KeyPath) -> Option<Problem> {
             let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
+        TriedOut::Failed(fault) => {
+            let what = format!("its sample would be answered 500: {fault}");
+            let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
+            Some(Problem::warning(path.clone(), what).hint(hint))
+        }
     }
 }
 
@@ -235,7 +242,7 @@ fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable
 fn ready(
     source: &SourceSettings,
     plugin: Arc<dyn Plugin>,
-    keys: Keyring,
+    secrets: Secrets,
     options: BTreeMap<String, String>,
     about: &About<'_>,
 ) -> Ready {
@@ -256,7 +263,8 @@ fn ready(
         remote.map(|keys| Remote::new(Arc::clone(keys), &label, approved, named, certificates));
     let setup = Setup {
         label,
-        keys,
+        keys: secrets.keys,
+        odd_secrets: secrets.oddities,
         options,
         public_url: source.public_url.clone(),
         remote,
@@ -528,114 +536,4 @@ fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Pro
     let what = format!("it is missing, but the plugin `{plugin}` needs it");
     let hint = format!("{description}\nwrite it as {example}");
     Problem::error(path, what).hint(hint.trim_start())
-}
-
-/// Returns the values of secrets that cannot be had. What they would be keys of, only a plugin could tell.
-fn unreadable(
-    source: &SourceSettings,
-    surroundings: &impl Surroundings,
-    path: &KeyPath,
-) -> impl Iterator<Item = Problem> {
-    let all = source
-        .secrets
-        .iter()
-        .flat_map(|(name, refs)| refs.iter().map(move |at| (name, at)));
-    all.filter_map(move |(name, at)| {
-        let what = at.read(surroundings).err()?;
-        Some(Problem::error(path.then("secrets").then(name), what))
-    })
-}
-
-/// Returns the keys that can be had; what keeps others from it is added to the problems.
-fn keyring(
-    source: &SourceSettings,
-    manifest: &Manifest,
-    surroundings: &impl Surroundings,
-    path: &KeyPath,
-    problems: &mut Vec<Problem>,
-) -> Keyring {
-    let mut keys = manifest.keyring();
-    for (name, refs) in &source.secrets {
-        let Some(spec) = manifest.secret(name) else {
-            continue;
-        };
-        let form = source.key_forms.get(name).copied().unwrap_or(spec.form);
-        let add = |keys: &mut Keyring, at| match spec.kind {
-            SecretKind::PublicKey => {
-                public_key(at, form, spec, surroundings).map(|key| keys.add_public(name, key))
-            }
-            SecretKind::Mac | SecretKind::Token => {
-                let all = active(at, form, source.allow_weak_key, surroundings);
-                all.map(|all| all.into_iter().for_each(|key| keys.add(name, key)))
-            }
-        };
-        let unusable: Vec<_> = refs
-            .iter()
-            .filter_map(|at| add(&mut keys, at).err())
-            .collect();
-        let path = path.then("secrets").then(name);
-        problems.extend(odd_values(refs, form, surroundings, &path));
-        problems.extend(
-            unusable
-                .into_iter()
-                .map(|what| Problem::error(path.clone(), what)),
-        );
-    }
-    keys
-}
-
-/// Values that an editor or a shell has most likely added to. A PEM's lines may end as they like.
-fn odd_values(
-    refs: &[SecretRef],
-    form: KeyForm,
-    surroundings: &impl Surroundings,
-    path: &KeyPath,
-) -> Vec<Problem> {
-    let values = refs.iter().filter(|_| form != KeyForm::Pem);
-    let odd = values.filter_map(|at| {
-        let oddity = at.read(surroundings).ok()?.oddity()?;
-        let problem = Problem::warning(path.clone(), format!("{at} is odd: {oddity}"));
-        Some(problem.hint("write the secret alone, as with `printf %s \"$SECRET\"`"))
-    });
-    odd.collect()
-}
-
-/// Returns the keys that one configured text holds: one, unless the provider shows several as one text.
-fn active(
-    at: &SecretRef,
-    form: KeyForm,
-    weak: bool,
-    from: &impl Surroundings,
-) -> Result<Vec<Key>, String> {
-    let text = at.read(from)?;
-    let values = form.split(text.expose()).into_iter();
-    let keys = values.map(|value| Key::decode(form, value, weak));
-    keys.collect::<Result<_, _>>()
-        .map_err(|error| no_key(at, error))
-}
-
-fn public_key(
-    at: &SecretRef,
-    form: KeyForm,
-    spec: &SecretSpec,
-    from: &impl Surroundings,
-) -> Result<PublicKey, String> {
-    let value = at.read(from)?;
-    let key = PublicKey::decode(form, value.expose(), spec.algorithm);
-    key.map_err(|error| no_key(at, error))
-}
-
-fn no_key(at: &SecretRef, error: KeyError) -> String {
-    let hint = match error {
-        KeyError::Empty | KeyError::Blank => "put the secret there, as the provider shows it",
-        KeyError::Unexpanded => "whatever should have put the secret there has not",
-        KeyError::NotHex
-        | KeyError::NotBase64
-        | KeyError::NotText
-        | KeyError::NotPem
-        | KeyError::NotJwk
-        | KeyError::Public(_) => "if it has another form, say so in `key_forms`",
-        KeyError::TooShort { .. } => "let the provider make a longer one",
-    };
-    format!("{at} cannot be a key: {error}\nhint: {hint}")
 }

@@ -4,6 +4,7 @@
 //! is the delivery's arrival. Knows no provider and fetches nothing: a key is handed in.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, decode_header};
 use serde::Deserialize;
@@ -75,6 +76,26 @@ pub enum JwtKeys<'a> {
     Public(&'a [PublicKey]),
 }
 
+/// Why a token does not count. Holds nothing of the token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum JwtError {
+    /// Not three parts of JSON and base64, or with an extension or a time that cannot be read.
+    #[error("it is no JSON Web Token that can be read")]
+    Malformed,
+    /// Of an algorithm that the plugin does not name.
+    #[error("it is signed with {0:?}, which the source does not take")]
+    Algorithm(Algorithm),
+    /// Signed with another key.
+    #[error("its signature fits no key")]
+    Signature,
+    /// Authentic, and over since so many seconds.
+    #[error("its signature fits, and it expired {0} s ago by this clock")]
+    Expired(u64),
+    /// Authentic, and good only in so many seconds.
+    #[error("its signature fits, and it begins {0} s ahead of this clock")]
+    Early(u64),
+}
+
 /// Returns the claims of a token that is good at `now`, in ms since 1970, as they are written, and the place of the key
 /// that it fits.
 pub fn verify_jwt(
@@ -82,12 +103,13 @@ pub fn verify_jwt(
     keys: JwtKeys<'_>,
     token: &[u8],
     now: u64,
-) -> Option<(usize, String)> {
+) -> Result<(usize, String), JwtError> {
     // The library passes over critical extensions (RFC 7515, 4.1.11).
-    Jws::read(token)?;
-    let token = std::str::from_utf8(token).ok()?;
-    let named = decode_header(token).ok()?.alg;
-    let algorithm = *algorithms.iter().find(|alg| alg.library() == named)?;
+    Jws::read(token).ok_or(JwtError::Malformed)?;
+    let token = std::str::from_utf8(token).map_err(|_| JwtError::Malformed)?;
+    let named = decode_header(token).map_err(|_| JwtError::Malformed)?.alg;
+    let algorithm = algorithms.iter().find(|alg| alg.library() == named);
+    let algorithm = *algorithm.ok_or(JwtError::Algorithm(named))?;
     let (place, claims) = match keys {
         JwtKeys::Secret(keys) if algorithm.is_symmetric() => {
             let keys = keys.iter().map(|key| DecodingKey::from_secret(&key.bytes));
@@ -100,8 +122,10 @@ pub fn verify_jwt(
             first_fitting(named, keys, token)
         }
         JwtKeys::Secret(_) => None,
-    }?;
-    is_timely(&claims, now).then(|| (place, claims.get().to_owned()))
+    }
+    .ok_or(JwtError::Signature)?;
+    check_time(&claims, now)?;
+    Ok((place, claims.get().to_owned()))
 }
 
 fn first_fitting(
@@ -130,13 +154,17 @@ struct Bounds<'a> {
     _iat: Option<Cow<'a, RawValue>>,
 }
 
-fn is_timely(claims: &RawValue, now: u64) -> bool {
-    let Ok(bounds) = serde_json::from_str::<Bounds<'_>>(claims.get()) else {
-        return false;
-    };
-    let now = std::time::Duration::from_millis(now).as_secs_f64();
-    bounds.exp.is_none_or(|exp| now < exp + AFTER_EXPIRY)
-        && bounds.nbf.is_none_or(|nbf| now >= nbf - BEFORE_START)
+fn check_time(claims: &RawValue, now: u64) -> Result<(), JwtError> {
+    let bounds = serde_json::from_str::<Bounds<'_>>(claims.get());
+    let Bounds { exp, nbf, .. } = bounds.map_err(|_| JwtError::Malformed)?;
+    let now = Duration::from_millis(now).as_secs_f64();
+    let whole =
+        |seconds| Duration::try_from_secs_f64(seconds).map_or(u64::MAX, |time| time.as_secs());
+    match (exp, nbf) {
+        (Some(exp), _) if now >= exp + AFTER_EXPIRY => Err(JwtError::Expired(whole(now - exp))),
+        (_, Some(nbf)) if now < nbf - BEFORE_START => Err(JwtError::Early(whole(nbf - now))),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -168,7 +196,7 @@ mod tests {
         .unwrap()
     }
 
-    fn claims(token: &str) -> Option<(usize, String)> {
+    fn claims(token: &str) -> Result<(usize, String), JwtError> {
         let keys = [secret(b"another secret of enough bytes"), secret(SECRET)];
         verify_jwt(
             &[JwtAlgorithm::Hs256],
@@ -181,23 +209,25 @@ mod tests {
     #[test]
     fn a_token_under_any_active_secret_tells_its_claims_as_they_are_written() {
         let found = claims(&signed(&json!({"jti": "e1", "n": 1.50})));
-        assert_eq!(found, Some((1, r#"{"jti":"e1","n":1.5}"#.into())));
+        assert_eq!(found, Ok((1, r#"{"jti":"e1","n":1.5}"#.into())));
     }
 
     #[test]
     fn a_token_is_good_from_its_beginning_to_its_end() {
-        let at = |claims_of: serde_json::Value| claims(&signed(&claims_of)).is_some();
+        let at = |claims_of: serde_json::Value| claims(&signed(&claims_of)).err();
         let now = NOW / 1000;
-        assert!(at(json!({"nbf": now, "exp": now + 1})));
-        assert!(at(json!({"exp": now})), "the last second");
-        assert!(!at(json!({"exp": now - 1})));
-        assert!(
+        assert_eq!(at(json!({"nbf": now, "exp": now + 1})), None);
+        assert_eq!(at(json!({"exp": now})), None, "the last second");
+        assert_eq!(at(json!({"exp": now - 1})), Some(JwtError::Expired(1)));
+        assert_eq!(
             at(json!({"nbf": now + 60})),
+            None,
             "the sender's clock may be ahead"
         );
-        assert!(!at(json!({"nbf": now + 61})));
-        assert!(!at(json!({"exp": "soon"})));
-        assert!(at(json!({})), "not every token ends");
+        assert_eq!(at(json!({"nbf": now + 61})), Some(JwtError::Early(61)));
+        assert_eq!(at(json!({"nbf": 1e300})), Some(JwtError::Early(u64::MAX)));
+        assert_eq!(at(json!({"exp": "soon"})), Some(JwtError::Malformed));
+        assert_eq!(at(json!({})), None, "not every token ends");
     }
 
     #[test]
@@ -220,7 +250,7 @@ mod tests {
             String::new(),
             "..".into(),
         ] {
-            assert_eq!(claims(&token), None, "{token}");
+            assert_eq!(claims(&token).ok(), None, "{token}");
         }
         assert_eq!(
             verify_jwt(
@@ -229,7 +259,7 @@ mod tests {
                 good.as_bytes(),
                 NOW
             ),
-            None
+            Err(JwtError::Algorithm(Algorithm::HS256))
         );
         assert_eq!(
             verify_jwt(
@@ -238,7 +268,7 @@ mod tests {
                 good.as_bytes(),
                 NOW
             ),
-            None
+            Err(JwtError::Algorithm(Algorithm::HS256))
         );
     }
 
@@ -273,13 +303,17 @@ mod tests {
                 format!("{signed}.{signature}")
             };
             let verify = |token: String| verify_jwt(&[algorithm], keys, token.as_bytes(), NOW);
-            assert!(verify(token("")).is_some(), "{algorithm:?}");
+            assert!(verify(token("")).is_ok(), "{algorithm:?}");
             for more in [
                 r#","crit":["until"],"until":1"#,
                 r#","crit":[]"#,
                 r#","crit":["exp"]"#,
             ] {
-                assert_eq!(verify(token(more)), None, "{algorithm:?} {more}");
+                assert_eq!(
+                    verify(token(more)),
+                    Err(JwtError::Malformed),
+                    "{algorithm:?} {more}"
+                );
             }
         }
     }
@@ -311,14 +345,14 @@ mod tests {
             )
             .unwrap();
             let found = verify_jwt(&all, JwtKeys::Public(&keys), token.as_bytes(), NOW);
-            assert_eq!(found.map(|(place, _)| place), Some(place), "{algorithm:?}");
+            assert_eq!(found.map(|(place, _)| place), Ok(place), "{algorithm:?}");
             let others: Vec<_> = all
                 .iter()
                 .copied()
                 .filter(|other| other != algorithm)
                 .collect();
             let found = verify_jwt(&others, JwtKeys::Public(&keys), token.as_bytes(), NOW);
-            assert_eq!(found, None, "{algorithm:?}");
+            assert_eq!(found.ok(), None, "{algorithm:?}");
         }
     }
 
@@ -331,7 +365,7 @@ mod tests {
         let keys = [PublicKey::of_der(&der).unwrap()];
         for algorithm in [JwtAlgorithm::Hs256, JwtAlgorithm::Es256] {
             let found = verify_jwt(&[algorithm], JwtKeys::Public(&keys), token.as_bytes(), NOW);
-            assert_eq!(found, None, "{algorithm:?}");
+            assert_eq!(found.ok(), None, "{algorithm:?}");
         }
     }
 }

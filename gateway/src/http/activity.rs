@@ -33,6 +33,8 @@ pub(super) struct Activity {
     requests: AtomicUsize,
     /// Whether a head has begun that is no request yet.
     head: AtomicBool,
+    /// The bytes that have come since the last head began.
+    head_bytes: AtomicUsize,
     /// Since when there is a head, or nothing, in us.
     since: AtomicU64,
     unwanted: Notify,
@@ -104,8 +106,19 @@ impl Activity {
         }
     }
 
-    fn read(&self) {
-        if self.requests.load(Ordering::Acquire) == 0 && !self.head.load(Ordering::Acquire) {
+    /// Returns how many bytes have come of a head that became no request.
+    pub fn head_bytes(&self) -> usize {
+        self.head_bytes.load(Ordering::Relaxed)
+    }
+
+    fn read(&self, bytes: usize) {
+        if self.requests.load(Ordering::Acquire) > 0 {
+            return;
+        }
+        if self.head.load(Ordering::Acquire) {
+            self.head_bytes.fetch_add(bytes, Ordering::Relaxed);
+        } else {
+            self.head_bytes.store(bytes, Ordering::Relaxed);
             self.rests();
             self.head.store(true, Ordering::Release);
         }
@@ -192,7 +205,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
         let before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if into.filled().len() > before {
-            self.activity.read();
+            self.activity.read(into.filled().len() - before);
         }
         read
     }

@@ -70,7 +70,7 @@ impl<B: Backend> Ingress<B> {
 
     /// Logs a delivery that is refused unread: it is lost where its provider does not come again.
     fn tell_unread(&self, unread: &Unread, source: &Source) {
-        let Some(line) = source.metrics.unread_line() else {
+        let Some(line) = source.metrics.refused(unread.kind()) else {
             return;
         };
         let left_out = line.left_out;
@@ -102,6 +102,26 @@ impl<B: Backend> Ingress<B> {
                 "no method that a source takes: refused with 405"
             ),
         }
+    }
+
+    /// Logs a path that no source is served at, and the route of a source that the path names all the same: a proxy may
+    /// have put something before the route, or taken its beginning.
+    fn tell_unroutable(&self, path: &str, delivery: uuid::Uuid) {
+        let Some(line) = self.gateway.telemetry.unroutable() else {
+            return;
+        };
+        let tenants = self.gateway.tenants.load();
+        let segments = path.split('/').filter(|segment| !segment.is_empty());
+        let names: Vec<_> = segments
+            .take(MAX_SEGMENTS)
+            .map(str::to_ascii_lowercase)
+            .collect();
+        let near = names
+            .windows(2)
+            .find_map(|pair| tenants.find(&pair[0], &pair[1]));
+        let near = near.map(|source| format!("/in/{}/{}", source.tenant, source.name));
+        let (path, left_out) = (shown_path(path), line.left_out);
+        tracing::info!(%delivery, path, near, left_out, "no such source: refused with 404");
     }
 
     fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
@@ -285,6 +305,16 @@ enum Unread {
 }
 
 impl Unread {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Method(_) => "method",
+            Self::TooLarge { .. } => "too-large",
+            Self::TooSlow { .. } => "too-slow",
+            Self::TooMany => "too-many",
+            Self::NoRoom { .. } => "no-memory",
+        }
+    }
+
     fn outcome(&self) -> Outcome {
         match self {
             Self::Method(_) => Outcome::Method,
@@ -297,6 +327,8 @@ impl Unread {
 
 /// The bytes of a stranger's text that a line may hold.
 const MAX_SHOWN: usize = 64;
+/// The segments of an unknown path among which a source's names are looked for.
+const MAX_SEGMENTS: usize = 8;
 
 /// Returns a path as the log may hold it: no source knows it, so it may be anything.
 fn shown_path(path: &str) -> &str {
@@ -335,10 +367,7 @@ impl<B: Backend> Handle for Ingress<B> {
         let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
         let (version, has_body) = (request.version(), !request.body().is_end_stream());
         let Some((source, rest)) = self.find(request.uri().path()) else {
-            if let Some(line) = self.gateway.telemetry.unroutable() {
-                let (path, left_out) = (shown_path(request.uri().path()), line.left_out);
-                tracing::info!(delivery = %id, path, left_out, "no such source: refused with 404");
-            }
+            self.tell_unroutable(request.uri().path(), id);
             let answer = response(Outcome::UnknownSource.answer(None), id);
             return closing(answer, version, has_body);
         };

@@ -467,6 +467,7 @@ fn setup(
             .or_else(|| manifest.challenge.clone())
             .filter(|_| vector.kind == Kind::Handshake),
         lines: None,
+        odd_secrets: Vec::new(),
     })
 }
 

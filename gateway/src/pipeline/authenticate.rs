@@ -1,20 +1,22 @@
 //! Asks the source's plugin about a delivery, fetches the keys that it needs, and holds the signed time against the
 //! source's tolerance. Knows nothing of events' keys, claims and queues.
 
+mod refusal;
+
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use tokio::time::Instant;
 
-use super::Gateway;
+use super::{Gateway, not_now};
 use crate::backend::Backend;
 use crate::clock::millis;
-use crate::delivery::{Delivery, Event, RejectKind, Response, Verdict, Verified};
+use crate::delivery::{Delivery, Event, Response, Verdict, Verified};
 use crate::keys::{FetchError, Wanted};
 use crate::outcome::Outcome;
 use crate::plugin::{Fault, misconfigured};
 use crate::telemetry::{Step, target};
 use crate::tenants::{Ready, Source};
+use refusal::Clues;
 
 /// The most keys by URL that are fetched for one delivery.
 const MAX_FETCHES: u32 = 3;
@@ -29,16 +31,23 @@ impl<B: Backend> Gateway<B> {
         deadline: Instant,
     ) -> Result<(Event, Verified), Outcome> {
         let started = Instant::now();
-        let ask = || {
+        let ask = || async {
             let now = || self.clock.monotonic();
-            self.apart
-                .ask(&source.tenant, ready, delivery, deadline, now)
+            let asked = self
+                .apart
+                .ask(&source.tenant, ready, delivery, deadline, now);
+            asked.await.inspect_err(|_| {
+                let reason = "the tenant's large or costly deliveries have kept its plugins busy until the answer was due";
+                not_now(source, "plugins-busy", reason);
+            })
         };
         let mut handled = ask().await?;
         let mut fetches = MAX_FETCHES;
         while let (Err(Fault::KeyNeeded(wanted)), 1..) = (&handled, fetches) {
             fetches -= 1;
-            self.fetch(ready, wanted.clone(), deadline).await?;
+            let fetched = self.fetch(ready, wanted.clone(), deadline).await;
+            let reason = "a key by URL was not fetched before the answer was due";
+            fetched.inspect_err(|_| not_now(source, "key-late", reason))?;
             handled = ask().await?;
         }
         self.telemetry
@@ -59,7 +68,8 @@ impl<B: Backend> Gateway<B> {
                 Err(self.of_no_use(source, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
-                Err(self.reject(source, delivery, rejection.kind, &rejection.reason))
+                let clues = || Clues::of(rejection.kind, ready, delivery, handled.fuel);
+                Err(self.reject_with(source, rejection.kind, &rejection.reason, clues))
             }
             Verdict::Accept(event) => match event.signed_at {
                 Some(signed_at) if !self.is_timely(source, delivery, signed_at) => {
@@ -87,7 +97,7 @@ impl<B: Backend> Gateway<B> {
             return true;
         }
         self.telemetry.rejected(&source.metrics, "handshake-rate");
-        if let Some(line) = source.metrics.rejected_line() {
+        if let Some(line) = source.metrics.refused("handshake-rate") {
             tracing::info!(
                 target: target::PIPELINE,
                 left_out = line.left_out,
@@ -124,132 +134,19 @@ impl<B: Backend> Gateway<B> {
     }
 
     fn is_timely(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> bool {
-        let age = i128::from(delivery.received_at) - i128::from(signed_at);
+        let age = age(delivery, signed_at);
         self.telemetry
             .signed_age(i64::try_from(age).unwrap_or(i64::MAX));
-        let bound = |duration| i128::from(millis(duration));
-        (-bound(source.policy.max_future)..=bound(source.policy.max_age)).contains(&age)
-    }
-
-    /// Refuses for its signed time; while this gateway's clock is known to be wrong, only for now.
-    fn stale(&self, source: &Source, delivery: &Arc<Delivery>, signed_at: u64) -> Outcome {
-        if self.clock_is_wrong.load(Ordering::Relaxed) {
-            tracing::warn!(
-                target: target::PIPELINE,
-                "stale by a clock that is wrong: not refused for good"
-            );
-            return Outcome::Unavailable;
-        }
-        let (age, policy) = (
-            i128::from(delivery.received_at) - i128::from(signed_at),
-            &source.policy,
-        );
-        let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
-        let (what, key, limit) = if age < 0 {
-            ("ahead of this clock", "max_future", policy.max_future)
-        } else {
-            ("ago", "max_age", policy.max_age)
-        };
-        let age = age.unsigned_abs();
-        let reason = format!(
-            "signed {} {what}, {} more than `{key}` of {} s allows",
-            seconds(age),
-            seconds(age.saturating_sub(limit.as_millis())),
-            limit.as_secs()
-        );
-        self.reject(source, delivery, RejectKind::Stale, &reason)
-    }
-
-    pub(super) fn reject(
-        &self,
-        source: &Source,
-        delivery: &Arc<Delivery>,
-        kind: RejectKind,
-        reason: &str,
-    ) -> Outcome {
-        self.telemetry.rejected(&source.metrics, kind.as_str());
-        if let Some(line) = source.metrics.rejected_line() {
-            let fits = match (kind, &source.state) {
-                (RejectKind::BadSignature, Ok(ready)) => {
-                    ready.plugin.explain(delivery, &ready.setup)
-                }
-                _ => None,
-            };
-            // A proxy may have changed it, or the operator has told the provider another one.
-            let url = match (kind, &source.state) {
-                (RejectKind::BadSignature, Ok(ready)) => tried_url(ready, delivery),
-                _ => None,
-            };
-            tracing::info!(
-                target: target::PIPELINE,
-                kind = kind.as_str(),
-                reason,
-                url,
-                would_fit = fits.as_deref(),
-                left_out = line.left_out,
-                "rejected"
-            );
-        }
-        Outcome::Rejected(kind)
-    }
-
-    /// Refuses for now what no delivery can help: the source's options do not fit one another.
-    #[cold]
-    fn of_no_use(&self, source: &Source, reason: &str) -> Outcome {
-        self.telemetry.rejected(&source.metrics, "configuration");
-        if let Some(line) = source.metrics.rejected_line() {
-            tracing::error!(
-                target: target::PIPELINE,
-                reason,
-                left_out = line.left_out,
-                "the source cannot work: refused with 503"
-            );
-        }
-        Outcome::Unavailable
-    }
-
-    fn plugin_failed(&self, source: &Source, ready: &Ready, fault: &Fault) -> Outcome {
-        let plugin = &ready.plugin.manifest().name;
-        let of_sender = match fault {
-            Fault::TooCostly { .. } => Some((Outcome::TooLarge, "refused with 413")),
-            Fault::Exhausted { .. } => Some((
-                Outcome::PluginFault,
-                "refused for now; if it is genuine, raise `plugins.fuel` and `plugins.memory`",
-            )),
-            _ => None,
-        };
-        if let Some((outcome, hint)) = of_sender {
-            self.telemetry.rejected(&source.metrics, fault.kind());
-            if let Some(line) = source.metrics.rejected_line() {
-                tracing::warn!(
-                    target: target::PIPELINE,
-                    %plugin, %fault, left_out = line.left_out, "{hint}"
-                );
-            }
-            return outcome;
-        }
-        self.telemetry.plugin_fault(plugin, fault.kind());
-        if let Some(line) = source.metrics.rejected_line() {
-            tracing::warn!(
-                target: target::PIPELINE,
-                %plugin, %fault, left_out = line.left_out,
-                "plugin failed"
-            );
-        }
-        if fault.is_temporary() {
-            Outcome::PluginSlow
-        } else {
-            Outcome::PluginFault
-        }
+        tolerates(source, age)
     }
 }
 
-/// Returns the URL that a signature was tried with, where the scheme signs one: without what the query holds.
-fn tried_url(ready: &Ready, delivery: &Delivery) -> Option<String> {
-    let signs_url = ready.plugin.manifest().needs_public_url;
-    let url = delivery.external_url(ready.setup.public_url.as_deref().filter(|_| signs_url)?);
-    Some(match url.split_once('?') {
-        Some((path, _)) => format!("{path}?…"),
-        None => url,
-    })
+/// Returns how long before its arrival a delivery was signed, in ms; negative from the future.
+fn age(delivery: &Delivery, signed_at: u64) -> i128 {
+    i128::from(delivery.received_at) - i128::from(signed_at)
+}
+
+fn tolerates(source: &Source, age: i128) -> bool {
+    let bound = |duration| i128::from(millis(duration));
+    (-bound(source.policy.max_future)..=bound(source.policy.max_age)).contains(&age)
 }

@@ -23,6 +23,7 @@ use super::limits::{Guard, Limits};
 use super::{Fault, Setup};
 
 use super::manifest::SignedBody;
+use crate::crypto::jwt::JwtError;
 use crate::crypto::{Mac, Sha256};
 use crate::delivery::{Delivery, Secret, Verified};
 use crate::encoding::Encoding;
@@ -36,7 +37,7 @@ pub(super) mod bindings {
 use bindings::hookgate::provider::source::Level;
 use bindings::hookgate::provider::types as wit;
 
-pub(super) use content::{Undecodable, decoded};
+pub(super) use content::{Undecodable, decoded, gunzipped};
 pub(super) use verdict::verdict;
 
 /// The interface that a delivery is read by.
@@ -75,6 +76,8 @@ pub(super) struct Call {
     content: Option<Sha256>,
     /// The tokens that fitted.
     tokens: Vec<Secret>,
+    /// Why the last JSON Web Token did not count: the plugin is told no more than that.
+    token_refused: Option<JwtError>,
     /// The URL to ask before a handshake is answered.
     pub(super) confirm: Option<String>,
     /// What was asked of the host, where the call is a rehearsal; deliveries keep no such record.
@@ -99,6 +102,7 @@ impl Call {
             body_digested: false,
             content: None,
             tokens: Vec::new(),
+            token_refused: None,
             confirm: None,
             asked: None,
             logged: 0,

@@ -1,93 +1,182 @@
-//! What would have to be otherwise for a refused MAC to fit, of what goes wrong most: a key in another form, a line
-//! break that was lost or added, JSON that was written anew on its way, a content coding that was undone or not.
+//! What would have to be otherwise for a refused MAC to fit, for a line of the gateway's log.
 //!
-//! One thing at a time, bodies of moderate size: cheap enough for a line of a gateway's log, where `plugin test
-//! --explain` tries everything with everything. Says nothing of a key but its form.
+//! Tries the ways of [`otherwise`](super::otherwise) and other forms of the key, one at a time and the likeliest first, until
+//! a fixed amount of work is done: whoever sends chooses the body and the signatures. Says nothing of a key but its form.
 
-use super::host::{self, Asked, Said};
-use super::{Setup, SignedBody};
-use crate::crypto::{self, Key, KeyForm, Mac, Piece};
+use std::cell::Cell;
+
+use super::otherwise::{BODIES, Tried, pieces};
+use super::{Asked, Said, Setup, SignedBody, host};
+use crate::crypto::{self, Key, KeyForm, Mac};
 use crate::delivery::Delivery;
+use crate::delivery::url::Url;
 
-/// The largest body that is tried, in bytes.
-pub(super) const MAX_BODY: usize = 64 << 10;
+/// What one explanation may cost, in units of fuel: a byte that is hashed or copied is one.
+const FUEL: u64 = 300_000;
+/// What setting up a MAC and comparing it costs.
+const EACH: usize = 1_500;
+/// The most bytes that a content coding is undone for.
+const MAX_DECODED: usize = 64 << 10;
 
-/// Says with what the first MAC that was asked for would fit; `None` where nothing that is tried does.
-pub(super) fn fits(asked: &[Asked], delivery: &Delivery, setup: &Setup) -> Option<String> {
-    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
-    let decoded = decoded.and_then(Result::ok);
-    let wire = || {
-        (
-            &*delivery.body,
-            "with `signed_body = \"wire\"`: of the bytes as sent",
-        )
-    };
-    let plain = decoded.as_deref();
-    let plain = plain.map(|body| {
-        (
-            body,
-            "with `signed_body = \"decoded\"`: of what its Content-Encoding stands for",
-        )
-    });
-    let (signed, other) = match (setup.signed_body, plain) {
-        (SignedBody::Decoded, Some((body, _))) => (body, Some(wire())),
-        (_, plain) => (&*delivery.body, plain),
-    };
-    asked.iter().find_map(|asked| {
-        let Asked::Mac {
-            secret,
-            mac: mac @ Mac::Hmac(_),
-            message,
-            text,
-            encoding,
-            ..
-        } = asked
-        else {
-            return None;
-        };
-        let (signature, keys) = (encoding.decode(text)?, setup.keys.get(secret)?);
-        let is_of = |keys: &[Key], body: &[u8]| {
-            let piece = |said| match said {
-                &Said::Body => Some(Piece::Bytes(body)),
-                Said::Bytes(bytes) => Some(Piece::Bytes(bytes)),
-                // No HMAC covers one.
-                Said::Secret => None,
-            };
-            let pieces: Option<Vec<_>> = message.iter().map(piece).collect();
-            pieces.is_some_and(|p| crypto::verify_mac(*mac, keys, &p, &signature).is_some())
-        };
-        let mut forms = keys.iter().flat_map(forms);
-        let other = other.map(|(body, what)| (what, body.to_vec()));
-        let mut bodies = other.into_iter().chain(bodies(signed));
-        let by_body = bodies.find(|(_, body)| is_of(keys, body));
-        let by_body = by_body.map(|(what, _)| what.to_owned());
-        by_body.or_else(|| {
-            let (form, _) = forms.find(|(_, key)| is_of(std::slice::from_ref(key), signed))?;
-            Some(format!("with the key's form \"{form}\""))
-        })
-    })
+/// What was found out about a signature that does not match.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Explanation {
+    /// With what it would fit.
+    pub would_fit: Option<String>,
+    /// Whether the request's path is signed, which a proxy may have changed.
+    pub signs_path: bool,
+    /// Why the body's content coding was not undone.
+    pub encoding: Option<String>,
 }
 
-/// Returns a body as careless tools between a provider and the gateway leave it, turned back.
-fn bodies(body: &[u8]) -> impl Iterator<Item = (&'static str, Vec<u8>)> {
-    let without = |end: &[u8]| body.strip_suffix(end).map(<[u8]>::to_vec);
-    let json = std::str::from_utf8(body).ok().map(without_spaces);
-    [
-        (
-            "with a line break after the body",
-            Some([body, b"\n"].concat()),
-        ),
-        (
-            "without the body's last line break",
-            without(b"\r\n").or(without(b"\n")),
-        ),
-        (
-            "with the body's JSON without spaces",
-            json.map(String::into_bytes),
-        ),
-    ]
-    .into_iter()
-    .filter_map(move |(what, other)| Some((what, other.filter(|other| other != body)?)))
+/// Explains a refusal that took `fuel`. `rehearse` runs the plugin again and returns what it asked for.
+pub(super) fn explain(
+    delivery: &Delivery,
+    setup: &Setup,
+    fuel: u64,
+    rehearse: impl FnOnce() -> Option<Vec<Asked>>,
+) -> Explanation {
+    // A rehearsal computes each MAC twice.
+    let Some(left) = FUEL.checked_sub(fuel.saturating_mul(2)) else {
+        return Explanation::default();
+    };
+    let asked = rehearse().unwrap_or_default();
+    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_DECODED);
+    let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
+    let (body, other_body) = match (setup.signed_body, plain) {
+        (SignedBody::Decoded, Some(plain)) => {
+            let what = "with `signed_body = \"wire\"`: of the bytes as sent";
+            (plain, Some((what, &*delivery.body)))
+        }
+        (_, plain) => {
+            let what = "with `signed_body = \"decoded\"`: of what its Content-Encoding stands for";
+            (&*delivery.body, plain.map(|plain| (what, plain)))
+        }
+    };
+    let search = Search {
+        delivery,
+        setup,
+        body,
+        other_body,
+        left: Cell::new(left),
+    };
+    let tried = || asked.iter().filter_map(Tried::of);
+    let path = Url::of(&delivery.target).path;
+    Explanation {
+        would_fit: tried().find_map(|tried| search.fits(&tried)),
+        signs_path: tried().any(|tried| tried.find(path).is_some()),
+        encoding: match &decoded {
+            None | Some(Ok(_) | Err(host::Undecodable::TooLarge { .. })) => None,
+            Some(Err(reason)) => Some(reason.to_string()),
+        },
+    }
+}
+
+/// The search for what fits one delivery.
+struct Search<'a> {
+    delivery: &'a Delivery,
+    setup: &'a Setup,
+    /// The body as it is signed.
+    body: &'a [u8],
+    /// The body with its content coding where it is signed without, and the other way round.
+    other_body: Option<(&'static str, &'a [u8])>,
+    /// The fuel that is left.
+    left: Cell<u64>,
+}
+
+impl Search<'_> {
+    /// Takes the fuel for so many bytes; returns false if it is used up.
+    fn affords(&self, bytes: usize) -> bool {
+        let left = self.left.get().checked_sub(bytes as u64);
+        self.left.set(left.unwrap_or(0));
+        left.is_some()
+    }
+
+    /// Says with what a MAC would fit.
+    fn fits(&self, tried: &Tried<'_>) -> Option<String> {
+        self.affords(EACH + 8 * tried.text.len()).then_some(())?;
+        let (keys, macs) = (self.setup.keys.get(tried.secret)?, tried.macs());
+        tried
+            .signatures()
+            .into_iter()
+            .find_map(|(read, signature)| {
+                let (computed, mac) = macs
+                    .iter()
+                    .find(|(_, mac)| mac.length() == signature.len())?;
+                let fits = |keys: &[Key], message: &[Said], body: &[u8]| {
+                    self.is_of(*mac, keys, (message, body), &signature)
+                };
+                let changes: Vec<_> = computed.iter().cloned().chain(read).collect();
+                match changes.is_empty() {
+                    true => self.by_one_change(tried, keys, fits),
+                    false => fits(keys, tried.message, self.body).then(|| changes.join(", ")),
+                }
+            })
+    }
+
+    fn is_of(
+        &self,
+        mac: Mac,
+        keys: &[Key],
+        (message, body): (&[Said], &[u8]),
+        signature: &[u8],
+    ) -> bool {
+        self.affords(keys.len() * (length(message, body) + EACH))
+            && crypto::verify_mac(mac, keys, &pieces(message, body), signature).is_some()
+    }
+
+    /// Says with which other URL, body, form of a key or shape of the message a signature would fit.
+    fn by_one_change(
+        &self,
+        tried: &Tried<'_>,
+        keys: &[Key],
+        fits: impl Fn(&[Key], &[Said], &[u8]) -> bool,
+    ) -> Option<String> {
+        let (message, body) = (tried.message, self.body);
+        let of_message = |(changed, message): (Option<String>, Vec<Said>)| {
+            changed.filter(|_| fits(keys, &message, body))
+        };
+        let of_body = |(what, other): (&str, &[u8])| {
+            (other != body && fits(keys, message, other)).then(|| what.to_owned())
+        };
+        let by_url = || {
+            self.affords(length(message, b"")).then_some(())?;
+            let urls = tried.urls(self.delivery, self.setup.public_url.as_deref());
+            urls.into_iter().find_map(of_message)
+        };
+        let by_key = || {
+            let mut forms = keys.iter().flat_map(forms);
+            let (form, _) =
+                forms.find(|(_, key)| fits(std::slice::from_ref(key), message, body))?;
+            Some(format!("with the key's form \"{form}\""))
+        };
+        let by_bodies = |ways: &[(&str, super::otherwise::Before)]| {
+            let ways = ways.iter().filter(|_| message.contains(&Said::Body));
+            let mut ways = ways.take_while(|_| self.affords(body.len() / 2));
+            ways.find_map(|(what, before)| of_body((what, &before(body)?)))
+        };
+        let by_shape = || {
+            self.affords(length(message, b"")).then_some(())?;
+            tried.shapes().into_iter().find_map(of_message)
+        };
+        let (common, rare) = BODIES.split_at(3);
+        (self.other_body.and_then(of_body))
+            .or_else(by_url)
+            .or_else(|| by_bodies(common))
+            .or_else(by_key)
+            .or_else(|| by_bodies(rare))
+            .or_else(by_shape)
+    }
+}
+
+/// Returns the bytes of a message with this body in it.
+fn length(message: &[Said], body: &[u8]) -> usize {
+    let length = |said: &Said| match said {
+        Said::Bytes(bytes) => bytes.len(),
+        Said::Body => body.len(),
+        Said::Secret => 0,
+    };
+    message.iter().map(length).sum()
 }
 
 /// Returns a key that was configured in another form than it is.
@@ -99,38 +188,18 @@ fn forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
         ("nfkd", key.decoded(KeyForm::Nfkd)),
         ("raw", key.written(KeyForm::Hex)),
         ("raw", key.written(KeyForm::Base64)),
+        ("raw", key.written(KeyForm::Whsec)),
     ];
     forms
         .into_iter()
         .filter_map(|(form, key)| Some((form, key?)))
 }
 
-/// JSON without the white space between its tokens.
-pub fn without_spaces(json: &str) -> String {
-    let (mut inside, mut escaped) = (false, false);
-    let keep = |c: &char| {
-        let kept = inside || !c.is_ascii_whitespace();
-        inside ^= *c == '"' && !escaped;
-        escaped = inside && *c == '\\' && !escaped;
-        kept
-    };
-    json.chars().filter(keep).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::Hash;
+    use crate::crypto::{Hash, Piece};
     use crate::encoding::Encoding;
-
-    #[test]
-    fn json_loses_the_spaces_between_its_tokens_alone() {
-        let json = "{ \"a b\" : [1, 2],\n \"c\\\"d e\": \"\\\\\" }";
-        assert_eq!(
-            without_spaces(json),
-            "{\"a b\":[1,2],\"c\\\"d e\":\"\\\\\"}"
-        );
-    }
 
     #[test]
     fn a_content_coding_that_was_signed_otherwise_is_named() {
@@ -145,7 +214,7 @@ mod tests {
             request.headers.insert(http::header::CONTENT_ENCODING, gzip);
             let mut setup = setup(KeyForm::Raw, TEXT);
             setup.signed_body = signed_body;
-            fits(&[asked(of, TEXT)], &request, &setup).unwrap_or_default()
+            fits(asked(of, TEXT), &request, &setup).unwrap_or_default()
         };
         assert!(with(SignedBody::Wire, text).contains("\"decoded\""));
         assert!(with(SignedBody::Decoded, &coded).contains("\"wire\""));
@@ -157,11 +226,15 @@ mod tests {
         let typed = "s\u{e9}cret of sixteen".as_bytes();
         let normal = "se\u{301}cret of sixteen".as_bytes();
         let found = fits(
-            &[asked(b"{}", normal)],
+            asked(b"{}", normal),
             &delivery(b"{}"),
             &setup(KeyForm::Raw, typed),
         );
         assert_eq!(found.as_deref(), Some("with the key's form \"nfkd\""));
+    }
+
+    fn fits(asked: Asked, delivery: &Delivery, setup: &Setup) -> Option<String> {
+        explain(delivery, setup, 0, || Some(vec![asked])).would_fit
     }
 
     const TEXT: &[u8] = b"30313233343536373839616263646566";
@@ -203,7 +276,7 @@ mod tests {
     /// Returns what is said of a body and a MAC of another body under another key than the configured one.
     fn said(form: KeyForm, body: &str, of: &str, under: &[u8]) -> Option<String> {
         let asked = asked(of.as_bytes(), under);
-        fits(&[asked], &delivery(body.as_bytes()), &setup(form, TEXT))
+        fits(asked, &delivery(body.as_bytes()), &setup(form, TEXT))
     }
 
     #[test]
@@ -228,5 +301,18 @@ mod tests {
         assert_eq!(said(KeyForm::Hex, body, body, TEXT).as_deref(), Some(says));
         assert_eq!(raw(body, "{\"b\": 1}"), None);
         assert_eq!(said(KeyForm::Raw, body, body, b"another secret"), None);
+    }
+
+    #[test]
+    fn the_search_ends_with_its_fuel() {
+        let (setup, body) = (setup(KeyForm::Raw, TEXT), vec![b'x'; 40_000]);
+        // The way that is tried last.
+        let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
+        assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
+        assert_eq!(found(&body), None);
+        let costly = explain(&delivery(b""), &setup, FUEL / 2 + 1, || {
+            panic!("it is run again")
+        });
+        assert_eq!(costly.would_fit, None);
     }
 }

@@ -159,6 +159,7 @@ pub(super) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> TriedOut {
             None if manifest.is_generic() => TriedOut::Unknown,
             None => TriedOut::Refused(reason),
         },
+        Err(SampleError::Fault(fault)) if !fault.is_temporary() => TriedOut::Failed(fault),
         Err(_) => TriedOut::Unknown,
     }
 }

@@ -18,7 +18,7 @@ use super::host::{self, Asked, Call, Undecodable, bindings};
 use super::limits;
 use super::limits::Limits;
 use super::manifest::ManifestError;
-use super::{Fault, Handled, Manifest, Plugin, Setup, TriedOut, nearly, sample};
+use super::{Explanation, Fault, Handled, Manifest, Plugin, Setup, TriedOut, nearly, sample};
 use crate::delivery::Delivery;
 
 /// How often the wall clock of running plugins is looked at.
@@ -438,12 +438,9 @@ impl Plugin for WasmPlugin {
         self.call(call).map(|(handled, _)| handled)
     }
 
-    fn explain(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Option<String> {
-        if delivery.body.len() > nearly::MAX_BODY {
-            return None;
-        }
-        let (_, asked) = self.rehearse(delivery, setup).ok()?;
-        nearly::fits(&asked, delivery, setup)
+    fn explain(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>, fuel: u64) -> Explanation {
+        let rehearse = || Some(self.rehearse(delivery, setup).ok()?.1);
+        nearly::explain(delivery, setup, fuel, rehearse)
     }
 
     fn try_out(&self, setup: &Arc<Setup>) -> TriedOut {

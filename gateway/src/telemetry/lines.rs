@@ -1,10 +1,12 @@
-//! Lines about deliveries, few enough that nobody outside can flood the log: each source has its share, and so have
-//! requests that reach none. What was left out is counted, and told with the next line. One line a minute sums up.
+//! Lines about deliveries, few enough that nobody outside can flood the log: each kind of refusal of each source has its
+//! share, and so have requests that reach none. What was left out is counted, and told with the next line. One line a
+//! minute sums up.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::num::NonZeroU32;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
@@ -13,8 +15,9 @@ use super::OutcomeLabel;
 
 /// Lines in a second, and at once, of one kind and source: enough to follow a provider that is set up wrongly.
 const OF_ONE: Quota = quota(1, 10);
-/// The same of all together.
-const OF_ALL: Quota = quota(20, 200);
+/// The same of all together: once for lines that are the first of their kind and source in a minute, and once for the
+/// others, so that a flood of many sources hides no news.
+const OF_ALL: Quota = quota(10, 100);
 
 /// How often what came of deliveries is summed up.
 const MINUTE: Duration = Duration::from_secs(60);
@@ -26,25 +29,16 @@ const fn quota(rate: u32, burst: u32) -> Quota {
     }
 }
 
-/// How many lines of a kind may still be written.
-struct Share {
-    rate: DefaultDirectRateLimiter,
-    left_out: AtomicU64,
+fn lock<T>(counts: &Mutex<T>) -> MutexGuard<'_, T> {
+    counts.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Share {
-    fn of(quota: Quota) -> Self {
-        Self {
-            rate: RateLimiter::direct(quota),
-            left_out: AtomicU64::new(0),
-        }
-    }
-}
-
-/// What all sources share: the bound of all lines together, and the counts of the minute.
+/// What all sources share: the bounds of all lines together, and the counts of the minute.
 pub(super) struct Lines {
-    all: Share,
+    firsts: DefaultDirectRateLimiter,
+    others: DefaultDirectRateLimiter,
     outcomes: [AtomicU64; OutcomeLabel::ALL.len()],
+    refusals: Mutex<BTreeMap<&'static str, u64>>,
     unroutable: AtomicU64,
     left_out: AtomicU64,
 }
@@ -52,8 +46,10 @@ pub(super) struct Lines {
 impl Default for Lines {
     fn default() -> Self {
         Self {
-            all: Share::of(OF_ALL),
+            firsts: RateLimiter::direct(OF_ALL),
+            others: RateLimiter::direct(OF_ALL),
             outcomes: Default::default(),
+            refusals: Mutex::default(),
             unroutable: AtomicU64::new(0),
             left_out: AtomicU64::new(0),
         }
@@ -86,19 +82,16 @@ impl Lines {
                 let _ = write!(text, "{separator}{count} {what}");
             }
         }
+        let refusals = std::mem::take(&mut *lock(&self.refusals));
+        for (place, (kind, count)) in refusals.into_iter().enumerate() {
+            let separator = match place {
+                0 if text.is_empty() => "refused as: ",
+                0 => "; refused as: ",
+                _ => ", ",
+            };
+            let _ = write!(text, "{separator}{count} {kind}");
+        }
         (!text.is_empty()).then_some(text)
-    }
-}
-
-/// A place that lines come from: a kind of a source's, or of no source's.
-pub struct Place {
-    own: Share,
-    lines: Arc<Lines>,
-}
-
-impl fmt::Debug for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Place").finish_non_exhaustive()
     }
 }
 
@@ -109,10 +102,27 @@ pub struct Line {
     pub left_out: Option<u64>,
 }
 
+/// A place that lines of one kind come from.
+pub struct Place {
+    rate: DefaultDirectRateLimiter,
+    /// Lets one line a minute count as a first one.
+    first: DefaultDirectRateLimiter,
+    left_out: AtomicU64,
+    lines: Arc<Lines>,
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Place").finish_non_exhaustive()
+    }
+}
+
 impl Place {
     pub(super) fn of(lines: &Arc<Lines>) -> Self {
         Self {
-            own: Share::of(OF_ONE),
+            rate: RateLimiter::direct(OF_ONE),
+            first: RateLimiter::direct(Quota::per_minute(NonZeroU32::MIN)),
+            left_out: AtomicU64::new(0),
             lines: Arc::clone(lines),
         }
     }
@@ -120,15 +130,44 @@ impl Place {
     /// Returns the right to write a line now; `None` where that would be too many. Whatever the line takes to be made
     /// is done after it is had.
     pub fn line(&self) -> Option<Line> {
-        if self.own.rate.check().is_err() || self.lines.all.rate.check().is_err() {
-            self.own.left_out.fetch_add(1, Relaxed);
+        let has = |rate: &DefaultDirectRateLimiter| rate.check().is_ok();
+        let is_news = || has(&self.first) && has(&self.lines.firsts);
+        if !(has(&self.rate) && (is_news() || has(&self.lines.others))) {
+            self.left_out.fetch_add(1, Relaxed);
             self.lines.left_out.fetch_add(1, Relaxed);
             return None;
         }
-        let left_out = self.own.left_out.swap(0, Relaxed);
+        let left_out = self.left_out.swap(0, Relaxed);
         Some(Line {
             left_out: (left_out > 0).then_some(left_out),
         })
+    }
+}
+
+/// The refusals of a source, or of no source: a place for each kind, made when the first of the kind comes.
+pub(super) struct Refusals {
+    places: Mutex<Vec<(&'static str, Place)>>,
+    lines: Arc<Lines>,
+}
+
+impl Refusals {
+    pub(super) fn of(lines: &Arc<Lines>) -> Self {
+        Self {
+            places: Mutex::default(),
+            lines: Arc::clone(lines),
+        }
+    }
+
+    /// Counts a refusal for the minute's line, and returns the right to write a line of its own.
+    pub(super) fn line(&self, kind: &'static str) -> Option<Line> {
+        *lock(&self.lines.refusals).entry(kind).or_default() += 1;
+        let mut places = lock(&self.places);
+        let known = places.iter().position(|(known, _)| *known == kind);
+        let at = known.unwrap_or_else(|| {
+            places.push((kind, Place::of(&self.lines)));
+            places.len() - 1
+        });
+        places[at].1.line()
     }
 }
 
@@ -149,7 +188,6 @@ pub(super) async fn sum_up(lines: &Lines) {
 #[cfg(test)]
 mod tests {
     use std::io::{self, Write};
-    use std::sync::Mutex;
 
     use super::*;
 
@@ -204,7 +242,7 @@ mod tests {
         let place = Place::of(&lines);
         let written = (0..10_000).filter(|_| place.line().is_some()).count();
         assert!((10..20).contains(&written), "{written} lines");
-        let left_out = place.own.left_out.load(Relaxed);
+        let left_out = place.left_out.load(Relaxed);
         assert_eq!(left_out, 10_000 - written as u64);
         let places: Vec<_> = (0..100).map(|_| Place::of(&lines)).collect();
         let mut of_all = 0;
@@ -212,6 +250,25 @@ mod tests {
             of_all += (0..100).filter(|_| place.line().is_some()).count();
         }
         assert!((150..300).contains(&of_all), "{of_all} lines of all");
+    }
+
+    #[test]
+    fn a_flood_hides_neither_another_kind_nor_another_source() {
+        let lines = Arc::new(Lines::default());
+        let flooded: Vec<_> = (0..50).map(|_| Refusals::of(&lines)).collect();
+        for source in &flooded {
+            let written = (0..100).filter_map(|_| source.line("bad-signature"));
+            assert!((1..20).contains(&written.count()));
+        }
+        let news = Some(Line { left_out: None });
+        assert_eq!(flooded[0].line("stale"), news);
+        assert_eq!(Refusals::of(&lines).line("bad-signature"), news);
+        let sum = lines.sum_up().unwrap();
+        assert!(
+            sum.ends_with(" lines left out; refused as: 5001 bad-signature, 1 stale"),
+            "{sum}"
+        );
+        assert_eq!(lines.sum_up(), None);
     }
 
     #[test]

@@ -119,6 +119,12 @@ async fn every_refusal_leaves_a_line_with_what_was_and_what_may_be() {
         wide.contains("max_header_bytes=32768 max_headers=100"),
         "{wide}"
     );
+    let read = wide
+        .split(" read=")
+        .nth(1)
+        .and_then(|rest| rest.split(' ').next());
+    let read: usize = read.unwrap().parse().unwrap();
+    assert!((32 << 10..=201 << 10).contains(&read), "{wide}");
     let late = line(&log, "refused with 408");
     assert!(
         late.contains("read=3 announced=10 body_timeout=300ms"),
@@ -195,20 +201,146 @@ async fn a_flood_of_strangers_does_not_fill_the_log_and_hides_nobody_else() {
         let _ = write!(flood, "GET /in/no/{n} HTTP/1.1\r\nhost: x\r\n\r\n");
     }
     flood.push_str("GET /in/no/last HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-    let answer = raw::exchange(rig.gateway.ingress, flood.as_bytes()).await;
-    let answer = answer.expect("answers");
-    let rest = String::from_utf8_lossy(&answer.body);
-    assert_eq!(rest.matches("HTTP/1.1 404").count(), 2000);
+    for round in 0..5 {
+        let flood = flood.replace("/no/", &format!("/no-{round}/"));
+        let answer = raw::exchange(rig.gateway.ingress, flood.as_bytes()).await;
+        let answer = answer.expect("answers");
+        let rest = String::from_utf8_lossy(&answer.body);
+        assert_eq!(rest.matches("HTTP/1.1 404").count(), 2000);
+    }
     for _ in 0..100 {
         assert_eq!(rig.signed("{}", "[]", "nobody's secret").await, 401);
     }
     let large = vec![b'x'; (64 << 10) + 1];
+    for _ in 0..100 {
+        let request = raw::request("DELETE", "/in/acme/orders", &[], b"");
+        raw::exchange(rig.gateway.ingress, &request).await.unwrap();
+    }
     assert_eq!(rig.post("/in/acme/orders", &[], &large).await, 413);
+    assert_eq!(rig.post("/in/acme/orders", &[], b"{}").await, 401);
     let log = rig.log().await;
     let lines = |what: &str| log.lines().filter(|line| line.contains(what)).count();
     assert!((10..100).contains(&lines("refused with 404")), "{log}");
     assert!((10..90).contains(&lines("kind=\"bad-signature\"")), "{log}");
+    assert!((10..90).contains(&lines("refused with 405")), "{log}");
     assert_eq!(lines("refused with 413"), 1, "{log}");
+    assert_eq!(lines("kind=\"missing-signature\""), 1, "{log}");
+}
+
+/// Sends bytes, and waits until the gateway has closed the connection.
+async fn closed_after(rig: &Rig, bytes: &[u8]) {
+    let stream = TcpStream::connect(rig.gateway.ingress).await;
+    let mut stream = stream.expect("a connection");
+    // A connection that is refused may be reset at any moment.
+    let _ = stream.write_all(bytes).await;
+    let ended = timeout(world::DEADLINE, stream.read_to_end(&mut Vec::new()))
+        .await
+        .is_ok();
+    assert!(ended, "the connection stays open");
+}
+
+impl Rig {
+    /// Returns the one line that holds this, once there is one.
+    async fn awaited(&self, what: &str) -> String {
+        let log = || std::fs::read_to_string(self.directory.path().join("log")).expect("a log");
+        world::until(what, async || log().contains(what)).await;
+        line(&log(), what).to_owned()
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_is_ended_before_its_request_leaves_a_line_and_a_probe_does_not() {
+    let rig = limited("info", "header_timeout = \"300ms\"\n").await;
+    drop(TcpStream::connect(rig.gateway.ingress).await.unwrap());
+    closed_after(&rig, b"POST /in/acme/orders HTTP/1.1\r\n").await;
+    let slow = rig.awaited("the head did not arrive in time").await;
+    assert!(slow.contains("read=31 header_timeout=300ms"), "{slow}");
+    assert_eq!(
+        rig.post("/in/acme/orders", &[("X-Note", "\u{1b}[2J")], b"")
+            .await,
+        400
+    );
+    let malformed = rig.awaited("malformed HTTP").await;
+    assert!(malformed.contains("invalid HTTP header"), "{malformed}");
+    let log = rig.log().await;
+    assert_eq!(log.matches(" hookgate::http: ").count(), 2, "{log}");
+    assert!(!log.contains('\u{1b}'), "{log}");
+}
+
+#[tokio::test]
+async fn plain_http_to_a_listener_with_tls_leaves_a_line() {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let files = world::directory();
+    let [certificate, key] = ["certificate", "key"].map(|name| files.path().join(name));
+    std::fs::write(&certificate, made.cert.pem()).unwrap();
+    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    let tls = format!(
+        "tls_certificate = '{}'\ntls_key = '{}'\n",
+        certificate.display(),
+        key.display()
+    );
+    let rig = limited("info", &tls).await;
+    drop(TcpStream::connect(rig.gateway.ingress).await.unwrap());
+    closed_after(&rig, &raw::request("POST", "/in/acme/orders", &[], b"")).await;
+    rig.awaited("no TLS handshake").await;
+    let log = rig.log().await;
+    assert_eq!(log.matches(" hookgate::http: ").count(), 1, "{log}");
+}
+
+#[tokio::test]
+async fn one_connection_too_many_of_an_address_leaves_a_line() {
+    let rig = limited("info", "max_connections_per_address = 1\n").await;
+    let _first = TcpStream::connect(rig.gateway.ingress).await.unwrap();
+    closed_after(&rig, b"").await;
+    let line = rig.awaited("too many connections of one address").await;
+    assert!(line.contains("max_connections_per_address=1"), "{line}");
+}
+
+#[tokio::test]
+async fn what_a_stranger_sends_is_logged_harmless_redacted_and_bounded() {
+    // A terminal takes the first for the beginning of a command; the second turns the line round.
+    const OBEYED: &str = "\u{9b}2J\u{202e}";
+    for format in ["text", "json"] {
+        let directory = world::directory();
+        let source =
+            world::orders("acme", "orders", "SECRET") + "public_url = \"https://h.test/a\"\n";
+        world::configure(directory.path(), &(world::head() + &source)).unwrap();
+        let mut command = gateway::command(directory.path());
+        command
+            .args(["serve", "--log-format", format])
+            .env("SECRET", SECRET);
+        let gateway = Gateway::spawn(command, directory.path()).await.unwrap();
+        let rig = Rig { directory, gateway };
+        let end = format!("{OBEYED}{}?key={SECRET}", "x".repeat(5000));
+        assert_eq!(rig.post(&format!("/{end}"), &[], b"").await, 404);
+        assert_eq!(rig.post(&format!("/?key={SECRET}"), &[], b"").await, 404);
+        let headers = [("X-Orders-Signature", OBEYED), ("Content-Encoding", OBEYED)];
+        for target in [
+            format!("/in/acme/orders/{end}"),
+            format!("/in/acme/orders?{SECRET}"),
+        ] {
+            assert_eq!(
+                rig.post(&target, &[("X-Orders-Signature", "00"), headers[1]], b"{}")
+                    .await,
+                401
+            );
+            assert_eq!(rig.post(&target, &headers, b"{}").await, 401);
+        }
+        let names: Vec<_> = (0..90)
+            .map(|n| format!("X-Key-{n}-{}", "x".repeat(n)))
+            .collect();
+        let many: Vec<_> = names.iter().map(|name| (&**name, SECRET)).collect();
+        assert_eq!(rig.post("/in/acme/orders", &many, b"{}").await, 401);
+        let log = rig.log().await;
+        assert_eq!(log.matches("rejected").count(), 5, "{log}");
+        assert_eq!(log.matches("2J").count(), 3, "{log}");
+        assert!(!log.contains(['\u{9b}', '\u{202e}']), "{log}");
+        for line in log.lines() {
+            assert!(line.len() < 1000, "{line}");
+            let is_json = serde_json::from_str::<serde_json::Value>(line).is_ok();
+            assert_eq!(is_json, format == "json", "{line}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@
 )]
 
 mod batches;
+mod causes;
 mod identity;
 mod json;
 mod library;

@@ -70,7 +70,7 @@ async fn output_of(mut command: Command, directory: &Path) -> String {
     filtered(&text, directory)
 }
 
-/// Without this machine's paths, and without times.
+/// Without this machine's paths, and without times and deliveries' ids.
 fn filtered(text: &str, directory: &Path) -> String {
     let mut text = text.to_owned();
     let canonical = directory
@@ -83,6 +83,11 @@ fn filtered(text: &str, directory: &Path) -> String {
         let begin = word.rfind('\n').map_or(0, |end| end + 1);
         let (lines, word) = word.split_at(begin);
         let is_time = word.len() >= 20 && word.ends_with('Z') && word.as_bytes()[10] == b'T';
+        let lines = if lines.starts_with("delivery=") {
+            "delivery=ID\n"
+        } else {
+            lines
+        };
         lines.to_owned() + if is_time { "TIME" } else { word }
     });
     words.collect::<Vec<_>>().join(" ")

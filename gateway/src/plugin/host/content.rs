@@ -76,6 +76,11 @@ pub(in crate::plugin) fn decoded(
     }
 }
 
+/// Returns what gzip stands for; `None` where it is no gzip, or stands for more than `limit` bytes.
+pub(in crate::plugin) fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
+    read_within("gzip", &mut flate2::read::MultiGzDecoder::new(coded), limit).ok()
+}
+
 fn read_within(
     coding: &'static str,
     reader: &mut dyn Read,

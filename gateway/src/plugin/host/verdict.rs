@@ -29,7 +29,10 @@ pub(in crate::plugin) fn verdict(verdict: wit::Verdict, call: &Call) -> Result<V
         },
         wit::Verdict::Reject(rejection) => Ok(Verdict::Reject(Rejection {
             kind: rejection.kind.into(),
-            reason: shorten(&rejection.reason),
+            reason: match call.token_refused {
+                Some(why) => format!("{}: {why}", shorten(&rejection.reason)),
+                None => shorten(&rejection.reason),
+            },
         })),
     }
 }

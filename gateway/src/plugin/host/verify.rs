@@ -408,7 +408,8 @@ fn verify_jwt(
             (public.name(), fitting)
         }
     };
-    let (place, claims) = fitting.unzip();
+    context.data_mut().token_refused = fitting.as_ref().err().copied();
+    let (place, claims) = fitting.ok().unzip();
     remember(context, name, place);
     Ok(claims)
 }

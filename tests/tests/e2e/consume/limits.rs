@@ -25,6 +25,11 @@ async fn fill(gateway: &Consumed) {
         }
     })
     .await;
+    until("the log tells of it", async || {
+        let log = std::fs::read_to_string(gateway.directory.path().join("log"));
+        log.is_ok_and(|log| log.contains("refused for now kind=\"overloaded\""))
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use hookgate_tests::gateway::Gateway;
 use hookgate_tests::raw;
 use hookgate_tests::sign::hmac_sha256_base64;
 
+use super::causes::Refusals;
 use super::{JSON, KEY, deliver, github, now, post, site, start};
 
 /// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells write more than the secret.
@@ -32,11 +33,18 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     }
     let (_, said) = site.check().await.unwrap();
     assert!(!said.contains(SECRET), "{said}");
-    let gateway = start(&site).await;
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
     for (name, _) in &files {
         let answer = deliver(&gateway, &github(name, SECRET, "d", r#"{"zen":"x"}"#)).await;
         let told = said.contains(&format!(".{name}.secrets.secret: "));
         assert!(answer.status == 202 || told, "{name}: {answer:?}\n{said}");
+        if answer.status != 202 {
+            let (line, says) = (
+                refusals.next().await,
+                format!("{name}.secret.0.key is odd: "),
+            );
+            assert!(line.contains(&says) && !line.contains(SECRET), "{line}");
+        }
     }
     gateway.terminate().await.unwrap();
 }

@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 
 use hookgate_tests::gateway;
+use hookgate_tests::site::Site;
 
-use super::{configured, output_of, said, told_of_one_source};
+use super::{SECRET, configured, output_of, said, told_of_one_source};
 use crate::world;
 
 /// `check` and `serve`, which refuse a malformed file alike.
@@ -111,6 +112,53 @@ async fn every_problem_is_told_at_once_whatever_the_stage() {
     let directory = configured(&(head + &sources.concat()));
     std::fs::write(directory.path().join("file"), "").unwrap();
     assert_snapshot!(said(directory.path(), &["check"]).await);
+}
+
+#[tokio::test]
+async fn a_mistake_among_the_plugins_limits_hides_no_sources_problem() {
+    let sources = world::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
+        + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
+    let mut text = String::new();
+    // With the second it is not known which plugins there are, and no source is said to lack its own.
+    for mistake in ["fuel = \"lots\"", "fuel = 0"] {
+        let head = world::head().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
+        let all = said(configured(&(head + &sources)).path(), &["check"]).await;
+        let errors = all.lines().filter(|line| line.contains(": error: "));
+        text.extend(errors.flat_map(|line| [line, "\n"]).chain(["\n"]));
+    }
+    assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn more_mistakes_than_are_told_are_said_to_be_there() {
+    for (mistakes, is_cut) in [(50, false), (51, true)] {
+        let keys = (0..mistakes).map(|number| format!("key{number} = 1\n"));
+        let config = ["[store]\n".to_owned()]
+            .into_iter()
+            .chain(keys)
+            .collect::<String>();
+        let text = said(configured(&config).path(), &["check", "--offline"]).await;
+        assert_eq!(text.matches("unknown key").count(), 50, "{text}");
+        assert_eq!(
+            text.contains("more than 50 such mistakes"),
+            is_cut,
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
+    // A token's verification alone is charged more.
+    let head = world::head().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
+    let (secret, url) = (
+        [("secret", SECRET.as_bytes())],
+        "public_url = \"https://h.test/\"",
+    );
+    let site = Site::new(&head).and_then(|site| site.source("s", "messagebird", &secret, url));
+    let (is_good, said) = site.unwrap().check().await.unwrap();
+    let says = "warning: tenants.acme.sources.s: its sample would be answered 500: the plugin used up its fuel";
+    assert!(is_good && said.contains(says), "{said}");
 }
 
 #[tokio::test]

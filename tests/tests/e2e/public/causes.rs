@@ -1,0 +1,601 @@
+//! Set-ups that refuse every genuine delivery: each works, or `check` or the log names its cause.
+
+use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
+use hookgate::clock::{Clock as _, SystemClock};
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::provider::Signed;
+use hookgate_tests::raw;
+use hookgate_tests::sign::{hmac_sha256_base64, hmac_sha256_hex};
+use hookgate_tests::site::Site;
+use ring::hmac;
+
+use super::{JSON, KEY, context, deliver, github, messages, now, post, site, start};
+use crate::world;
+
+const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
+const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
+
+/// Returns a site of these sources, each by name, plugin and lines, with one secret for all.
+fn sources(all: &[(&str, &str, &str)]) -> Site {
+    let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
+        site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
+            .unwrap()
+    };
+    all.iter().fold(site(), add)
+}
+
+/// The lines of a site's log that tell of refused deliveries, in their order.
+pub(super) struct Refusals<'a> {
+    site: &'a Site,
+    seen: usize,
+}
+
+impl<'a> Refusals<'a> {
+    pub(super) fn of(site: &'a Site) -> Self {
+        Self { site, seen: 0 }
+    }
+
+    /// Waits for the next one.
+    pub(super) async fn next(&mut self) -> String {
+        let (site, seen) = (self.site, self.seen);
+        let line = || {
+            let log = site.log().unwrap();
+            assert!(!log.contains(KEY), "{log}");
+            let whole = log
+                .split_inclusive('\n')
+                .filter(|line| line.ends_with('\n'));
+            let is_refusal =
+                |line: &&str| line.contains(": rejected ") || line.contains(" refused ");
+            whole.filter(is_refusal).nth(seen).map(str::to_owned)
+        };
+        world::until("a refusal's line", async || line().is_some()).await;
+        self.seen += 1;
+        line().unwrap()
+    }
+}
+
+fn hmac_sha1(text: &str) -> Vec<u8> {
+    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, KEY.as_bytes());
+    hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
+}
+
+/// Returns what a provider sends that signs `url`, to a source's name with what follows it.
+fn signing(plugin: &str, url: &str, to: &str) -> Signed {
+    let sha1 = |text: String| BASE64.encode(&hmac_sha1(&text));
+    let square = hmac_sha256_base64(KEY.as_bytes(), &[url.as_bytes(), BODY.as_bytes()]);
+    let (kind, header, signature, body) = match plugin {
+        "square" => (JSON, "x-square-hmacsha256-signature", square, BODY),
+        "trello" => (JSON, "x-trello-webhook", sha1(format!("{BODY}{url}")), BODY),
+        "twilio" => (
+            FORM,
+            "x-twilio-signature",
+            sha1(format!("{url}CallSidCA1")),
+            "CallSid=CA1",
+        ),
+        "mandrill" => (
+            FORM,
+            "x-mandrill-signature",
+            sha1(format!("{url}mandrill_events[]")),
+            "mandrill_events=%5B%5D",
+        ),
+        other => panic!("{other} signs no URL"),
+    };
+    Signed::post(
+        &format!("acme/{to}"),
+        &[kind, (header, &signature)],
+        body.to_owned(),
+    )
+}
+
+/// From anymail/django-anymail#48 and Twilio's page on connection overrides.
+#[tokio::test]
+async fn a_public_url_is_used_as_the_provider_was_told_it() {
+    // What ends the told URL, what ends the called one, and what ends the request's target.
+    let ends = [
+        ("/", "/", "/"),
+        ("/", "/", ""),
+        ("/", "/more", "/more"),
+        ("?team=1", "?team=1", "?team=1"),
+        ("?team=1&a=%2f", "?team=1&a=%2f", "?a=%2f&team=1"),
+        ("#rc=3&rp=all", "", ""),
+        ("#rc=3&rp=all", "?step=2", "?step=2"),
+    ];
+    let (mut site, mut deliveries) = (site(), Vec::new());
+    for plugin in ["square", "twilio", "mandrill", "trello"] {
+        for (number, (told, called, came)) in ends.iter().enumerate() {
+            let name = format!("{plugin}-{number}");
+            let url = format!("https://hooks.example.test/in/acme/{name}");
+            let (secret, line) = (
+                [("secret", KEY.as_bytes())],
+                format!("public_url = \"{url}{told}\""),
+            );
+            site = site.source(&name, plugin, &secret, &line).unwrap();
+            deliveries.push(signing(plugin, &(url + called), &(name + came)));
+        }
+    }
+    let (is_good, said) = site.check().await.unwrap();
+    assert!(is_good && !said.contains("warning"), "{said}");
+    assert!(
+        said.contains("note: tenants.acme.sources.twilio-5.public_url: no provider sends"),
+        "{said}"
+    );
+    let gateway = start(&site).await;
+    for delivery in &deliveries {
+        let status = deliver(&gateway, delivery).await.status;
+        assert!(matches!(status, 200 | 202), "{status}: {delivery:?}");
+    }
+}
+
+/// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
+#[tokio::test]
+async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
+    // The source's URL, what follows its name in the request, the signed URL; the tried and the fitting one as logged.
+    let rows = [
+        (
+            "http://h.test/a",
+            "",
+            "https://h.test/a",
+            "http://h.test/a",
+            "https://h.test/a",
+        ),
+        (
+            "https://h.test/a",
+            "/",
+            "https://h.test/a",
+            "https://h.test/a/",
+            "https://h.test/a",
+        ),
+        (
+            "https://h.test/a",
+            "",
+            "https://h.test/a/",
+            "https://h.test/a",
+            "https://h.test/a/",
+        ),
+        (
+            "https://h.test/a",
+            "?key=hush",
+            "https://h.test/a",
+            "https://h.test/a?…",
+            "https://h.test/a",
+        ),
+        (
+            "https://h.test/a?k=%2f",
+            "?k=%2F",
+            "https://h.test/a?k=%2f",
+            "https://h.test/a?…",
+            "https://h.test/a?…",
+        ),
+        (
+            "https://u:hush@h.test/a",
+            "",
+            "https://h.test/a",
+            "https://…@h.test/a",
+            "https://h.test/a",
+        ),
+        (
+            "http://u:hush@h.test/?k=hush",
+            "",
+            "https://u:hush@h.test/?k=hush",
+            "http://…@h.test/?…",
+            "https://…@h.test/?…",
+        ),
+    ];
+    let (mut site, mut cases) = (site(), Vec::new());
+    for plugin in ["square", "twilio"] {
+        for (number, row) in rows.iter().enumerate() {
+            let (name, line) = (
+                format!("{plugin}-{number}"),
+                format!("public_url = \"{}\"", row.0),
+            );
+            site = site
+                .source(&name, plugin, &[("secret", KEY.as_bytes())], &line)
+                .unwrap();
+            cases.push((name, plugin, row));
+        }
+    }
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    for (name, plugin, (_, rest, signed, tried, fits)) in cases {
+        let delivery = signing(plugin, signed, &format!("{name}{rest}"));
+        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{name}");
+        let line = refusals.next().await;
+        let says = format!("url=\"{tried}\" would_fit=\"with the URL {fits}\"");
+        assert!(line.contains(&says), "{line}");
+    }
+    let log = site.log().unwrap();
+    assert!(!log.contains("hush"), "{log}");
+}
+
+/// From openabdev/openab#1283 (a stage's name before the path) and matrix-org/matrix-hookshot#183 (a part is taken).
+#[tokio::test]
+async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
+    let site = sources(&[("s", "github", "")]);
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let near = " near=\"/in/acme/s\"";
+    for (path, near) in [
+        ("/prod/in/acme/s", near),
+        ("/acme/s", near),
+        ("//in/Acme/s", near),
+        ("/in/acme/githb", ""),
+    ] {
+        let request = raw::request("POST", &format!("{path}?key=hush"), &[JSON], b"{}");
+        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(answer.status, 404);
+        let line = refusals.next().await;
+        assert!(
+            line.ends_with(&format!(" path=\"{path}\"{near}\n")),
+            "{line}"
+        );
+    }
+}
+
+/// From slackapi/bolt-python#195: the clock is what people look at last.
+#[tokio::test]
+async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
+    let timed = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
+    let brief = format!("{timed}options.max_age = \"60\"");
+    let jwt = "options.token = \"header:X-Sig\"\noptions.algorithms = \"HS256\"";
+    let site = sources(&[
+        ("stripe", "stripe", ""),
+        ("timed", "hmac", timed),
+        ("brief", "hmac", &brief),
+        ("jwt", "jwt", jwt),
+    ]);
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let now = SystemClock.wall_ms() / 1000;
+    let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
+    let stripe = |at| {
+        post(
+            "stripe",
+            &[("Stripe-Signature", &format!("t={at},v1={}", mac(at)))],
+            BODY,
+        )
+    };
+    let timed = |to, at: u64| {
+        post(
+            to,
+            &[("X-Sig", &mac(at)), ("X-Time", &at.to_string())],
+            BODY,
+        )
+    };
+    let token = |claim: &str, at: u64| {
+        let parts = [
+            r#"{"alg":"HS256"}"#.to_owned(),
+            format!(r#"{{"{claim}":{at}}}"#),
+        ];
+        let signed = parts
+            .map(|part| BASE64URL_NOPAD.encode(part.as_bytes()))
+            .join(".");
+        let mac = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes()),
+            signed.as_bytes(),
+        );
+        let token = format!("{signed}.{}", BASE64URL_NOPAD.encode(mac.as_ref()));
+        post("jwt", &[("X-Sig", &token)], BODY)
+    };
+    // The test has 50 s before a number begins otherwise.
+    for (delivery, says) in [
+        (stripe(now + 3650), ["signed 36", " s ahead of this clock"]),
+        (stripe(now - 3650), ["signed 36", " s ago"]),
+        (
+            timed("timed", now * 1000),
+            ["ahead of this clock", "with the time read as milliseconds"],
+        ),
+        (
+            timed("brief", now - 3650),
+            ["signed 36", " s ago; the option max_age allows 60 s"],
+        ),
+        (
+            token("exp", now - 3650),
+            ["it expired 36", " s ago by this clock"],
+        ),
+        (
+            token("nbf", now + 3650),
+            ["it begins 36", " s ahead of this clock"],
+        ),
+    ] {
+        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says:?}");
+        let line = refusals.next().await;
+        assert!(
+            says.iter().all(|part| line.contains(part)),
+            "{says:?}: {line}"
+        );
+    }
+}
+
+/// From jef/streetmerchant#1059: Docker keeps the quotes of an environment file.
+#[tokio::test]
+async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
+    let rows = [
+        ("double", format!("\"{KEY}\""), "it is in quotes"),
+        ("single", format!("'{KEY}'"), "it is in quotes"),
+        (
+            "blank",
+            format!("{KEY} "),
+            "it begins or ends with white space",
+        ),
+        ("cr", format!("{KEY}\r"), "it ends in a carriage return"),
+        (
+            "export",
+            format!("export SECRET={KEY}"),
+            "it looks like NAME=value",
+        ),
+    ];
+    let mut site = site();
+    for (name, ..) in &rows {
+        let line = format!("secrets.secret = [\"env:{name}\"]");
+        site = site.source(name, "github", &[], &line).unwrap();
+    }
+    site.rewrite(site.config()).unwrap();
+    let environment = rows.each_ref().map(|(name, value, _)| (*name, &**value));
+    let mut check = gateway::command(site.path());
+    let said = check
+        .args(["check", "--offline"])
+        .envs(environment)
+        .output()
+        .await;
+    let said = String::from_utf8(said.unwrap().stdout).unwrap();
+    assert!(!said.contains(KEY), "{said}");
+    let gateway = Gateway::start(site.path(), &environment).await.unwrap();
+    let mut refusals = Refusals::of(&site);
+    for (name, _, odd) in &rows {
+        let says = format!("env:{name} is odd: {odd}");
+        assert_eq!(
+            deliver(&gateway, &github(name, KEY, "d", BODY))
+                .await
+                .status,
+            401
+        );
+        let (line, log) = (refusals.next().await, site.log().unwrap());
+        let at_start = log
+            .lines()
+            .filter(|line| line.contains("hookgate::cli::serve"));
+        for told in [&said, &at_start.collect(), &line] {
+            assert!(told.contains(&says), "{says}:\n{told}");
+        }
+    }
+}
+
+/// From supabase/cli#3031: the dashboard shows `v1,whsec_…`, and several of them with `|` between.
+#[tokio::test]
+async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
+    let shown = format!("v1,whsec_{}", BASE64.encode(KEY.as_bytes()));
+    let two = format!("v1,whsec_{}|{shown}", BASE64.encode(&[7; 32]));
+    let marked = format!("\u{feff}{shown}");
+    let rows = [
+        ("one", &shown, "", 202, ""),
+        ("two", &two, "", 202, ""),
+        (
+            "raw",
+            &shown,
+            "key_forms.secret = \"raw\"",
+            401,
+            "it begins with the version `v1,`",
+        ),
+        (
+            "marked",
+            &marked,
+            "",
+            503,
+            "which its form demands; it begins with a byte order mark",
+        ),
+    ];
+    let mut site = site();
+    for (name, value, line, ..) in rows {
+        site = site
+            .source(name, "supabase", &[("secret", value.as_bytes())], line)
+            .unwrap();
+    }
+    let (_, said) = site.check().await.unwrap();
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let at = now();
+    let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
+    let signature = format!("v1,{signature}");
+    let headers = [
+        ("webhook-id", "m1"),
+        ("webhook-timestamp", &*at),
+        ("webhook-signature", &*signature),
+    ];
+    for (name, _, _, status, says) in rows {
+        assert_eq!(
+            deliver(&gateway, &post(name, &headers, BODY)).await.status,
+            status,
+            "{name}"
+        );
+        if status != 202 {
+            let line = refusals.next().await;
+            assert!(
+                said.contains(says) && line.contains(says),
+                "{says}:\n{said}\n{line}"
+            );
+        }
+    }
+    let all = said + &site.log().unwrap();
+    assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
+}
+
+/// From Patreon/patreon-php#20: Patreon signs with HMAC-MD5, which the gateway has not.
+#[tokio::test]
+async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
+    let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md5\"";
+    let site = sources(&[("s", "hmac", options)]);
+    let (is_good, said) = site.check().await.unwrap();
+    assert!(!is_good && said.contains("s.options.algorithm: "), "{said}");
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
+    assert_eq!(deliver(&gateway, &pledge).await.status, 503);
+    let line = refusals.next().await;
+    assert!(
+        line.contains("kind=\"source-unavailable\"") && line.contains("options.algorithm"),
+        "{line}"
+    );
+}
+
+/// From opensearch-project/notifications#219 and baserow/baserow#351: people choose a webhook's method.
+#[tokio::test]
+async fn put_and_patch_are_taken_like_post() {
+    let site = sources(&[(
+        "s",
+        "hmac",
+        "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
+    )]);
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    for (method, status) in [
+        ("POST", 202),
+        ("PUT", 202),
+        ("PATCH", 202),
+        ("PATCH", 200),
+        ("DELETE", 405),
+    ] {
+        let body = format!(r#"{{"id":"{method}"}}"#);
+        let signature = hmac_sha256_hex(KEY, &[body.as_bytes()]);
+        let request = raw::request(
+            method,
+            "/in/acme/s",
+            &[JSON, ("X-Sig", &signature)],
+            body.as_bytes(),
+        );
+        let answer = raw::exchange(gateway.ingress, &request).await.unwrap();
+        assert_eq!(answer.status, status, "{method}");
+    }
+    let queued = messages(&gateway, "s").await;
+    let methods: Vec<_> = queued
+        .iter()
+        .map(|message| context(message)["method"].clone())
+        .collect();
+    assert_eq!(
+        methods,
+        [serde_json::Value::Null, "PUT".into(), "PATCH".into()]
+    );
+    let line = refusals.next().await;
+    assert!(line.contains("refused with 405 method=DELETE"), "{line}");
+}
+
+/// From webhooksite/webhook.site#134: a header is dropped or renamed on its way, or is another provider's.
+#[tokio::test]
+async fn a_missing_header_is_named_beside_those_that_came() {
+    let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
+    let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
+    let site = sources(&[
+        ("github", "github", ""),
+        webhooks,
+        ("prefixed", "hmac", prefixed),
+    ]);
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    for (source, header, reason, has) in [
+        (
+            "github",
+            "X-Hub-Signature",
+            "header x-hub-signature-256: absent",
+            "x-hub-signature",
+        ),
+        (
+            "github",
+            "X-Other",
+            "header x-hub-signature-256: absent",
+            "none that looks like a signature's",
+        ),
+        (
+            "svix",
+            "svix_signature",
+            "header webhook-signature: absent",
+            "svix_signature",
+        ),
+        (
+            "prefixed",
+            "X-Sig",
+            "header X-Sig: no signature after the prefix sha256=",
+            "x-sig",
+        ),
+    ] {
+        assert_eq!(
+            deliver(&gateway, &post(source, &[(header, "hush")], BODY))
+                .await
+                .status,
+            401
+        );
+        let line = refusals.next().await;
+        assert!(
+            line.contains(reason) && line.contains(&format!("has_headers=\"{has}\"")),
+            "{line}"
+        );
+        assert!(!line.contains("hush"), "{line}");
+    }
+}
+
+/// A signature of the right bytes that is made or written otherwise, and a body that was changed on its way.
+#[tokio::test]
+async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
+    let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
+    let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
+    let (plain, coded) = (r#"{"a":"é/b"}"#, BASE64.encode(BODY.as_bytes()));
+    // The signature, the body as it comes, its content coding, and what the log says.
+    let rows = [
+        (
+            HEXLOWER.encode(&hmac_sha1(BODY)),
+            BODY,
+            "identity",
+            "as hmac-sha1",
+        ),
+        (base64, BODY, "identity", "with the signature as base64"),
+        (
+            format!("v1={}", hex(BODY)),
+            BODY,
+            "identity",
+            "as hexadecimal behind",
+        ),
+        (
+            hex(r#"{"a": "é/b"}"#),
+            plain,
+            "identity",
+            "with a space after each , and :",
+        ),
+        (
+            hex("{\n  \"a\": \"é/b\"\n}"),
+            plain,
+            "identity",
+            "indented by two spaces",
+        ),
+        (
+            hex(r#"{"a":"\u00e9/b"}"#),
+            plain,
+            "identity",
+            "letters beyond ASCII",
+        ),
+        (hex(r#"{"a":"é\/b"}"#), plain, "identity", "with / as"),
+        (hex("a\r\nb"), "a\nb", "identity", "with LF as CR LF"),
+        (hex(BODY), &*coded, "identity", "base64 decoded"),
+        (
+            hex(BODY),
+            "?",
+            "zstd",
+            "encoding=\"its Content-Encoding is none of gzip",
+        ),
+        (
+            hex(BODY),
+            "?",
+            "gzip",
+            "encoding=\"its Content-Encoding is gzip, and it is not coded so",
+        ),
+    ];
+    let names: Vec<_> = (0..rows.len()).map(|number| format!("s{number}")).collect();
+    let all: Vec<_> = names
+        .iter()
+        .map(|name| (&**name, "hmac", "options.header = \"X-Sig\""))
+        .collect();
+    let site = sources(&all);
+    let (gateway, mut refusals) = (start(&site).await, Refusals::of(&site));
+    for (name, (signature, body, coding, says)) in names.iter().zip(&rows) {
+        let delivery = post(
+            name,
+            &[("X-Sig", signature), ("Content-Encoding", coding)],
+            body,
+        );
+        assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says}");
+        let line = refusals.next().await;
+        assert!(
+            line.contains(says) && !line.contains(signature),
+            "{says}: {line}"
+        );
+    }
+}
