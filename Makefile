@@ -60,6 +60,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
 	@tests/bench/neighbour.sh
+	@tests/bench/refusals.sh
 	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000
 	@$(TARGET)/release/ladder worker $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	@$(TARGET)/release/ladder backlog $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker 100000

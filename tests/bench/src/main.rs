@@ -6,7 +6,7 @@
 //! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
 //! [`queue`]), and `ladder worker` does so by the worker (see [`worker`]); `ladder poison` and `ladder parked` measure
 //! the [`parking`], `ladder postgres` effects in a database (see [`postgres`]), and `ladder hot-row` its writers (see [`hot_row`]).
-//! The rest is for `neighbour.sh` (see [`crowd`]). Build with `--release`.
+//! The rest is for `neighbour.sh` (see [`crowd`]) and `refusals.sh`. Build with `--release`.
 
 mod crowd;
 mod decision;
@@ -53,9 +53,16 @@ fn main() {
         ["sign", length, count] => {
             sign(number(length) as usize, number(count).into()).expect("somewhere to write to");
         }
-        ["load", address, rate, seconds, connections, signed] => {
+        [
+            to @ ("load" | "load-a"),
+            address,
+            rate,
+            seconds,
+            connections,
+            signed,
+        ] => {
             load(deliveries(
-                "t/gh",
+                if to == "load" { "t/gh" } else { "a/gh" },
                 address,
                 [rate, seconds, connections],
                 signed,
@@ -93,7 +100,7 @@ fn main() {
         ["fsync", directory] => fsync(directory).expect("a directory that can be written to"),
         _ => println!(
             "ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
-             ladder load ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
+             ladder load|load-a ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder redis MS, ladder aws MS, \
              ladder crowd ADDRESS RATE SECONDS CONNECTIONS SIGNED, ladder busy THOUSANDTHS SECONDS, \
              ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
