@@ -28,12 +28,11 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         let what =
             format!("{body} bytes are more than a message can hold: {room}; more is answered 413");
         let hint = "lower it, or raise `queue.max_message` where the queue takes more";
-        // Whoever leaves it out takes what the queue holds.
-        let problem = match config.server.max_body {
-            Some(_) => Problem::warning(at(), what),
+        return Some(match config.server.max_body {
+            Some(_) => Problem::warning(at(), what).hint(hint),
+            // Whoever leaves it out takes what the queue holds.
             None => Problem::note(at(), what),
-        };
-        return Some(problem.hint(hint));
+        });
     }
     (body > binary).then(|| {
         let what =

@@ -30,10 +30,7 @@ fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
     Some(
         if text.contains(|c: char| c.is_whitespace() || c.is_control()) {
             "it holds white space, which no URL that is called does"
-        } else if sent.contains(['{', '}', '<', '>'])
-            || sent.contains("$(")
-            || url.host.contains('$')
-        {
+        } else if has_placeholder(url) {
             "it holds a placeholder that nothing has replaced"
         } else if !["https://", "http://"].contains(&url.scheme) {
             "it does not begin with https:// or http://, as what providers sign does"
@@ -47,6 +44,14 @@ fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
             return None;
         },
     )
+}
+
+/// Returns whether a template's marks are left in it. A query may hold brackets of its own.
+fn has_placeholder(url: &Url<'_>) -> bool {
+    let text = url.text();
+    url.host.contains(['$', '{', '<'])
+        || url.path.contains(['{', '<'])
+        || ["${", "$(", "{{"].iter().any(|open| text.contains(open))
 }
 
 fn names_another_route(path: &str, route: &str) -> bool {
@@ -77,6 +82,7 @@ mod tests {
             ("https://hooks.example/\u{a0}", "white space"),
             ("https://${HOST}/hooks", "placeholder"),
             ("https://$HOST/hooks", "placeholder"),
+            ("https://hooks.example/?key=${KEY}", "placeholder"),
             ("https://hooks.example/<tenant>", "placeholder"),
             ("https:///hooks", "no host"),
             ("https://hooks.example:99999/", "port"),
@@ -99,6 +105,7 @@ mod tests {
             "https://hooks.example/in/acme/s/?a=1",
             "https://hooks.example/prod/in/acme/s/more",
             "https://hooks.example/in/square/",
+            "https://hooks.example/?a=1&b=<2>",
             "http://user:pa55%40word@hooks.example:8080/$default/square",
             "https://[2001:db8::1]/hooks",
             "https://[2001:db8::1]:8443/hooks",
