@@ -119,8 +119,8 @@ pub trait Plugin: Send + Sync {
     /// Decides about a delivery. Blocks for at most a few milliseconds: computation is bounded by fuel.
     fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault>;
 
-    /// Looks for the cause of a signature that does not match, whose refusal took so much fuel, for less than a
-    /// millisecond. For the operator's log: never told to a sender.
+    /// Looks for the cause of a signature that does not match, whose refusal took so much fuel, for about a
+    /// millisecond at most. For the operator's log: never told to a sender.
     fn explain(&self, _: &Arc<Delivery>, _: &Arc<Setup>, _fuel: u64) -> Explanation {
         Explanation::default()
     }

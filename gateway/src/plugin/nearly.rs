@@ -1,9 +1,10 @@
 //! What would have to be otherwise for a refused MAC to fit, for a line of the gateway's log.
 //!
 //! Tries the ways of [`otherwise`](super::otherwise) and other forms of the key, one at a time and the likeliest first, until
-//! a fixed amount of work is done: whoever sends chooses the body and the signatures. Says nothing of a key but its form.
+//! its fuel or its time is used up: whoever sends chooses the body and the signatures. Says nothing of a key but its form.
 
 use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use super::otherwise::{BODIES, Tried, pieces};
 use super::{Asked, Said, Setup, SignedBody, host};
@@ -13,10 +14,16 @@ use crate::delivery::url::Url;
 
 /// What one explanation may cost, in units of fuel: a byte that is hashed or copied is one.
 const FUEL: u64 = 300_000;
+/// After how long nothing more is tried: the sender waits, and a processor without instructions for SHA takes 2.6 ms for
+/// all of the fuel. A development build takes longer than that to run the plugin again.
+const TIME: Duration = match cfg!(debug_assertions) {
+    true => Duration::from_secs(1),
+    false => Duration::from_micros(700),
+};
 /// What setting up a MAC and comparing it costs.
 const EACH: usize = 1_500;
-/// The most bytes that a content coding is undone for.
-const MAX_DECODED: usize = 64 << 10;
+/// The largest body that is tried, as sent and as decoded, in bytes.
+const MAX_BODY: usize = 64 << 10;
 
 /// What was found out about a signature that does not match.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -36,12 +43,18 @@ pub(super) fn explain(
     fuel: u64,
     rehearse: impl FnOnce() -> Option<Vec<Asked>>,
 ) -> Explanation {
+    let until = Instant::now() + TIME;
     // A rehearsal computes each MAC twice.
-    let Some(left) = FUEL.checked_sub(fuel.saturating_mul(2)) else {
+    let left = FUEL.checked_sub(fuel.saturating_mul(2));
+    let Some(left) = left.filter(|_| delivery.body.len() <= MAX_BODY) else {
         return Explanation::default();
     };
+    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
+    // Fuel does not count a coding that turns out to be malformed only after much was decoded.
+    if let Some(Err(host::Undecodable::TooLarge { .. })) = decoded {
+        return Explanation::default();
+    }
     let asked = rehearse().unwrap_or_default();
-    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_DECODED);
     let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
     let (body, other_body) = match (setup.signed_body, plain) {
         (SignedBody::Decoded, Some(plain)) => {
@@ -59,16 +72,16 @@ pub(super) fn explain(
         body,
         other_body,
         left: Cell::new(left),
+        until,
     };
     let tried = || asked.iter().filter_map(Tried::of);
     let path = Url::of(&delivery.target).path;
     Explanation {
         would_fit: tried().find_map(|tried| search.fits(&tried)),
         signs_path: tried().any(|tried| tried.find(path).is_some()),
-        encoding: match &decoded {
-            None | Some(Ok(_) | Err(host::Undecodable::TooLarge { .. })) => None,
-            Some(Err(reason)) => Some(reason.to_string()),
-        },
+        encoding: decoded
+            .as_ref()
+            .and_then(|decoded| Some(decoded.as_ref().err()?.to_string())),
     }
 }
 
@@ -82,14 +95,15 @@ struct Search<'a> {
     other_body: Option<(&'static str, &'a [u8])>,
     /// The fuel that is left.
     left: Cell<u64>,
+    until: Instant,
 }
 
 impl Search<'_> {
-    /// Takes the fuel for so many bytes; returns false if it is used up.
+    /// Takes the fuel for so many bytes; returns false if fuel or time is used up.
     fn affords(&self, bytes: usize) -> bool {
         let left = self.left.get().checked_sub(bytes as u64);
         self.left.set(left.unwrap_or(0));
-        left.is_some()
+        left.is_some() && Instant::now() < self.until
     }
 
     /// Says with what a MAC would fit.
@@ -310,9 +324,34 @@ mod tests {
         let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
         assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
         assert_eq!(found(&body), None);
-        let costly = explain(&delivery(b""), &setup, FUEL / 2 + 1, || {
-            panic!("it is run again")
-        });
-        assert_eq!(costly.would_fit, None);
+    }
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
+    fn the_search_ends_with_its_time() {
+        let (delivery, setup) = (delivery(b"{}"), setup(KeyForm::Raw, TEXT));
+        assert!(fits(asked(b"{}\n", TEXT), &delivery, &setup).is_some());
+        let slowly = || {
+            std::thread::sleep(TIME);
+            Some(vec![asked(b"{}\n", TEXT)])
+        };
+        assert_eq!(explain(&delivery, &setup, 0, slowly).would_fit, None);
+    }
+
+    #[test]
+    fn a_costly_delivery_is_not_run_again() {
+        use std::io::Write as _;
+        let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        coded.write_all(&vec![b'x'; 2 * MAX_BODY]).unwrap();
+        let mut bomb = delivery(&coded.finish().unwrap());
+        let gzip = http::HeaderValue::from_static("gzip");
+        bomb.headers.insert(http::header::CONTENT_ENCODING, gzip);
+        let large = delivery(&vec![b'x'; MAX_BODY + 1]);
+        for (delivery, fuel) in [(delivery(b""), FUEL / 2 + 1), (large, 0), (bomb, 0)] {
+            let found = explain(&delivery, &Setup::default(), fuel, || {
+                panic!("it is run again")
+            });
+            assert_eq!(found, Explanation::default());
+        }
     }
 }
