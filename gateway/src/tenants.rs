@@ -121,6 +121,8 @@ pub struct IdentityRules {
     pub content_headers: Vec<HeaderName>,
     /// Parameters of the query that hold a token or a signature: no content, and in no message.
     pub hidden_parameters: Vec<String>,
+    /// The query of the source's `public_url`, whose order is no content.
+    pub told_query: Option<String>,
 }
 
 /// Why a source cannot work, for the operator.

@@ -11,6 +11,7 @@ use super::problem::{KeyPath, Problem};
 use super::settings::{SourceSettings, TOLERANCE};
 use super::units::{LONGEST, shown};
 use crate::delivery::Label;
+use crate::delivery::url::Url;
 use crate::pipeline::Timing;
 use crate::plugin::Manifest;
 use crate::plugin::manifest::{Sample, SignedTime};
@@ -292,7 +293,11 @@ fn check_max_age(policy: &Policy, provider: &Provider, source: &KeyPath) -> Opti
 }
 
 /// Returns by what the source's events are told from one another.
-pub(super) fn identity(manifest: &Manifest, options: &BTreeMap<String, String>) -> IdentityRules {
+pub(super) fn identity(
+    manifest: &Manifest,
+    options: &BTreeMap<String, String>,
+    public_url: Option<&str>,
+) -> IdentityRules {
     let places = ["token", "header"]
         .into_iter()
         .filter_map(|name| options.get(name));
@@ -305,6 +310,7 @@ pub(super) fn identity(manifest: &Manifest, options: &BTreeMap<String, String>) 
         varying: manifest.varying.clone(),
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),
         hidden_parameters: hidden.map(str::to_owned).collect(),
+        told_query: public_url.and_then(|url| Url::of(url).query.map(str::to_owned)),
     }
 }
 

@@ -110,16 +110,30 @@ fn called_query<'a>(told: &'a str, came: &'a str) -> Cow<'a, str> {
     if more.is_some_and(|more| more.is_empty() || more.starts_with('&')) || told.is_empty() {
         return came.into();
     }
+    match others(told, came) {
+        // A proxy has taken the told part, which was signed all the same.
+        None => format!("{told}&{came}").into(),
+        // A proxy has sorted the told parameters.
+        Some(0) => told.into(),
+        // The provider has put its own among them.
+        Some(_) => came.into(),
+    }
+}
+
+/// Returns the told query if the one that came is that in any order: all orders verify, so all are one content.
+pub fn in_told_order<'a>(told: Option<&'a str>, came: &'a str) -> &'a str {
+    told.filter(|told| others(told, came) == Some(0))
+        .unwrap_or(came)
+}
+
+/// Counts the parameters that came beside the told ones; `None` if a told one did not come.
+fn others(told: &str, came: &str) -> Option<usize> {
     let mut others: Vec<_> = came.split('&').collect();
     for parameter in told.split('&') {
-        let Some(at) = others.iter().position(|other| *other == parameter) else {
-            // A proxy has taken the told part, which was signed all the same.
-            return format!("{told}&{came}").into();
-        };
+        let at = others.iter().position(|other| *other == parameter)?;
         others.swap_remove(at);
     }
-    // A proxy has sorted the told parameters, or the provider has put its own among them.
-    if others.is_empty() { told } else { came }.into()
+    Some(others.len())
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::clock::millis;
 use crate::crypto::{self, Sha256};
 use crate::delivery::identity::event_id;
 use crate::delivery::message::Flags;
+use crate::delivery::url::in_told_order;
 use crate::delivery::{
     Delivery, Event, EventId, EventKey, Fingerprint, Identity, Label, RejectKind, Response,
     Verified, withheld,
@@ -220,6 +221,7 @@ fn content(
     // Where fields are signed and not the request, nothing else of it counts: anybody can change that.
     let is_whole = verified.content.is_none();
     let query = delivery.query().filter(|_| is_whole);
+    let query = query.map(|came| in_told_order(rules.told_query.as_deref(), came));
     let query =
         query.map(|query| withheld::query(query, &verified.tokens, &rules.hidden_parameters));
     let query = query.filter(|query| !query.is_empty());

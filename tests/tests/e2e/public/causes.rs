@@ -126,6 +126,22 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
     }
 }
 
+#[tokio::test]
+async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
+    let url = "https://h.test/a?b=2&a=1&c=3";
+    let site = sources(&[("s", "square", &format!("public_url = \"{url}\""))]);
+    let gateway = start(&site).await;
+    for (query, status) in [
+        ("b=2&a=1&c=3", 202),
+        ("a=1&b=2&c=3", 200),
+        ("c=3&a=1&b=2", 200),
+    ] {
+        let delivery = signing("square", url, &format!("s?{query}"));
+        assert_eq!(deliver(&gateway, &delivery).await.status, status, "{query}");
+    }
+    assert_eq!(messages(&gateway, "s").await.len(), 1);
+}
+
 /// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
 #[tokio::test]
 async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
