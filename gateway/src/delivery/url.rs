@@ -86,6 +86,19 @@ impl Delivery {
         .text()
     }
 
+    /// Returns the called URL for the log. Of one whose password may not end where it seems to, that is only the scheme.
+    pub fn shown_url(&self, public_url: &str) -> String {
+        let Url {
+            scheme, user, host, ..
+        } = Url::of(public_url);
+        let (authority, beyond) = public_url[scheme.len()..].split_at(user.len() + host.len());
+        // A `/`, `?` or `#` in a password that nobody has escaped.
+        if authority.contains(':') && beyond.contains('@') {
+            return format!("{scheme}…");
+        }
+        Url::of(&self.external_url(public_url)).shown()
+    }
+
     /// Returns the told path without the end that this delivery's path has too.
     fn before_rest<'a>(&self, told: &'a str) -> &'a str {
         if let Some(before) = told.strip_suffix(&*self.rest) {
@@ -143,8 +156,8 @@ mod tests {
 
     use super::*;
 
-    fn called(told: &str, rest: &str, query: &str) -> String {
-        let delivery = Delivery {
+    fn delivery(rest: &str, query: &str) -> Delivery {
+        Delivery {
             id: uuid::Uuid::nil(),
             received_at: 0,
             method: Method::POST,
@@ -152,8 +165,11 @@ mod tests {
             rest: rest.into(),
             headers: HeaderMap::new(),
             body: Bytes::new(),
-        };
-        delivery.external_url(told)
+        }
+    }
+
+    fn called(told: &str, rest: &str, query: &str) -> String {
+        delivery(rest, query).external_url(told)
     }
 
     #[test]
@@ -198,6 +214,16 @@ mod tests {
             let url = called(&format!("https://h/p{told}"), "", came);
             assert_eq!(url, format!("https://h/p{expected}"), "{told} {came}");
         }
+    }
+
+    #[test]
+    fn a_password_that_is_not_escaped_is_not_shown() {
+        let shown = |told: &str| delivery("", "").shown_url(told);
+        for password in ["pa/ss", "pa?ss", "pa#ss", "12/ss", "p@a/ss"] {
+            assert_eq!(shown(&format!("https://u:{password}@h/p")), "https://…");
+        }
+        assert_eq!(shown("https://u:p@h:1/p?k=v"), "https://…@h:1/p?…");
+        assert_eq!(shown("https://h/a@b"), "https://h/a@b");
     }
 
     #[test]

@@ -58,11 +58,11 @@ impl Clues {
             encoding,
         } = ready.plugin.explain(delivery, setup, fuel);
         let url = match &setup.public_url {
-            Some(told) => Some(delivery.external_url(told)),
-            None => signs_path.then(|| delivery.target.clone()),
+            Some(told) => Some(delivery.shown_url(told)),
+            None => signs_path.then(|| Url::of(&delivery.target).shown()),
         };
         Self {
-            url: url.map(|url| Url::of(&url).shown()),
+            url,
             would_fit,
             odd_secret: Some(setup.odd_secrets.join("; ")).filter(|odd| !odd.is_empty()),
             encoding,
