@@ -86,6 +86,15 @@ impl Delivery {
         .text()
     }
 
+    /// Returns the delivery as it was before a proxy merged two slashes, if its provider may have called two: the last of
+    /// the public URL, and the first of the path that it has appended.
+    pub fn before_merged_slashes(&self, public_url: &str) -> Option<Self> {
+        (self.rest.len() > 1 && public_url.ends_with('/')).then(|| Self {
+            rest: format!("/{}", self.rest),
+            ..self.clone()
+        })
+    }
+
     /// Returns the called URL for the log. Of one whose password may not end where it seems to, that is only the scheme.
     pub fn shown_url(&self, public_url: &str) -> String {
         let Url {

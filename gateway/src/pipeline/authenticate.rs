@@ -10,10 +10,10 @@ use tokio::time::Instant;
 use super::{Gateway, not_now};
 use crate::backend::Backend;
 use crate::clock::millis;
-use crate::delivery::{Delivery, Event, Response, Verdict, Verified};
+use crate::delivery::{Delivery, Event, RejectKind, Response, Verdict, Verified};
 use crate::keys::{FetchError, Wanted};
 use crate::outcome::Outcome;
-use crate::plugin::{Fault, misconfigured};
+use crate::plugin::{Fault, Handled, misconfigured};
 use crate::telemetry::{Step, target};
 use crate::tenants::{Ready, Source};
 use refusal::Clues;
@@ -31,24 +31,15 @@ impl<B: Backend> Gateway<B> {
         deadline: Instant,
     ) -> Result<(Event, Verified), Outcome> {
         let started = Instant::now();
-        let ask = || async {
-            let now = || self.clock.monotonic();
-            let asked = self
-                .apart
-                .ask(&source.tenant, ready, delivery, deadline, now);
-            asked.await.inspect_err(|_| {
-                let reason = "the tenant's large or costly deliveries have kept its plugins busy until the answer was due";
-                not_now(source, "plugins-busy", reason);
-            })
-        };
-        let mut handled = ask().await?;
-        let mut fetches = MAX_FETCHES;
-        while let (Err(Fault::KeyNeeded(wanted)), 1..) = (&handled, fetches) {
-            fetches -= 1;
-            let fetched = self.fetch(ready, wanted.clone(), deadline).await;
-            let reason = "a key by URL was not fetched before the answer was due";
-            fetched.inspect_err(|_| not_now(source, "key-late", reason))?;
-            handled = ask().await?;
+        let mut handled = self.ask(source, ready, delivery, deadline).await?;
+        if is_bad_signature(&handled)
+            && let Some(told) = &ready.setup.public_url
+            && let Some(called) = delivery.before_merged_slashes(told).map(Arc::new)
+        {
+            let again = Box::pin(self.ask(source, ready, &called, deadline)).await?;
+            if !is_bad_signature(&again) {
+                handled = again;
+            }
         }
         self.telemetry
             .step(&source.metrics, Step::Authenticate, started.elapsed());
@@ -77,6 +68,36 @@ impl<B: Backend> Gateway<B> {
                 }
                 _ => Ok((event, handled.verified)),
             },
+        }
+    }
+
+    /// Calls the plugin, and again after each key by URL that it lacks is fetched.
+    async fn ask(
+        &self,
+        source: &Source,
+        ready: &Ready,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+    ) -> Result<Result<Handled, Fault>, Outcome> {
+        let mut fetches = 0;
+        loop {
+            let now = || self.clock.monotonic();
+            let asked = self
+                .apart
+                .ask(&source.tenant, ready, delivery, deadline, now);
+            let handled = asked.await.inspect_err(|_| {
+                let reason = "the tenant's large or costly deliveries have kept its plugins busy until the answer was due";
+                not_now(source, "plugins-busy", reason);
+            })?;
+            match handled {
+                Err(Fault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
+                    fetches += 1;
+                    let fetched = self.fetch(ready, wanted, deadline).await;
+                    let reason = "a key by URL was not fetched before the answer was due";
+                    fetched.inspect_err(|_| not_now(source, "key-late", reason))?;
+                }
+                handled => return Ok(handled),
+            }
         }
     }
 
@@ -139,6 +160,11 @@ impl<B: Backend> Gateway<B> {
             .signed_age(i64::try_from(age).unwrap_or(i64::MAX));
         tolerates(source, age)
     }
+}
+
+fn is_bad_signature(handled: &Result<Handled, Fault>) -> bool {
+    let verdict = handled.as_ref().map(|handled| &handled.verdict);
+    matches!(verdict, Ok(Verdict::Reject(rejection)) if rejection.kind == RejectKind::BadSignature)
 }
 
 /// Returns how long before its arrival a delivery was signed, in ms; negative from the future.

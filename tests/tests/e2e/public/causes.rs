@@ -95,6 +95,9 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
         ("/", "/", "/"),
         ("/", "/", ""),
         ("/", "/more", "/more"),
+        ("/", "//more", "//more"),
+        // A proxy has merged the slashes.
+        ("/", "//more", "/more"),
         ("?team=1", "?team=1", "?team=1"),
         ("?team=1&a=%2f", "?team=1&a=%2f", "?a=%2f&team=1"),
         ("#rc=3&rp=all", "", ""),
@@ -116,7 +119,7 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
     let (is_good, said) = site.check().await.unwrap();
     assert!(is_good && !said.contains("warning"), "{said}");
     assert!(
-        said.contains("note: tenants.acme.sources.twilio-5.public_url: no provider sends"),
+        said.contains("note: tenants.acme.sources.twilio-7.public_url: no provider sends"),
         "{said}"
     );
     let gateway = start(&site).await;
