@@ -10,12 +10,14 @@ mod health;
 mod help;
 mod lines;
 pub mod log;
+mod operator;
 pub mod plugin;
 mod providers;
 mod queue;
 mod send;
 mod serve;
 mod shell;
+mod table;
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

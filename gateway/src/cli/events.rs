@@ -1,9 +1,7 @@
 //! `hookgate events`: what stands in the queue of a running gateway.
 
 use std::fmt::Write as _;
-use std::io::{self, Write};
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::io::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
@@ -12,12 +10,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{CONFIG, FAILED, OK, help, here};
-use crate::config;
-use crate::config::admin::token;
-use crate::config::secret::{Process, SecretRef};
-use crate::crypto::Key;
-use crate::http::client::{self, ClientError};
+use super::operator::{AdminAddress, AskError, Operator, exit_code, runtime};
+use super::{help, table};
 use crate::queue::{Limits, Summary};
 
 /// Events that are asked for at once: as many as the admin listener tells.
@@ -114,50 +108,6 @@ impl Filter {
     }
 }
 
-/// Where the admin listener is.
-#[derive(Debug, clap::Args)]
-pub struct AdminAddress {
-    /// The admin listener's address
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "config")]
-    admin: Option<SocketAddr>,
-    /// A configuration file that says where the admin listener is
-    #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
-    config: PathBuf,
-    /// Where the admin listener's token is, as env:NAME or file:PATH; with --config that file says it
-    #[arg(long, value_name = "WHERE", requires = "admin")]
-    admin_token: Option<String>,
-}
-
-/// An admin listener that can be asked.
-pub(super) struct Operator {
-    pub address: SocketAddr,
-    pub token: Option<Key>,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum EventsError {
-    #[error("{0}")]
-    Config(config::Problems),
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    #[error(
-        "the admin listener's port is 0 in {}: the system chose one when the gateway was started\n\
-         hint: `serve` printed its address then; name it with `--admin`",
-        _0.display()
-    )]
-    AnyPort(PathBuf),
-    #[error("there is no token: {0}")]
-    Token(String),
-    #[error("the gateway says: {0}")]
-    Refused(String),
-    #[error(
-        "there is no event {0} in the queue\nhint: `hookgate events list` shows which there are"
-    )]
-    NoEvent(u64),
-    #[error("cannot write: {0}")]
-    Output(#[from] io::Error),
-}
-
 /// Runs a command.
 pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = match command {
@@ -176,65 +126,13 @@ pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Wr
         } => tail(admin, *after, filter, *json, out),
         EventsCommand::Show { sequence, admin } => show(admin, *sequence, out),
     };
-    match result {
-        // Whoever reads the output has seen enough: the only way that `tail` ends well.
-        Err(EventsError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => OK,
-        Ok(()) => OK,
-        // As `check` and `serve` report it.
-        Err(EventsError::Config(problems)) => {
-            let _ = writeln!(err, "{problems}");
-            CONFIG
-        }
-        Err(error) => {
-            let _ = writeln!(err, "error: {error}");
-            FAILED
-        }
-    }
-}
-
-impl AdminAddress {
-    pub(super) fn resolve(&self) -> Result<Operator, EventsError> {
-        let Some(address) = self.admin else {
-            return self.configured();
-        };
-        // The text may be the token itself: it is not repeated.
-        let neither = || "`--admin-token` is neither env:NAME nor file:PATH".to_owned();
-        let read = |text: &String| {
-            let at = SecretRef::parse(text).ok_or_else(neither)?;
-            token(&at, &Process)
-        };
-        let token = self.admin_token.as_ref().map(read);
-        let token = token.transpose().map_err(EventsError::Token)?;
-        Ok(Operator { address, token })
-    }
-
-    fn configured(&self) -> Result<Operator, EventsError> {
-        let loaded = config::load(&self.config, &Process).map_err(EventsError::Config)?;
-        let (token, problems) = loaded.admin_token(&Process);
-        if problems.has_errors() {
-            return Err(EventsError::Config(problems));
-        }
-        match loaded.settings.admin_listen {
-            address if address.port() == 0 => Err(EventsError::AnyPort(self.config.clone())),
-            address => Ok(Operator {
-                address: here(address),
-                token,
-            }),
-        }
-    }
-}
-
-fn runtime() -> io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
+    exit_code(result, err)
 }
 
 /// A page of the queue's events, as the admin listener tells it.
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 struct Page {
-    events: Option<Vec<Value>>,
-    error: Option<String>,
+    events: Vec<Value>,
     /// The place that the page ends at.
     #[serde(default)]
     next: u64,
@@ -252,18 +150,10 @@ async fn page(
     after: u64,
     limit: usize,
     filter: &Filter,
-) -> Result<(Vec<Value>, Page), EventsError> {
+) -> Result<(Vec<Value>, Page), AskError> {
     let target = format!("/events?after={after}&limit={limit}{}", filter.query());
-    let (status, body) = client::get_as(from.token.as_ref(), from.address, &target).await?;
-    let mut page: Page = serde_json::from_slice(&body).unwrap_or_default();
-    match page.events.take() {
-        Some(events) => Ok((events, page)),
-        None => Err(EventsError::Refused(match page.error {
-            Some(error) => error,
-            // In plain words where the listener refuses who asks.
-            None => format!("{status}: {}", String::from_utf8_lossy(&body).trim_end()),
-        })),
-    }
+    let mut page: Page = from.get(&target).await?;
+    Ok((std::mem::take(&mut page.events), page))
 }
 
 /// Returns at most `limit` events after a place, page by page, and what was told with the last page.
@@ -272,7 +162,7 @@ async fn events(
     mut after: u64,
     limit: usize,
     filter: &Filter,
-) -> Result<(Vec<Value>, Page), EventsError> {
+) -> Result<(Vec<Value>, Page), AskError> {
     let mut all = Vec::new();
     loop {
         let wanted = PAGE.min(limit - all.len());
@@ -292,7 +182,7 @@ fn list(
     filter: &Filter,
     json: bool,
     out: &mut dyn Write,
-) -> Result<(), EventsError> {
+) -> Result<(), AskError> {
     let from = admin.resolve()?;
     let found = events(&from, after, limit, filter);
     let (events, told) = runtime()?.block_on(found)?;
@@ -311,7 +201,7 @@ fn list(
     }
     let rows: Vec<_> = events.iter().map(row).collect();
     let titles = ["SEQUENCE", "SENT", "SOURCE", "TYPE", "ID", "GROUP", "BYTES"].map(str::to_owned);
-    write_table(&titles, &rows, out)?;
+    table::write(&titles, &rows, out)?;
     let plural = if rows.len() == 1 { "" } else { "s" };
     let mut line = format!("{} event{plural}", rows.len());
     if !filter.is_empty() {
@@ -359,7 +249,7 @@ fn tail(
     filter: &Filter,
     json: bool,
     out: &mut dyn Write,
-) -> Result<(), EventsError> {
+) -> Result<(), AskError> {
     let from = admin.resolve()?;
     runtime()?.block_on(async {
         loop {
@@ -394,31 +284,7 @@ fn row(event: &Value) -> [String; 7] {
     ]
 }
 
-/// Columns as wide as their widest cell.
-fn write_table<const N: usize>(
-    titles: &[String; N],
-    rows: &[[String; N]],
-    out: &mut dyn Write,
-) -> io::Result<()> {
-    let width = |column: usize| {
-        let cells = rows
-            .iter()
-            .chain([titles])
-            .map(|row| row[column].chars().count());
-        cells.max().unwrap_or(0)
-    };
-    let widths: [usize; N] = std::array::from_fn(width);
-    for row in [titles].into_iter().chain(rows) {
-        let cells = row
-            .iter()
-            .zip(widths)
-            .map(|(cell, width)| format!("{cell:width$}"));
-        writeln!(out, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
-    }
-    Ok(())
-}
-
-fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), EventsError> {
+fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AskError> {
     let (from, any) = (admin.resolve()?, Filter::default());
     let found = page(&from, sequence.saturating_sub(1), 1, &any);
     let (events, _) = runtime()?.block_on(found)?;
@@ -427,6 +293,8 @@ fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), 
             writeln!(out, "{}", harmless::lines(&format!("{event:#}")))?;
             Ok(())
         }
-        _ => Err(EventsError::NoEvent(sequence)),
+        _ => Err(AskError::Absent(format!(
+            "there is no event {sequence} in the queue\nhint: `hookgate events list` shows which there are"
+        ))),
     }
 }

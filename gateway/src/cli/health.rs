@@ -11,7 +11,7 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::events::{AdminAddress, EventsError, Operator};
+use super::operator::{AdminAddress, AskError, Operator};
 use super::{FAILED, OK};
 use crate::http::client::{self, ClientError};
 
@@ -32,7 +32,7 @@ pub struct HealthCommand {
 #[derive(Debug, thiserror::Error)]
 enum HealthError {
     #[error(transparent)]
-    Address(#[from] EventsError),
+    Address(#[from] AskError),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
@@ -53,7 +53,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
     match result {
         Ok(()) => OK,
         // As `check` and `serve` report it.
-        Err(HealthError::Address(EventsError::Config(problems))) => {
+        Err(HealthError::Address(AskError::Config(problems))) => {
             let _ = writeln!(err, "{problems}");
             FAILED
         }

@@ -4,6 +4,7 @@
 //! token is configured it tells no more without it than whether the gateway lives and is ready.
 
 mod events;
+mod query;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use crate::queue::Browse;
 use crate::readiness::Readiness;
 use crate::store::claims;
 use events::Asked;
+use query::Query;
 
 /// Must be there for a claim to be forgotten.
 pub const FORGET_HEADER: &str = "hookgate-forget";
@@ -168,7 +170,7 @@ impl<B: Backend> Admin<B> {
             let why = "this queue cannot be looked into without receiving from it";
             return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
         };
-        match events::page(queue, &Asked::of(query)) {
+        match events::page(queue, &Asked::of(Query(query))) {
             Ok(page) => reply(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });

@@ -3,9 +3,9 @@
 //! Knows nothing of HTTP but a query's text. What is read at once is bounded, however few events fit.
 
 use hookgate_message::attribute;
-use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
+use super::query::Query;
 use crate::queue::{Browse, Held, QueueError};
 
 /// The most events that one page shows.
@@ -34,20 +34,13 @@ pub(super) struct Asked {
 
 impl Asked {
     /// Reads a request's query: `after`, `limit`, `source`, `type`, `id`. Anything else is not looked at.
-    pub(super) fn of(query: &str) -> Self {
-        let pairs = || query.split('&').filter_map(|pair| pair.split_once('='));
-        let text = |name: &str| {
-            let (_, value) = pairs().find(|(found, _)| *found == name)?;
-            Some(percent_decode_str(value).decode_utf8_lossy().into_owned())
-        };
-        let number = |name: &str| text(name)?.parse::<u64>().ok();
-        let limit = number("limit").and_then(|limit| usize::try_from(limit).ok());
+    pub(super) fn of(query: Query<'_>) -> Self {
         let filters = FILTERS.into_iter();
         Self {
-            after: number("after").unwrap_or(0),
-            limit: limit.unwrap_or(PAGE).min(PAGE),
+            after: query.get("after").unwrap_or(0),
+            limit: query.get("limit").unwrap_or(PAGE).min(PAGE),
             wanted: filters
-                .filter_map(|(name, attribute)| Some((attribute, text(name)?)))
+                .filter_map(|(name, attribute)| Some((attribute, query.get(name)?)))
                 .collect(),
         }
     }
