@@ -14,6 +14,7 @@ mod operator;
 pub mod plugin;
 mod providers;
 mod queue;
+mod rejects;
 mod send;
 mod serve;
 mod shell;
@@ -71,6 +72,9 @@ pub enum Command {
     /// Look into the queue of a running gateway, through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
+    /// See what a running gateway has refused and why, through its admin listener
+    #[command(subcommand, after_help = help::REJECTS)]
+    Rejects(rejects::RejectsCommand),
     /// Let consumers into the embedded queue
     #[command(subcommand, after_help = help::QUEUE)]
     Queue(queue::QueueCommand),
@@ -128,6 +132,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
         Command::Queue(command) => queue::run(&command, out, err),
+        Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
         Command::Providers(command) => providers::run(&command, out, err),
         Command::Completions(command) => shell::completions(&command, out),

@@ -555,6 +555,12 @@ impl Keyring {
         self.secrets.get(name).map(Vec::as_slice)
     }
 
+    /// Returns whether a value is one of the secrets, under whatever name.
+    pub fn has_secret(&self, value: &[u8]) -> bool {
+        let mut all = self.secrets.values();
+        all.any(|keys| verify_token(keys, value).is_some())
+    }
+
     /// Returns the active public keys; `None` where the name is not known as a public key's.
     pub fn public(&self, name: &str) -> Option<&[PublicKey]> {
         self.public.get(name).map(Vec::as_slice)

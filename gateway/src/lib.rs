@@ -34,6 +34,7 @@
 //! | [`plugin`] | the sandboxes, the host's side of the interface, manifests |
 //! | [`tenants`] | the live snapshot of sources, read without a lock |
 //! | [`pipeline`], [`outcome`] | what happens to a delivery, and what its sender is told |
+//! | [`rejects`] | the newest refusals of each source, for its operator |
 //! | [`http`] | listeners |
 //! | [`config`] | what the operator wrote, and everything that is wrong with it |
 //! | [`telemetry`] | every metric, as a typed function |
@@ -55,6 +56,7 @@
 //! config
 //! http
 //! pipeline
+//! rejects
 //! outcome tenants pressure
 //! plugin
 //! embedded keys
@@ -98,6 +100,7 @@ pub mod plugin;
 pub mod pressure;
 pub mod queue;
 pub mod readiness;
+pub mod rejects;
 pub mod service;
 pub mod store;
 pub mod telemetry;

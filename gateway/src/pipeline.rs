@@ -11,6 +11,7 @@ mod authenticate;
 mod detached;
 mod fused;
 mod identify;
+mod later;
 mod running;
 mod settler;
 mod split;
@@ -38,6 +39,7 @@ use crate::delivery::{
 use crate::inspect::Retention;
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
+use crate::rejects::Rejects;
 use crate::store::{
     Claim, Content, Grant, RECORD_VERSION, State, StoreError, Token, whole_seconds_up,
 };
@@ -73,6 +75,8 @@ pub struct Gateway<B> {
     pub pressure: Pressure,
     /// True while this machine's clock is known to be wrong: signed times prove nothing by it.
     pub clock_is_wrong: AtomicBool,
+    /// The newest refusals of each source.
+    pub rejects: Rejects,
     recent: Recent,
     /// The rate limit on each source's handshakes, which anybody can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
@@ -164,6 +168,7 @@ impl<B: Backend> Gateway<B> {
         let running = Running::new(Arc::clone(pressure.load()));
         Self {
             clock_is_wrong: AtomicBool::new(false),
+            rejects: Rejects::default(),
             recent: Recent::default(),
             handshakes: RateLimiter::keyed(HANDSHAKES),
             tenants: ArcSwap::default(),
@@ -197,8 +202,7 @@ impl<B: Backend> Gateway<B> {
         let ready = match &source.state {
             Ok(ready) => ready,
             Err(unavailable) => {
-                not_now(source, "source-unavailable", &unavailable.reason);
-                return Outcome::Unavailable;
+                return self.not_now(source, &delivery, "source-unavailable", &unavailable.reason);
             }
         };
         let deadline = arrived + source.policy.answer_deadline;
@@ -214,7 +218,7 @@ impl<B: Backend> Gateway<B> {
             hold,
         };
         match self.identify(source, ready, authenticated) {
-            Ok(work) => told(source, self.join(work).await),
+            Ok(work) => self.join(source, work).await,
             Err(outcome) => outcome,
         }
     }
@@ -227,7 +231,7 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Shares the outcome of a delivery of the same event that is at work here, or begins the work.
-    async fn join(self: &Arc<Self>, work: Work) -> Outcome {
+    async fn join(self: &Arc<Self>, source: &Source, work: Work) -> Outcome {
         let deadline = work.deadline;
         loop {
             let (place, outcome) = match self.running.enter(&work.who()) {
@@ -236,15 +240,17 @@ impl<B: Backend> Gateway<B> {
                     if other.leaves(deadline).await {
                         continue;
                     }
-                    return Outcome::InFlight;
+                    return self.told(source, &work.delivery, Outcome::InFlight);
                 }
                 Entered::Follower(other) => {
                     // Not held while it waits: a flood of copies must not hold a body each.
+                    let arrival = (work.delivery.id, work.delivery.received_at);
                     drop(work);
-                    return shared(other, deadline).await;
+                    return self.told_copy(source, arrival, shared(other, deadline).await);
                 }
                 Entered::Leader { place, outcome } => (place, outcome),
             };
+            let delivery = Arc::clone(&work.delivery);
             let (gateway, counted) = (Arc::clone(self), self.tasks.token());
             let mut work = Detached::new(async move {
                 gateway.work(work, place).await;
@@ -257,12 +263,13 @@ impl<B: Backend> Gateway<B> {
                 () = &mut work => outcome.await,
                 outcome = &mut outcome => outcome,
             };
-            return match outcome {
+            let outcome = match outcome {
                 Some(Progress::Ended(outcome)) => outcome,
                 Some(Progress::Waiting) => Outcome::InFlight,
                 // Its task goes on: the provider's next attempt finds what came of it.
                 Some(Progress::Working) | None => Outcome::Unavailable,
             };
+            return self.told(source, &delivery, outcome);
         }
     }
 
@@ -456,31 +463,6 @@ impl Work {
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
             tokens: &self.tokens,
         }
-    }
-}
-
-/// Logs an authentic event that is not taken now. What a store or a queue has said of it has a line of its own.
-fn told(source: &Source, outcome: Outcome) -> Outcome {
-    let reason = match outcome {
-        Outcome::InFlight => "another delivery of its event is still at work",
-        Outcome::Overloaded { .. } => {
-            "too many events wait in the queue, or are at work (`queue.pressure`)"
-        }
-        Outcome::Unavailable => {
-            "its event is not in the queue by now: the store or the queue fails, or is slow"
-        }
-        _ => return outcome,
-    };
-    not_now(source, outcome.label().name(), reason);
-    outcome
-}
-
-/// Logs a delivery whose sender is told to come again.
-#[cold]
-fn not_now(source: &Source, kind: &'static str, reason: &str) {
-    if let Some(line) = source.metrics.refused(kind) {
-        let left_out = line.left_out;
-        tracing::info!(target: target::PIPELINE, kind, reason, left_out, "refused for now");
     }
 }
 

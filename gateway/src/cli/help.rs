@@ -84,6 +84,37 @@ Exit codes:
   1   there is none of that sequence, or the gateway cannot be asked
   78  the configuration is at fault";
 
+pub(super) const REJECTS: &str = "\
+Examples:
+  hookgate rejects list --source acme/orders
+  hookgate rejects show
+
+Exit codes:
+  0   what was asked for is printed
+  1   the gateway cannot be asked, or has nothing of it
+  78  the configuration is at fault";
+
+pub(super) const REJECTS_LIST: &str = "\
+Examples:
+  hookgate rejects list
+  hookgate rejects list --status 404
+  hookgate rejects list --source acme/orders --json | jq '.rejects[].explanation'
+
+Exit codes:
+  0   the refusals are printed, also where there are none
+  1   the gateway cannot be asked, or serves no such source
+  78  the configuration is at fault";
+
+pub(super) const REJECTS_SHOW: &str = "\
+Examples:
+  hookgate rejects show --source acme/orders
+  hookgate rejects show 019b5b7e-3c1a-7d42-9f60-5a1c2e8d7b34 --json
+
+Exit codes:
+  0   the refusal is printed
+  1   it is not kept, or the gateway cannot be asked
+  78  the configuration is at fault";
+
 pub(super) const QUEUE: &str = "\
 Examples:
   hookgate queue keys new

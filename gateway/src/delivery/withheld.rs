@@ -50,6 +50,25 @@ pub fn is_withheld(name: &HeaderName) -> bool {
     HOP_BY_HOP.contains(&name) || (0..bytes.len()).any(begins)
 }
 
+/// Returns whether a header of this name could hold a signature, a token or a password, by a wider guess than
+/// [`is_withheld`] makes.
+pub fn may_prove(name: &HeaderName) -> bool {
+    const PARTS: [&str; 11] = [
+        "sig",
+        "hmac",
+        "hash",
+        "auth",
+        "token",
+        "secret",
+        "key",
+        "pass",
+        "session",
+        "credential",
+        "jwt",
+    ];
+    PARTS.iter().any(|part| name.as_str().contains(part))
+}
+
 /// Returns whether a header's value holds one of the tokens, as it is or in base64.
 pub fn holds_token(value: &HeaderValue, tokens: &[Secret]) -> bool {
     let holds = |token: &Secret| {

@@ -1,10 +1,11 @@
-//! The listener for operators: health, readiness, metrics, and a look into a queue that allows it.
+//! The listener for operators: health, readiness, metrics, refusals, and a look into a queue that allows it.
 //! Meant for the loopback interface or a private network. It answers to addresses and to names that it knows, and to
 //! no web page: a page whose name was rebound to this address, or that guesses it, learns and changes nothing. Where a
 //! token is configured it tells no more without it than whether the gateway lives and is ready.
 
 mod events;
 mod query;
+mod rejects;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::request::Parts;
 use http::uri::Authority;
-use http::{Method, Request, Response, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
@@ -165,12 +166,18 @@ impl<B: Backend> Admin<B> {
         )
     }
 
-    fn events(&self, query: &str) -> Response<Full<Bytes>> {
+    fn rejects(&self, query: Query<'_>) -> Response<Full<Bytes>> {
+        let tenants = self.gateway.tenants.load();
+        let (status, page) = rejects::list(&self.gateway.rejects, &tenants, query);
+        reply(status, &page)
+    }
+
+    fn events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let Some(queue) = self.gateway.backend.browse() else {
             let why = "this queue cannot be looked into without receiving from it";
             return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
         };
-        match events::page(queue, &Asked::of(Query(query))) {
+        match events::page(queue, &Asked::of(query)) {
             Ok(page) => reply(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });
@@ -240,7 +247,7 @@ impl<B: Backend> Handle for Admin<B> {
 
 impl<B: Backend> Admin<B> {
     async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
-        let tells_of_events = ["/events", "/claims/"]
+        let tells_of_events = ["/events", "/claims/", "/rejects"]
             .iter()
             .any(|path| head.uri.path().starts_with(path));
         // Probes and scrapes come by any name, and learn nothing that a web page could use.
@@ -277,21 +284,27 @@ impl<B: Backend> Admin<B> {
                     self.gateway.telemetry.encode(),
                 )
             }
-            "/events" => {
-                // A queue on disk is read here: not on the threads that answer providers.
-                let admin = Arc::clone(self);
-                let query = request.uri().query().unwrap_or_default().to_owned();
-                tokio::task::spawn_blocking(move || admin.events(&query))
-                    .await
-                    .unwrap_or_else(|_| {
-                        text(
-                            StatusCode::INTERNAL_SERVER_ERROR,
-                            "text/plain",
-                            "failed\n".into(),
-                        )
-                    })
-            }
-            _ => text(StatusCode::NOT_FOUND, "text/plain", "not found\n".into()),
+            "/events" => self.apart(request.uri(), Self::events).await,
+            "/rejects" => self.apart(request.uri(), Self::rejects).await,
+            path => match path.strip_prefix("/rejects/") {
+                Some(delivery) => {
+                    let (status, found) = rejects::show(&self.gateway.rejects, delivery);
+                    reply(status, &found)
+                }
+                None => text(StatusCode::NOT_FOUND, "text/plain", "not found\n".into()),
+            },
         }
+    }
+
+    /// Answers a query that reads a disk or writes megabytes: not on the threads that answer providers.
+    async fn apart(
+        self: &Arc<Self>,
+        uri: &Uri,
+        answer: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
+    ) -> Response<Full<Bytes>> {
+        let (admin, query) = (Arc::clone(self), uri.query().unwrap_or_default().to_owned());
+        let answered = tokio::task::spawn_blocking(move || answer(&admin, Query(&query))).await;
+        let failed = StatusCode::INTERNAL_SERVER_ERROR;
+        answered.unwrap_or_else(|_| text(failed, "text/plain", "failed\n".into()))
     }
 }

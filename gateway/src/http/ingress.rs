@@ -1,9 +1,12 @@
 //! Deliveries from the wire: route, admit, read. What is decided about them is the pipeline's.
 
+mod unread;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::request::Parts;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
@@ -19,6 +22,7 @@ use crate::outcome::{Answer, Outcome};
 use crate::pipeline::Gateway;
 use crate::telemetry::{About, Step};
 use crate::tenants::Source;
+use unread::Unread;
 
 /// The listener that providers call.
 pub struct Ingress<B> {
@@ -68,62 +72,6 @@ impl<B: Backend> Ingress<B> {
         }
     }
 
-    /// Logs a delivery that is refused unread: it is lost where its provider does not come again.
-    fn tell_unread(&self, unread: &Unread, source: &Source) {
-        let Some(line) = source.metrics.refused(unread.kind()) else {
-            return;
-        };
-        let left_out = line.left_out;
-        match unread {
-            Unread::TooLarge { size } => tracing::warn!(
-                size,
-                max_body = self.limits.max_body,
-                left_out,
-                "too large: refused with 413 (`server.max_body`; beside it `queue.max_message` holds)"
-            ),
-            Unread::TooSlow { read, announced } => tracing::info!(
-                read, announced,
-                body_timeout = ?self.limits.body_timeout, min_body_rate = self.limits.min_body_rate, left_out,
-                "the body did not arrive in time: refused with 408 (`server.body_timeout`, `server.min_body_rate`)"
-            ),
-            Unread::TooMany => tracing::warn!(
-                max_requests = self.limits.max_requests,
-                left_out,
-                "too many requests at once: refused with 503 (`server.max_requests`)"
-            ),
-            Unread::NoRoom { read } => tracing::warn!(
-                read,
-                memory_budget = self.limits.memory_budget,
-                left_out,
-                "no memory for it now: refused with 503 (`server.memory_budget`)"
-            ),
-            Unread::Method(method) => tracing::info!(
-                %method, left_out,
-                "no method that a source takes: refused with 405"
-            ),
-        }
-    }
-
-    /// Logs a path that no source is served at, and the route of a source that the path names all the same: a proxy may
-    /// have put something before the route, or taken its beginning.
-    fn tell_unroutable(&self, path: &str, delivery: uuid::Uuid) {
-        let Some(line) = self.gateway.telemetry.unroutable() else {
-            return;
-        };
-        let tenants = self.gateway.tenants.load();
-        let segments = path.split('/').filter(|segment| !segment.is_empty());
-        let names: Vec<_> = segments
-            .take(MAX_SEGMENTS)
-            .map(str::to_ascii_lowercase)
-            .collect();
-        let near = names
-            .windows(2)
-            .find_map(|pair| tenants.find(&pair[0], &pair[1]));
-        let near = near.map(|source| format!("/in/{}/{}", source.tenant, source.name));
-        let (path, left_out) = (shown_path(path), line.left_out);
-        tracing::info!(%delivery, path, near, left_out, "no such source: refused with 404");
-    }
-
     fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
         let route = Route::of(path)?;
         let tenants = self.gateway.tenants.load();
@@ -140,12 +88,30 @@ impl<B: Backend> Ingress<B> {
         (id, begun): (uuid::Uuid, Instant),
         connection: &Arc<Part>,
     ) -> (Answer, bool) {
-        let received = self.receive(source, request, rest, id, connection).await;
+        let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
+        let (head, body) = request.into_parts();
+        let announced = body.size_hint().exact();
+        let received = self.receive(&head, body, &rest, arrived, connection).await;
         let is_unread = received.is_err();
-        let outcome = received.unwrap_or_else(|unread| {
-            self.tell_unread(&unread, source);
-            unread.outcome()
-        });
+        let outcome = match received {
+            Ok((body, share)) => {
+                let telemetry = &self.gateway.telemetry;
+                telemetry.step(&source.metrics, Step::Read, arrived.elapsed());
+                let target = head.uri.path_and_query();
+                let delivery = Arc::new(Delivery {
+                    id,
+                    received_at,
+                    method: head.method,
+                    target: target.map_or("", |target| target.as_str()).to_owned(),
+                    rest,
+                    headers: head.headers,
+                    body,
+                });
+                let hold = Box::new(share);
+                self.gateway.deliver(source, delivery, arrived, hold).await
+            }
+            Err(unread) => self.refuse_unread(&unread, source, &head, announced, (id, received_at)),
+        };
         let (label, took) = (outcome.label(), begun.elapsed());
         source.metrics.ended(label);
         self.gateway.telemetry.answered(took);
@@ -156,53 +122,31 @@ impl<B: Backend> Ingress<B> {
         (answer, is_unread)
     }
 
+    /// Admits a request and reads its body, which holds the returned share of the memory budget.
     async fn receive(
         &self,
-        source: &Arc<Source>,
-        request: Request<Incoming>,
-        rest: String,
-        id: uuid::Uuid,
+        head: &Parts,
+        body: Incoming,
+        rest: &str,
+        arrived: Instant,
         connection: &Arc<Part>,
-    ) -> Result<Outcome, Unread> {
-        let arrived = Instant::now();
-        let received_at = self.gateway.clock.wall_ms();
-        if !METHODS.contains(request.method()) {
-            return Err(Unread::Method(shown_method(request.method())));
+    ) -> Result<(Bytes, Share), Unread> {
+        if !METHODS.contains(&head.method) {
+            return Err(Unread::method(&head.method));
         }
-        let announced = request.body().size_hint().lower();
+        let announced = body.size_hint().lower();
         if announced > self.limits.max_body as u64 {
             return Err(Unread::TooLarge { size: announced });
         }
-        let (head, body) = request.into_parts();
         let share = self
             .budget
-            .share(source_of(head.uri.path(), &rest), connection);
+            .share(source_of(head.uri.path(), rest), connection);
         let mut share = share.ok_or(Unread::TooMany)?;
-        if !share.grow_to(size(&head)) {
+        if !share.grow_to(size(head)) {
             return Err(Unread::NoRoom { read: 0 });
         }
         let body = self.read(body, arrived, &mut share).await?;
-        self.gateway
-            .telemetry
-            .step(&source.metrics, Step::Read, arrived.elapsed());
-        let target = head
-            .uri
-            .path_and_query()
-            .map_or("", |target| target.as_str())
-            .to_owned();
-        let delivery = Arc::new(Delivery {
-            id,
-            received_at,
-            method: head.method,
-            target,
-            rest,
-            headers: head.headers,
-            body,
-        });
-        let delivered = self
-            .gateway
-            .deliver(source, delivery, arrived, Box::new(share));
-        Ok(delivered.await)
+        Ok((body, share))
     }
 
     /// Reads a body, counting as it comes: what was announced may be a lie. One frame is not copied.
@@ -289,56 +233,6 @@ impl<B: Backend> Ingress<B> {
     }
 }
 
-/// Why a delivery was not read to its end.
-#[derive(Debug)]
-enum Unread {
-    /// Its method is none that a source takes.
-    Method(String),
-    /// Its body has so many bytes, or more.
-    TooLarge { size: u64 },
-    /// Its body did not arrive in time, or its sender is gone.
-    TooSlow { read: usize, announced: Option<u64> },
-    /// As many requests are under way as may be: all together, or of its source or connection.
-    TooMany,
-    /// The memory budget is spent.
-    NoRoom { read: usize },
-}
-
-impl Unread {
-    fn kind(&self) -> &'static str {
-        match self {
-            Self::Method(_) => "method",
-            Self::TooLarge { .. } => "too-large",
-            Self::TooSlow { .. } => "too-slow",
-            Self::TooMany => "too-many",
-            Self::NoRoom { .. } => "no-memory",
-        }
-    }
-
-    fn outcome(&self) -> Outcome {
-        match self {
-            Self::Method(_) => Outcome::Method,
-            Self::TooLarge { .. } => Outcome::TooLarge,
-            Self::TooSlow { .. } => Outcome::TooSlow,
-            Self::TooMany | Self::NoRoom { .. } => Outcome::Unavailable,
-        }
-    }
-}
-
-/// The bytes of a stranger's text that a line may hold.
-const MAX_SHOWN: usize = 64;
-/// The segments of an unknown path among which a source's names are looked for.
-const MAX_SEGMENTS: usize = 8;
-
-/// Returns a path as the log may hold it: no source knows it, so it may be anything.
-fn shown_path(path: &str) -> &str {
-    &path[..path.floor_char_boundary(MAX_SHOWN)]
-}
-
-fn shown_method(method: &Method) -> String {
-    shown_path(method.as_str()).to_owned()
-}
-
 /// Returns `tenant/source` of a path that a source was found by, and that ends so.
 fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
     let name = path.strip_prefix("/in/").unwrap_or(path);
@@ -346,7 +240,7 @@ fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
 }
 
 /// Returns what a head holds, in bytes.
-fn size(head: &http::request::Parts) -> usize {
+fn size(head: &Parts) -> usize {
     let target = head
         .uri
         .path_and_query()
@@ -367,7 +261,7 @@ impl<B: Backend> Handle for Ingress<B> {
         let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
         let (version, has_body) = (request.version(), !request.body().is_end_stream());
         let Some((source, rest)) = self.find(request.uri().path()) else {
-            self.tell_unroutable(request.uri().path(), id);
+            self.refuse_unroutable(request, id);
             let answer = response(Outcome::UnknownSource.answer(None), id);
             return closing(answer, version, has_body);
         };

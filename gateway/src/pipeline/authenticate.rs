@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Gateway, not_now};
+use super::Gateway;
 use crate::backend::Backend;
 use crate::clock::millis;
-use crate::delivery::{Delivery, Event, RejectKind, Response, Verdict, Verified};
+use crate::delivery::{Delivery, Event, RejectKind, Verdict, Verified};
 use crate::keys::{FetchError, Wanted};
 use crate::outcome::Outcome;
 use crate::plugin::{Fault, Handled, misconfigured};
+use crate::rejects::{Cause, Clues};
 use crate::telemetry::{Step, target};
 use crate::tenants::{Ready, Source};
-use refusal::Clues;
 
 /// The most keys by URL that are fetched for one delivery.
 const MAX_FETCHES: u32 = 3;
@@ -43,24 +43,30 @@ impl<B: Backend> Gateway<B> {
         }
         self.telemetry
             .step(&source.metrics, Step::Authenticate, started.elapsed());
-        let handled = handled.map_err(|fault| self.plugin_failed(source, ready, &fault))?;
+        let handled =
+            handled.map_err(|fault| self.plugin_failed(source, ready, delivery, &fault))?;
         if let Some((secret, place)) = &handled.key {
             self.telemetry.key_matched(&source.metrics, secret, *place);
         }
         match handled.verdict {
             Verdict::Respond(_) if !self.takes_handshake(source) => {
-                Err(Outcome::Overloaded { retry_after: 1 })
+                let cause = Cause::new("handshake-rate", "too many handshakes came at once");
+                let outcome = Outcome::Overloaded { retry_after: 1 };
+                Err(self.refuse(source, delivery, cause, outcome))
             }
             Verdict::Respond(response) => Err(match handled.confirm {
-                Some(url) => self.confirm(ready, &url, response, deadline).await,
+                Some(url) => match self.confirm(ready, &url, deadline).await {
+                    Ok(()) => Outcome::Handshake(response),
+                    Err(cause) => self.refuse(source, delivery, cause, Outcome::Unavailable),
+                },
                 None => Outcome::Handshake(response),
             }),
             Verdict::Reject(rejection) if misconfigured(&rejection.reason).is_some() => {
-                Err(self.of_no_use(source, &rejection.reason))
+                Err(self.of_no_use(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
                 let clues = || Clues::of(rejection.kind, ready, delivery, handled.fuel);
-                Err(self.reject_with(source, rejection.kind, &rejection.reason, clues))
+                Err(self.reject_with(source, delivery, rejection.kind, &rejection.reason, clues))
             }
             Verdict::Accept(event) => match event.signed_at {
                 Some(signed_at) if !self.is_timely(source, delivery, signed_at) => {
@@ -85,16 +91,16 @@ impl<B: Backend> Gateway<B> {
             let asked = self
                 .apart
                 .ask(&source.tenant, ready, delivery, deadline, now);
-            let handled = asked.await.inspect_err(|_| {
+            let handled = asked.await.map_err(|_| {
                 let reason = "the tenant's large or costly deliveries have kept its plugins busy until the answer was due";
-                not_now(source, "plugins-busy", reason);
+                self.not_now(source, delivery, "plugins-busy", reason)
             })?;
             match handled {
                 Err(Fault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
                     fetches += 1;
                     let fetched = self.fetch(ready, wanted, deadline).await;
                     let reason = "a key by URL was not fetched before the answer was due";
-                    fetched.inspect_err(|_| not_now(source, "key-late", reason))?;
+                    fetched.map_err(|_| self.not_now(source, delivery, "key-late", reason))?;
                 }
                 handled => return Ok(handled),
             }
@@ -130,26 +136,21 @@ impl<B: Backend> Gateway<B> {
 
     /// Does what a handshake demands before it is answered.
     #[cold]
-    async fn confirm(
-        &self,
-        ready: &Ready,
-        url: &str,
-        response: Response,
-        deadline: Instant,
-    ) -> Outcome {
+    async fn confirm(&self, ready: &Ready, url: &str, deadline: Instant) -> Result<(), Cause> {
+        let cause = |reason: &str| Cause::new("handshake-not-confirmed", reason);
         let Some(remote) = &ready.setup.remote else {
-            return Outcome::Unavailable;
+            return Err(cause("the source has no `key_hosts` to confirm it at"));
         };
         let late = |_| FetchError::Unavailable("not before the delivery had to be answered".into());
         let confirmed = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
         match confirmed.map_err(late).and_then(|confirmed| confirmed) {
             Ok(()) => {
                 tracing::info!(target: target::PIPELINE, "handshake confirmed");
-                Outcome::Handshake(response)
+                Ok(())
             }
             Err(error) => {
                 tracing::warn!(target: target::PIPELINE, %error, "handshake not confirmed");
-                Outcome::Unavailable
+                Err(cause(&error.to_string()))
             }
         }
     }

@@ -64,7 +64,7 @@ impl<B: Backend> Gateway<B> {
         let (policy, rules) = (&source.policy, &ready.identity);
         let is_single = policy.repeat == Repeat::Deliver;
         if event.id.is_none() && !is_single && policy.no_event_id == NoEventId::Reject {
-            return Err(self.reject(source, RejectKind::NoEventId, "no event id"));
+            return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
         }
         // An empty one is there, but cannot be read: the content stands for it.
         event.id = event.id.filter(|id| !id.is_empty());

@@ -11,6 +11,7 @@ use crate::delivery::{Label, RejectKind, Rejection, Verdict};
 use crate::embedded::Embedded;
 use crate::plugin::Fault;
 use crate::queue::{Browse, EventQueue, Held, QueueError, Sent};
+use crate::rejects::Reject;
 use crate::store::memory::MemoryStore;
 use crate::store::{ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement};
 use crate::telemetry::Telemetry;
@@ -93,6 +94,18 @@ impl<B: Backend> Rig<B> {
             .unwrap()
             .list(0, usize::MAX)
             .unwrap()
+    }
+
+    /// Returns status and kind of each refusal that is kept, in the order of the alphabet: the clock stands still.
+    fn rejects(&self) -> Vec<String> {
+        let kept = self.gateway.rejects.newest().into_iter();
+        let kind = |it: &Reject| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
+        let mut all: Vec<_> = kept
+            .map(|it| format!("{} {}", it.status, kind(&it)))
+            .collect();
+        all.sort();
+        all.dedup();
+        all
     }
 
     fn metric(&self, line: &str) -> bool {
@@ -303,6 +316,14 @@ async fn refusals_and_handshakes_leave_nothing_behind() {
     rig.says(Err(Fault::TooCostly { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
     assert!(rig.messages().is_empty());
+    let kept = [
+        "401 bad-signature",
+        "413 too-costly",
+        "500 plugin-fault",
+        "500 too-costly",
+        "503 plugin-fault",
+    ];
+    assert_eq!(rig.rejects(), kept);
     assert!(rig.metric(r#"hookgate_plugin_faults_total{plugin="acme",kind="fuel"} 1"#));
     let metrics = rig.gateway.telemetry.encode();
     assert!(metrics.contains("reason=\"too-costly\"} 2"), "{metrics}");
@@ -319,6 +340,7 @@ async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let metrics = rig.gateway.telemetry.encode();
     assert!(metrics.contains("reason=\"configuration\"} 1"), "{metrics}");
+    assert_eq!(rig.rejects(), ["503 configuration"]);
     assert!(rig.messages().is_empty());
 }
 
@@ -339,6 +361,7 @@ async fn a_flood_of_handshakes_is_told_to_come_later_and_leaves_events_alone() {
         ));
     }
     assert!(later > 100, "{later} of 200");
+    assert_eq!(rig.rejects(), ["429 handshake-rate"]);
     rig.says(Ok(Verdict::Accept(event("e1"))));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
 }
@@ -627,6 +650,12 @@ async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its
     assert_eq!((leader, follower), (Outcome::InFlight, Outcome::InFlight));
     assert_eq!(started.elapsed(), rig.policy.answer_deadline);
     assert!(rig.messages().is_empty());
+    // The copy has given its request up.
+    let kept = rig.gateway.rejects.newest();
+    let kept = kept.iter().map(|it| (it.status, it.request.is_some()));
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_unstable();
+    assert_eq!(kept, [(409, false), (409, true)]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,6 +22,7 @@ mod public;
 mod published;
 mod readme;
 mod refusals;
+mod rejects;
 mod reload;
 mod remote;
 mod send;

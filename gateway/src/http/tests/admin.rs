@@ -80,7 +80,8 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
     let forget =
         format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
     let get = "GET /events HTTP/1.1".to_owned();
-    for asked in [&get, &forget] {
+    let rejects = ["GET /rejects HTTP/1.1", "GET /rejects/an-id HTTP/1.1"].map(str::to_owned);
+    for asked in [&get, &forget].into_iter().chain(&rejects) {
         for from in [
             "host: evil.example".to_owned(),
             format!("host: evil.example:{}", own.port()),
@@ -164,6 +165,7 @@ async fn without_the_token_nothing_is_told_but_life_and_readiness() {
     for wrong in wrong.into_iter().chain(others.iter().map(String::as_str)) {
         for target in [
             "GET /events",
+            "GET /rejects",
             "GET /metrics",
             "GET /claims/claimed",
             "GET /x",

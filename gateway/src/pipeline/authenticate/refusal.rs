@@ -1,7 +1,7 @@
 //! Refuses a delivery that is not known to be authentic, and tells the operator why.
 //!
 //! Anybody can send such a delivery. So its line is sampled, whatever explains it is looked for only once there is a line,
-//! and the line holds no secret, no signature, and nothing of the body.
+//! and the line holds no secret, no signature, and nothing of the body. Each refusal is kept, with or without a line.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,31 +11,18 @@ use http::HeaderName;
 use super::{age, tolerates};
 use crate::backend::Backend;
 use crate::delivery::url::Url;
+use crate::delivery::withheld::may_prove;
 use crate::delivery::{Delivery, RejectKind};
 use crate::outcome::Outcome;
 use crate::pipeline::Gateway;
 use crate::plugin::{Explanation, Fault};
+use crate::rejects::{Cause, Clues};
 use crate::telemetry::target;
 use crate::tenants::{Ready, Source};
 
 /// The most names of headers in a line, and the most bytes of each.
 const MAX_NAMES: usize = 8;
 const MAX_NAME: usize = 64;
-
-/// What a refusal's line says beside the plugin's reason.
-#[derive(Default)]
-pub(in crate::pipeline) struct Clues {
-    /// The URL or the path that the signature was tried with.
-    url: Option<String>,
-    /// What would have to be otherwise for the delivery to pass.
-    would_fit: Option<String>,
-    /// What is odd about the source's secrets.
-    odd_secret: Option<String>,
-    /// Why the body's content coding was not undone.
-    encoding: Option<String>,
-    /// The delivery's headers that could hold a signature or a token, by name.
-    has_headers: Option<String>,
-}
 
 impl Clues {
     /// Looks for the cause of a plugin's refusal, which took so much fuel.
@@ -66,18 +53,18 @@ impl Clues {
             would_fit,
             odd_secret: Some(setup.odd_secrets.join("; ")).filter(|odd| !odd.is_empty()),
             encoding,
-            has_headers: None,
+            ..Self::default()
         }
     }
 }
 
 /// Names the headers that could hold a signature or a token: those of another provider, or renamed by a proxy.
 fn credential_headers(delivery: &Delivery) -> String {
-    const PARTS: [&str; 7] = ["sig", "hmac", "hash", "auth", "token", "secret", "key"];
-    let names = delivery.headers.keys().map(HeaderName::as_str);
-    let is_of_credential =
-        |name: &&str| name.len() <= MAX_NAME && PARTS.iter().any(|part| name.contains(part));
-    let names: Vec<_> = names.filter(is_of_credential).take(MAX_NAMES).collect();
+    let names = delivery.headers.keys().filter(|name| may_prove(name));
+    let names = names
+        .map(HeaderName::as_str)
+        .filter(|name| name.len() <= MAX_NAME);
+    let names: Vec<_> = names.take(MAX_NAMES).collect();
     match names.is_empty() {
         true => "none that looks like a signature's".into(),
         false => names.join(", "),
@@ -89,22 +76,24 @@ impl<B: Backend> Gateway<B> {
     pub(in crate::pipeline) fn reject(
         &self,
         source: &Source,
+        delivery: &Delivery,
         kind: RejectKind,
         reason: &str,
     ) -> Outcome {
-        self.reject_with(source, kind, reason, Clues::default)
+        self.reject_with(source, delivery, kind, reason, Clues::default)
     }
 
     /// Refuses for good, with clues that are looked for only if the refusal gets a line.
     pub(super) fn reject_with(
         &self,
         source: &Source,
+        delivery: &Delivery,
         kind: RejectKind,
         reason: &str,
         clues: impl FnOnce() -> Clues,
     ) -> Outcome {
         self.telemetry.rejected(&source.metrics, kind.as_str());
-        if let Some(line) = source.metrics.refused(kind.as_str()) {
+        let clues = source.metrics.refused(kind.as_str()).map(|line| {
             let clues = clues();
             tracing::info!(
                 target: target::PIPELINE,
@@ -118,8 +107,10 @@ impl<B: Backend> Gateway<B> {
                 left_out = line.left_out,
                 "rejected"
             );
-        }
-        Outcome::Rejected(kind)
+            clues
+        });
+        let cause = Cause::explained(kind.as_str(), reason, clues);
+        self.refuse(source, delivery, cause, Outcome::Rejected(kind))
     }
 
     /// Refuses for its signed time; while this gateway's clock is known to be wrong, only for now.
@@ -134,7 +125,9 @@ impl<B: Backend> Gateway<B> {
                     "stale by a clock that is wrong: not refused for good"
                 );
             }
-            return Outcome::Unavailable;
+            let reason = format!("{reason}, by a clock that is known to be wrong");
+            let cause = Cause::new("wrong-clock", &reason);
+            return self.refuse(source, delivery, cause, Outcome::Unavailable);
         }
         let units = [
             ("milliseconds", signed_at / 1000),
@@ -143,7 +136,7 @@ impl<B: Backend> Gateway<B> {
         let unit = units
             .iter()
             .find(|(_, at)| tolerates(source, age(delivery, *at)));
-        self.reject_with(source, RejectKind::Stale, &reason, || Clues {
+        self.reject_with(source, delivery, RejectKind::Stale, &reason, || Clues {
             would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
             ..Clues::default()
         })
@@ -151,7 +144,7 @@ impl<B: Backend> Gateway<B> {
 
     /// Refuses for now what no delivery can help: the source's options do not fit one another.
     #[cold]
-    pub(super) fn of_no_use(&self, source: &Source, reason: &str) -> Outcome {
+    pub(super) fn of_no_use(&self, source: &Source, delivery: &Delivery, reason: &str) -> Outcome {
         self.telemetry.rejected(&source.metrics, "configuration");
         if let Some(line) = source.metrics.refused("configuration") {
             tracing::error!(
@@ -161,11 +154,22 @@ impl<B: Backend> Gateway<B> {
                 "the source cannot work: refused with 503"
             );
         }
-        Outcome::Unavailable
+        let cause = Cause::new("configuration", reason);
+        self.refuse(source, delivery, cause, Outcome::Unavailable)
     }
 
     /// Refuses what the plugin gave no verdict on.
-    pub(super) fn plugin_failed(&self, source: &Source, ready: &Ready, fault: &Fault) -> Outcome {
+    pub(super) fn plugin_failed(
+        &self,
+        source: &Source,
+        ready: &Ready,
+        delivery: &Delivery,
+        fault: &Fault,
+    ) -> Outcome {
+        let refuse = |kind, outcome| {
+            let cause = Cause::new(kind, &fault.to_string());
+            self.refuse(source, delivery, cause, outcome)
+        };
         let plugin = &ready.plugin.manifest().name;
         let of_sender = match fault {
             Fault::TooCostly { .. } => Some((Outcome::TooLarge, "refused with 413")),
@@ -183,7 +187,7 @@ impl<B: Backend> Gateway<B> {
                     %plugin, %fault, left_out = line.left_out, "{hint}"
                 );
             }
-            return outcome;
+            return refuse(fault.kind(), outcome);
         }
         self.telemetry.plugin_fault(plugin, fault.kind());
         if let Some(line) = source.metrics.refused("plugin-fault") {
@@ -193,10 +197,9 @@ impl<B: Backend> Gateway<B> {
                 "plugin failed"
             );
         }
-        if fault.is_temporary() {
-            Outcome::PluginSlow
-        } else {
-            Outcome::PluginFault
+        match fault.is_temporary() {
+            true => refuse("plugin-fault", Outcome::PluginSlow),
+            false => refuse("plugin-fault", Outcome::PluginFault),
         }
     }
 }

@@ -196,6 +196,7 @@ async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
         panic!("{refused:?}")
     };
     assert!((5..=15).contains(&retry_after), "{retry_after}");
+    assert_eq!(rig.rejects(), ["429 overloaded"]);
     assert!(matches!(rig.event("known").await, Outcome::Duplicate(_)));
     let now = rig.gateway.backend.claims.load(Ordering::SeqCst);
     assert_eq!(now, claims, "under pressure the store is only read");

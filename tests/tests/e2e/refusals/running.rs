@@ -128,7 +128,7 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_refused() {
 #[tokio::test]
 async fn every_command_has_its_help() {
     let directory = world::directory();
-    let commands: [&[&str]; 26] = [
+    let commands: [&[&str]; 29] = [
         &[],
         &["serve"],
         &["check"],
@@ -137,6 +137,9 @@ async fn every_command_has_its_help() {
         &["events", "list"],
         &["events", "tail"],
         &["events", "show"],
+        &["rejects"],
+        &["rejects", "list"],
+        &["rejects", "show"],
         &["queue"],
         &["queue", "keys"],
         &["queue", "keys", "new"],

@@ -1,0 +1,209 @@
+//! `hookgate rejects`: the newest deliveries that a running gateway has refused, and why.
+//!
+//! All that is printed here may be a stranger's text.
+
+use std::fmt::Write as _;
+use std::io::{self, Write};
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::Subcommand;
+use hookgate_message::harmless;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::operator::{AdminAddress, AskError, exit_code, runtime};
+use super::{help, table};
+
+/// The commands on refused deliveries.
+#[derive(Debug, Subcommand)]
+pub enum RejectsCommand {
+    /// List the newest refused deliveries, each with its cause
+    #[command(after_help = help::REJECTS_LIST)]
+    List {
+        /// Show at most this many
+        #[arg(long, default_value_t = 20)]
+        limit: usize,
+        /// Which of them
+        #[command(flatten)]
+        filter: Filter,
+        /// Where the admin listener is
+        #[command(flatten)]
+        admin: AdminAddress,
+        /// Print one JSON object: `rejects`, each whole, and `total`
+        #[arg(long)]
+        json: bool,
+    },
+    /// Show one refused delivery: its cause, its headers without credentials, and its body's size and digest
+    #[command(after_help = help::REJECTS_SHOW)]
+    Show {
+        /// Its id, as `list`, the log and the answer's Hookgate-Delivery show it; without one, the newest
+        #[arg(conflicts_with_all = ["source", "status"], value_parser = delivery_id)]
+        delivery: Option<Uuid>,
+        /// Which of them
+        #[command(flatten)]
+        filter: Filter,
+        /// Where the admin listener is
+        #[command(flatten)]
+        admin: AdminAddress,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
+    let id = text.trim().parse();
+    id.map_err(|_| "it is no delivery's id: `hookgate rejects list` shows them")
+}
+
+/// Which refusals are wanted: those that fit all that is given.
+#[derive(Debug, clap::Args)]
+pub struct Filter {
+    /// Only of this source
+    #[arg(long, value_name = "TENANT/SOURCE")]
+    source: Option<String>,
+    /// Only with this status; 404 for unknown sources
+    #[arg(long, value_parser = clap::value_parser!(u16).range(400..600))]
+    status: Option<u16>,
+}
+
+impl Filter {
+    /// Returns what the admin listener is asked for so many.
+    fn target(&self, limit: usize) -> String {
+        let mut target = format!("/rejects?limit={limit}");
+        if let Some(source) = &self.source {
+            let source = utf8_percent_encode(source.trim().trim_matches('/'), NON_ALPHANUMERIC);
+            let _ = write!(target, "&source={source}");
+        }
+        if let Some(status) = self.status {
+            let _ = write!(target, "&status={status}");
+        }
+        target
+    }
+}
+
+/// Runs a command.
+pub(super) fn run(command: &RejectsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    exit_code(print(command, out), err)
+}
+
+fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AskError> {
+    let (RejectsCommand::List { admin, json, .. } | RejectsCommand::Show { admin, json, .. }) =
+        command;
+    let (from, runtime) = (admin.resolve()?, runtime()?);
+    let get = |target: String| runtime.block_on(from.get::<Value>(&target));
+    let found = match command {
+        RejectsCommand::List { limit, filter, .. } => get(filter.target(*limit))?,
+        RejectsCommand::Show {
+            delivery: Some(id), ..
+        } => get(format!("/rejects/{id}"))?,
+        RejectsCommand::Show { filter, .. } => {
+            let newest = get(filter.target(1))?["rejects"].get(0).cloned();
+            newest.ok_or_else(|| AskError::Absent("no such refusal is kept".into()))?
+        }
+    };
+    match command {
+        _ if *json => writeln!(out, "{}", harmless::lines(&format!("{found:#}")))?,
+        RejectsCommand::List { .. } => list(&found, out)?,
+        RejectsCommand::Show { .. } => show(&found, out)?,
+    }
+    Ok(())
+}
+
+fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
+    let rows: Vec<_> = items(&page["rejects"]).map(row).collect();
+    if !rows.is_empty() {
+        let titles = ["TIME", "DELIVERY", "SOURCE", "STATUS", "KIND", "REASON"];
+        table::write(&titles.map(str::to_owned), &rows, out)?;
+    }
+    let (listed, total) = (rows.len() as u64, page["total"].as_u64().unwrap_or(0));
+    let plural = if total == 1 { "" } else { "s" };
+    match listed < total {
+        true => writeln!(
+            out,
+            "the newest {listed} of {total} refusal{plural}; all: `--limit {total}`"
+        ),
+        false => writeln!(out, "{total} refusal{plural}"),
+    }
+}
+
+fn row(reject: &Value) -> [String; 6] {
+    let mut reason = text(&reject["reason"]);
+    if reject["source"].is_null() {
+        let _ = write!(reason, ": {}", text(&reject["request"]["path"]));
+    }
+    for (name, clue) in clues(reject) {
+        let _ = write!(reason, "; {name}: {clue}");
+    }
+    let field = |name: &str| text(&reject[name]);
+    [
+        time(reject),
+        field("delivery"),
+        field("source"),
+        field("status"),
+        field("kind"),
+        reason,
+    ]
+}
+
+fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
+    let mut line = |name: &str, value: &str| writeln!(out, "{name:<13}{value}");
+    line("time", &time(reject))?;
+    for name in ["delivery", "source", "status", "kind", "reason"] {
+        line(name, &text(&reject[name]))?;
+    }
+    for (name, clue) in clues(reject) {
+        line(&name, &clue)?;
+    }
+    if reject["explanation"].is_null() {
+        let why = "not looked for: too many of its kind came, and `list` shows those that have one";
+        line("explanation", why)?;
+    }
+    let request = &reject["request"];
+    if request.is_null() {
+        let why = "not kept: it was a copy that waited for another delivery of its event";
+        return line("request", why);
+    }
+    let (method, path) = (text(&request["method"]), text(&request["path"]));
+    line("request", &format!("{method} {path}"))?;
+    let digest = request["body_sha256"].as_str();
+    let digest = digest.map_or("no digest".into(), |hex| format!("SHA-256 {hex}"));
+    let body = match request["body_bytes"].as_u64() {
+        Some(bytes) => format!("{bytes} bytes, {digest}"),
+        None => "not read, and of no announced size".into(),
+    };
+    line("body", &harmless::line(&body))?;
+    for (place, header) in items(&request["headers"]).enumerate() {
+        let title = if place == 0 { "headers" } else { "" };
+        line(title, &[text(&header[0]), text(&header[1])].join(": "))?;
+    }
+    match request["headers_left_out"].as_u64() {
+        Some(more @ 1..) => line("", &format!("and {more} more")),
+        _ => Ok(()),
+    }
+}
+
+/// Returns what explains a refusal, by names in words.
+fn clues(reject: &Value) -> impl Iterator<Item = (String, String)> {
+    let all = reject["explanation"].as_object().into_iter().flatten();
+    all.map(|(name, clue)| (harmless::line(&name.replace('_', " ")), text(clue)))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn time(reject: &Value) -> String {
+    let since = Duration::from_millis(reject["received_at"].as_u64().unwrap_or(0));
+    humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
+}
+
+/// Returns a value as text that no terminal obeys.
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => "-".into(),
+        Value::String(text) => harmless::line(text),
+        other => harmless::line(&other.to_string()),
+    }
+}

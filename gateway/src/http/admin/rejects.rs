@@ -1,0 +1,49 @@
+//! A look at the refusals that are kept: those that fit a filter, or one by its delivery's id.
+
+use http::StatusCode;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::query::Query;
+use crate::rejects::{Reject, Rejects};
+use crate::tenants::Tenants;
+
+/// How many are listed where no `limit` is asked for.
+const LIMIT: usize = 100;
+
+/// Lists the newest that fit the query's `source` and `status`, at most its `limit`, and counts all that fit.
+pub(super) fn list(rejects: &Rejects, tenants: &Tenants, query: Query<'_>) -> (StatusCode, Value) {
+    let (source, status) = (query.get::<String>("source"), query.get::<u16>("status"));
+    let mut all = rejects.newest();
+    if let Some(source) = &source {
+        all.retain(|reject| reject.source.as_ref() == Some(source));
+        let names = source.split_once('/');
+        let is_served = names.is_some_and(|(tenant, name)| tenants.find(tenant, name).is_some());
+        if all.is_empty() && !is_served {
+            return not_found(
+                "it serves no such source\nhint: write it as TENANT/SOURCE; `--status 404` lists requests to unknown ones",
+            );
+        }
+    }
+    all.retain(|reject| status.is_none_or(|status| reject.status == status));
+    let listed = all.iter().take(query.get("limit").unwrap_or(LIMIT));
+    let listed: Vec<&Reject> = listed.map(AsRef::as_ref).collect();
+    let page = json!({ "rejects": listed, "total": all.len() });
+    (StatusCode::OK, page)
+}
+
+/// Shows the refusal of the delivery with this id.
+pub(super) fn show(rejects: &Rejects, delivery: &str) -> (StatusCode, Value) {
+    let (delivery, all) = (delivery.parse::<Uuid>().ok(), rejects.newest());
+    match all.iter().find(|reject| Some(reject.delivery) == delivery) {
+        Some(reject) => (StatusCode::OK, json!(**reject)),
+        None => not_found(
+            "no refusal of that delivery is kept\nhint: each gateway keeps its own newest ones until it stops; \
+             `hookgate rejects list` shows them",
+        ),
+    }
+}
+
+fn not_found(why: &str) -> (StatusCode, Value) {
+    (StatusCode::NOT_FOUND, json!({ "error": why }))
+}

@@ -1,0 +1,168 @@
+//! What is kept of a refused request: enough to recognise it, and no credential.
+//!
+//! A refused request may hold a good secret in a place where nobody looks for one. So a header's value is withheld by its
+//! name, by its form, and where it is one of the source's secrets; a query always is.
+
+use std::sync::OnceLock;
+
+use data_encoding::HEXLOWER;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use serde::{Serialize, Serializer};
+
+use crate::crypto;
+use crate::delivery::url::Url;
+use crate::delivery::{Delivery, withheld};
+use crate::tenants::{Ready, Source};
+
+/// What stands for a value that is withheld, and for the end of one that is cut.
+const LEFT_OUT: &str = "…";
+/// The most headers that are kept, and the bytes of all of them.
+const MAX_HEADERS: usize = 50;
+const MAX_BYTES: usize = 4 << 10;
+/// The bytes that are kept of a method or a header's name, and of a value.
+const MAX_NAME: usize = 64;
+const MAX_VALUE: usize = 256;
+
+/// Headers that HTTP and its proxies give a meaning to, and that hold no credential.
+const PLAIN: [&str; 19] = [
+    "accept",
+    "accept-encoding",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "date",
+    "expect",
+    "forwarded",
+    "host",
+    "traceparent",
+    "transfer-encoding",
+    "user-agent",
+    "via",
+    "x-amzn-trace-id",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-port",
+    "x-forwarded-proto",
+];
+
+/// A refused request.
+#[derive(Debug, Serialize)]
+pub struct Request {
+    method: String,
+    /// With `?…` for its query.
+    path: String,
+    headers: Vec<(String, String)>,
+    headers_left_out: usize,
+    /// As read; of a body that was not, as announced, if it was.
+    body_bytes: Option<u64>,
+    #[serde(serialize_with = "hex")]
+    body_sha256: OnceLock<[u8; 32]>,
+}
+
+fn hex<S: Serializer>(digest: &OnceLock<[u8; 32]>, to: S) -> Result<S::Ok, S::Error> {
+    digest.get().map(|it| HEXLOWER.encode(it)).serialize(to)
+}
+
+impl Request {
+    /// Returns what is kept of a request that was read whole. Its digest comes by [`Self::hash`].
+    pub(super) fn read(delivery: &Delivery, source: &Source) -> Self {
+        let size = Some(delivery.body.len() as u64);
+        let (method, headers) = (&delivery.method, &delivery.headers);
+        Self::of(method, &delivery.target, headers, size, Some(source))
+    }
+
+    /// Returns what is kept of a request whose body, of the announced size, was not read to its end.
+    pub fn unread(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
+        let target = head.uri.path_and_query().map_or("", |it| it.as_str());
+        Self::of(&head.method, target, &head.headers, announced, source)
+    }
+
+    fn of(
+        method: &Method,
+        target: &str,
+        all: &HeaderMap,
+        body_bytes: Option<u64>,
+        source: Option<&Source>,
+    ) -> Self {
+        let ready = source.and_then(|source| source.state.as_ref().ok());
+        let mut bytes = 0;
+        let headers: Vec<_> = all
+            .iter()
+            .take(MAX_HEADERS)
+            .map(|(name, value)| (cut(name.as_str(), MAX_NAME), shown(name, value, ready)))
+            .take_while(|(name, value)| {
+                bytes += name.len() + value.len();
+                bytes <= MAX_BYTES
+            })
+            .collect();
+        Self {
+            method: cut(method.as_str(), MAX_NAME),
+            path: Url::of(target).shown(),
+            headers_left_out: all.len() - headers.len(),
+            headers,
+            body_bytes,
+            body_sha256: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn hash(&self, body: &[u8]) {
+        self.body_sha256.get_or_init(|| crypto::sha256(body));
+    }
+}
+
+/// Returns a header's value as it may be kept. Without a source that works, nothing says where credentials are.
+fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&Ready>) -> String {
+    let is_plain = PLAIN.contains(&name.as_str());
+    let value = value.as_bytes();
+    let is_withheld = match ready {
+        Some(ready) if ready.signature_headers.contains(name) => true,
+        _ if is_plain => false,
+        Some(ready) => is_credential(name, value) || ready.setup.keys.has_secret(value),
+        None => true,
+    };
+    if is_withheld {
+        return LEFT_OUT.into();
+    }
+    let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
+    // Proxies repeat the URL in headers of their own.
+    match text.contains("://") || text.contains('?') {
+        true => Url::of(&text).shown(),
+        false => cut(&text, MAX_VALUE),
+    }
+}
+
+/// Returns whether a header's name or the form of its value is that of a credential.
+fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
+    const SCHEMES: [&[u8]; 2] = [b"basic ", b"bearer "];
+    let has_scheme = SCHEMES.iter().any(|scheme| {
+        let begin = value.get(..scheme.len());
+        begin.is_some_and(|begin| begin.eq_ignore_ascii_case(scheme))
+    });
+    // Ids are as random as keys, and are what a provider's own log is searched by.
+    let is_id = ["-id", "-delivery", "-uuid"].map(|end| name.as_str().ends_with(end));
+    withheld::is_withheld(name)
+        || withheld::may_prove(name)
+        || has_scheme
+        || (!is_id.contains(&true) && is_opaque(value))
+}
+
+/// Returns whether a value holds a long word with letters and digits, as keys, MACs and tokens do.
+fn is_opaque(value: &[u8]) -> bool {
+    const LONG: usize = 16;
+    let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
+    words.any(|word| {
+        word.len() >= LONG
+            && word.iter().any(u8::is_ascii_digit)
+            && word.iter().any(u8::is_ascii_alphabetic)
+    })
+}
+
+/// Returns the first bytes of a text, and marks where more were.
+pub(super) fn cut(text: &str, bytes: usize) -> String {
+    match text.len() > bytes {
+        true => [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat(),
+        false => text.to_owned(),
+    }
+}

@@ -1,0 +1,351 @@
+//! `hookgate rejects`: each refusal can be looked up with its cause, harmless, redacted and bounded.
+
+use std::fmt::Write as _;
+
+use data_encoding::HEXLOWER;
+use hookgate::crypto::sha256;
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::{raw, sign};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::world;
+
+/// Has neither a digit nor a long word: nothing but its value tells it from other text.
+const SECRET: &str = "only this test knows it";
+const ORDERS: &str = "/in/acme/orders";
+
+struct Rig {
+    directory: TempDir,
+    gateway: Gateway,
+}
+
+/// Starts a gateway with the source `orders`, the source `broken`, and more of the configuration.
+async fn rig(more: &str) -> Rig {
+    let directory = world::directory();
+    let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
+    let config = world::head().replace("[server]\n", limits)
+        + &world::orders("acme", "orders", "SECRET")
+        + &world::orders("acme", "broken", "UNSET")
+        + more;
+    world::configure(directory.path(), &config).expect("a configuration");
+    let token = directory.path().join("plugins/token.wasm");
+    std::fs::copy(world::plugin("token"), token).expect("the plugin");
+    let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
+    let gateway = gateway.unwrap_or_else(|error| panic!("no start: {error}"));
+    Rig { directory, gateway }
+}
+
+impl Rig {
+    /// Sends a request that is refused with this status, and returns its delivery's id.
+    async fn refused(&self, status: u16, request: &[u8]) -> String {
+        let answer = raw::exchange(self.gateway.ingress, request).await;
+        let answer = answer.expect("an answer");
+        assert_eq!(answer.status, status);
+        answer.header("hookgate-delivery").expect("an id").into()
+    }
+
+    /// Runs `hookgate rejects`, and returns its exit code and all that it prints.
+    async fn run(&self, arguments: &[&str]) -> (Option<i32>, String) {
+        let mut command = gateway::command(self.directory.path());
+        command.arg("rejects").args(arguments);
+        command.args(["--admin", &self.gateway.admin.to_string()]);
+        let output = command.output().await.expect("it runs");
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert!(!printed.contains(SECRET), "{printed}");
+        (output.status.code(), printed)
+    }
+
+    async fn text(&self, arguments: &[&str]) -> String {
+        let (code, printed) = self.run(arguments).await;
+        assert_eq!(code, Some(0), "{printed}");
+        printed
+    }
+
+    async fn json(&self, arguments: &[&str]) -> Value {
+        let printed = self.text(&[arguments, &["--json"]].concat()).await;
+        serde_json::from_str(&printed).expect("JSON")
+    }
+}
+
+/// Returns a request with a body, and a signature of another one.
+fn signed(target: &str, body: &str, of: &str) -> Vec<u8> {
+    let signature = sign::hmac_sha256_hex(SECRET, &[of.as_bytes()]);
+    let headers = [("X-Orders-Signature", &*signature), ("X-Event", "paid")];
+    raw::request("POST", target, &headers, body.as_bytes())
+}
+
+#[tokio::test]
+async fn a_refusal_is_listed_and_shown_with_its_cause() {
+    let rig = rig("").await;
+    assert_eq!(rig.text(&["list"]).await, "0 refusals\n");
+    let body = r#"{"id": "o-1", "card": "private"}"#;
+    let good = raw::exchange(rig.gateway.ingress, &signed(ORDERS, body, body)).await;
+    assert_eq!(good.unwrap().status, 202);
+    let request = signed(ORDERS, body, &body.replace(' ', ""));
+    let id = rig.refused(401, &request).await;
+    let listed = rig.text(&["list"]).await;
+    let lines: Vec<_> = listed.lines().collect();
+    let row = format!(
+        "Z  {id}  acme/orders  401     bad-signature  no signature fits; would fit: with the body's JSON without spaces"
+    );
+    assert!(lines[1].ends_with(&row), "{listed}");
+    assert_eq!(lines[2..], ["1 refusal"]);
+    let shown = rig
+        .text(&["show", &format!(" {} ", id.to_uppercase())])
+        .await;
+    let digest = HEXLOWER.encode(&sha256(body.as_bytes()));
+    for line in [
+        "status       401\n",
+        "would fit    with the body's JSON without spaces\n",
+        "request      POST /in/acme/orders\n",
+        &format!("body         32 bytes, SHA-256 {digest}\n"),
+        " x-orders-signature: …\n",
+        " x-event: paid\n",
+    ] {
+        assert!(shown.contains(line), "{line}: {shown}");
+    }
+    assert!(!shown.contains("private"), "{shown}");
+    assert_eq!(rig.text(&["show"]).await, shown);
+}
+
+#[tokio::test]
+async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
+    let strict = world::orders("acme", "strict", "SECRET") + "no_event_id = \"reject\"\n";
+    let rig = rig(&(strict + "[queue]\nmax_message = \"64KiB\"\n")).await;
+    let head = |length: usize| {
+        format!("POST {ORDERS} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\nabc")
+    };
+    let large = format!(r#"{{"id":"{}"}}"#, "x".repeat(100 << 10));
+    let empty = |method, target| raw::request(method, target, &[], b"");
+    let cases = [
+        (empty("POST", ORDERS), 401, "missing-signature", "absent"),
+        (
+            signed("/in/acme/strict", "{}", "{}"),
+            400,
+            "no-event-id",
+            "no event id",
+        ),
+        (
+            empty("POST", "/prod/in/acme/orders"),
+            404,
+            "unknown-source",
+            "no such",
+        ),
+        (empty("DELETE", ORDERS), 405, "method", "DELETE is no"),
+        (head(10).into(), 408, "too-slow", "only 3 bytes"),
+        (
+            head(300_000).into(),
+            413,
+            "too-large",
+            "300000 bytes or more, of which `server.max_body` allows 262144",
+        ),
+        (
+            signed(ORDERS, &large, &large),
+            413,
+            "too-large",
+            "`queue.max_message`",
+        ),
+        (
+            empty("POST", "/in/acme/broken"),
+            503,
+            "source-unavailable",
+            "UNSET",
+        ),
+    ];
+    let mut ids = Vec::new();
+    for (request, status, kind, reason) in &cases {
+        let id = rig.refused(*status, request).await;
+        let reject = rig.json(&["show", &id]).await;
+        assert_eq!(
+            (&reject["status"], &reject["kind"]),
+            (&json!(status), &json!(kind))
+        );
+        assert!(
+            reject["reason"].as_str().unwrap().contains(reason),
+            "{reject}"
+        );
+        ids.insert(0, id);
+    }
+    let page = rig.json(&["list"]).await;
+    let listed = page["rejects"].as_array().unwrap().iter();
+    let listed: Vec<_> = listed.map(|it| it["delivery"].as_str().unwrap()).collect();
+    assert_eq!(listed, ids);
+    let unknown = rig.text(&["list", "--status", "404"]).await;
+    let told = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 refusal\n";
+    assert!(unknown.ends_with(told), "{unknown}");
+    let cut = rig
+        .text(&["list", "--source", "/acme/orders", "--limit", "2"])
+        .await;
+    assert!(
+        cut.ends_with("the newest 2 of 5 refusals; all: `--limit 5`\n"),
+        "{cut}"
+    );
+    let unread = rig.text(&["show", &ids[2]]).await;
+    assert!(unread.contains(" 300000 bytes, no digest\n"), "{unread}");
+    // A large body is hashed after its answer.
+    let digest = HEXLOWER.encode(&sha256(large.as_bytes()));
+    world::until("the digest", async || {
+        rig.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_credential_is_kept_wherever_it_stands() {
+    let token = "[tenants.acme.sources.token]\nplugin = \"token\"\nsecrets.secret = [\"env:SECRET\"]\n\
+                 options.token = \"header:X-Code\"\n";
+    let rig = rig(token).await;
+    let headers = [
+        ("Authorization", "hush"),
+        ("Cookie", "a=hush"),
+        ("Verif-Hash", "hush"),
+        ("X-Password", "hush"),
+        ("X-Code", "hush"),
+        ("X-Renamed", SECRET),
+        ("X-Moved", "Bearer hush"),
+        ("X-Opaque", "t=1,v1=hush0123456789abcdef"),
+        ("X-Original-Uri", "/hooks?code=hush"),
+        ("Referer", "https://user:hush@h.test/a"),
+        ("User-Agent", "Provider/1.0"),
+        ("X-Request-Id", "0123456789abcdef0123"),
+    ];
+    for (path, status, id) in [
+        ("/in/acme/token", 401, "0123456789abcdef0123"),
+        ("/in/acme/broken", 503, "…"),
+        ("/in/acme/none", 404, "…"),
+    ] {
+        let request = raw::request("POST", &format!("{path}?hush&a=hush"), &headers, b"hush");
+        let delivery = rig.refused(status, &request).await;
+        let shown = rig.text(&["show", &delivery]).await;
+        assert!(shown.contains(&format!("POST {path}?…\n")), "{shown}");
+        assert!(shown.contains(" user-agent: Provider/1.0\n"), "{shown}");
+        assert!(shown.contains(&format!(" x-request-id: {id}\n")), "{shown}");
+        for (name, _) in headers {
+            assert!(
+                shown.contains(&format!(" {}: ", name.to_lowercase())),
+                "{shown}"
+            );
+        }
+    }
+    let all = rig.json(&["list"]).await.to_string();
+    assert!(!all.contains("hush"), "{all}");
+}
+
+#[tokio::test]
+async fn a_strangers_text_is_shown_harmless_and_cut() {
+    // A terminal takes the first for the beginning of a command; the second turns the line round.
+    const OBEYED: &str = "\u{9b}2J\u{202e}";
+    let rig = rig("").await;
+    let long = format!("{OBEYED}\t{}", "x".repeat(280));
+    let names: Vec<_> = (0..90).map(|n| format!("X-Note-{n}")).collect();
+    let mut headers = vec![("User-Agent", OBEYED)];
+    headers.extend(names.iter().map(|name| (&**name, &*long)));
+    for (path, status) in [(ORDERS, 401), ("", 404)] {
+        let target = format!("{path}/{OBEYED}{}", "x".repeat(2000));
+        let request = raw::request("POST", &target, &headers, b"{}");
+        let id = rig.refused(status, &request).await;
+        for arguments in [
+            &["show", &id][..],
+            &["show", &id, "--json"],
+            &["list", "--json"],
+        ] {
+            let printed = rig.text(arguments).await;
+            assert!(printed.contains(r"\u009b2J\u202e"), "{printed}");
+            assert!(!printed.contains(['\u{9b}', '\u{202e}', '\t']), "{printed}");
+        }
+        let reject = rig.json(&["show", &id]).await;
+        assert!(reject.to_string().len() < 6000, "{reject}");
+        let left_out = &reject["request"]["headers_left_out"];
+        assert!(left_out.as_u64().unwrap() > 40, "{reject}");
+        let shown = rig.text(&["show", &id]).await;
+        assert!(
+            shown.ends_with(&format!(" and {left_out} more\n")),
+            "{shown}"
+        );
+    }
+    let listed = rig.text(&["list"]).await;
+    assert!(
+        listed.contains(r"no such source: /\u009b2J\u202e"),
+        "{listed}"
+    );
+}
+
+#[tokio::test]
+async fn floods_leave_the_newest_and_hide_nothing_else() {
+    let rig = rig("").await;
+    let rare = rig
+        .refused(405, &raw::request("DELETE", ORDERS, &[], b""))
+        .await;
+    for round in 0..10 {
+        let mut flood = String::new();
+        for n in 0..1000 {
+            let _ = write!(flood, "GET /in/no-{round}/{n} HTTP/1.1\r\nhost: x\r\n\r\n");
+        }
+        flood.push_str("GET /last HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+        rig.refused(404, flood.as_bytes()).await;
+    }
+    let mut last = String::new();
+    for _ in 0..200 {
+        last = rig.refused(401, &signed(ORDERS, "{ }", "{}")).await;
+    }
+    let unknown = rig.json(&["list", "--status", "404"]).await;
+    assert_eq!(unknown["total"], 50);
+    assert_eq!(unknown["rejects"][1]["request"]["path"], "/in/no-9/999");
+    let own = rig
+        .json(&["list", "--source", "acme/orders", "--limit", "1000"])
+        .await;
+    let own = own["rejects"].as_array().unwrap();
+    assert_eq!(own.len(), 50);
+    assert_eq!(
+        (&own[0]["delivery"], &own[49]["delivery"]),
+        (&json!(last), &json!(rare))
+    );
+    let explained = own
+        .iter()
+        .filter(|it| it["explanation"]["would_fit"].is_string());
+    assert!(explained.count() >= 10);
+    let plain = own.iter().find(|it| it["explanation"].is_null()).unwrap();
+    let shown = rig
+        .text(&["show", plain["delivery"].as_str().unwrap()])
+        .await;
+    assert!(shown.contains("explanation  not looked for"), "{shown}");
+}
+
+#[tokio::test]
+async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
+    let rig = rig("").await;
+    let id = rig.refused(401, &signed(ORDERS, "{}", "[]")).await;
+    let config = rig.directory.path().join("hookgate.toml");
+    let renamed = std::fs::read_to_string(&config)
+        .unwrap()
+        .replace(".orders]", ".later]");
+    std::fs::write(config, renamed).unwrap();
+    world::until("the reload", async || {
+        rig.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 refusals\n".into())
+    })
+    .await;
+    let newest = rig.json(&["show", "--source", "acme/orders"]).await;
+    assert_eq!(newest["delivery"], *id);
+    let other = "00000000-0000-7000-8000-000000000000";
+    for (arguments, code, says) in [
+        (
+            &["show", other][..],
+            1,
+            "no refusal of that delivery is kept",
+        ),
+        (&["show", "17"], 2, "it is no delivery's id"),
+        (&["show", "--status", "404"], 1, "no such refusal is kept"),
+        (
+            &["list", "--source", "orders"],
+            1,
+            "write it as TENANT/SOURCE",
+        ),
+    ] {
+        let (got, printed) = rig.run(arguments).await;
+        assert!(
+            got == Some(code) && printed.contains(says),
+            "{got:?}: {printed}"
+        );
+    }
+}
