@@ -343,7 +343,8 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    fn algorithm(self) -> PublicAlgorithm {
+    /// Returns what its public key must be.
+    pub fn algorithm(self) -> PublicAlgorithm {
         match self {
             Self::Ed25519 => PublicAlgorithm::Ed25519,
             Self::EcdsaP256Sha256Der | Self::EcdsaP256Sha256Fixed => PublicAlgorithm::EcdsaP256,

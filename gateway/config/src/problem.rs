@@ -372,10 +372,10 @@ pub fn io_reason(error: &io::Error) -> String {
 /// Returns a hint that names what is near, or else all that is known.
 pub fn nearest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
-    let near = known
-        .iter()
-        .map(|known| (strsim::damerau_levenshtein(name, known), known))
-        .min();
+    // Letter case and blanks around it make no other word.
+    let name = name.trim().to_lowercase();
+    let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
+    let near = known.iter().map(|known| (distance(known), known)).min();
     match near {
         None => format!("there are no {what}"),
         // A third of the letters may be wrong: more is another word.

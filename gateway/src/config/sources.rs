@@ -3,6 +3,7 @@
 //! A source that has an error is in the snapshot as unavailable, with the reason, and stops no other; whoever
 //! only checks takes the problems.
 
+mod options;
 mod secrets;
 
 use std::collections::BTreeMap;
@@ -18,9 +19,9 @@ use super::settings::{Settings, SourceSettings};
 use crate::keys::{HostPattern, Keys, Remote};
 use crate::plugin::manifest::{OptionSpec, SecretSpec};
 use crate::plugin::registry::Registry;
-use crate::plugin::{Manifest, Plugin, Sandbox, Setup, TriedOut};
+use crate::plugin::{Manifest, Plugin, Sandbox, Setup};
 use crate::telemetry::Telemetry;
-use crate::tenants::{Ready, Source, Tenants, Unavailable};
+use crate::tenants::{Policy, Ready, Source, Tenants, Unavailable};
 use secrets::Secrets;
 
 /// The plugins at hand.
@@ -141,11 +142,7 @@ struct About<'a> {
     telemetry: &'a Telemetry,
 }
 
-type Prepared = (
-    Result<Ready, Unavailable>,
-    crate::tenants::Policy,
-    Vec<Problem>,
-);
+type Prepared = (Result<Ready, Unavailable>, Policy, Vec<Problem>);
 
 fn prepare(
     source: &SourceSettings,
@@ -169,7 +166,7 @@ fn prepare(
     let manifest = plugin.manifest();
     let provider = Provider::of(manifest);
     let policy = policy::policy(source, &provider, &settings.timing);
-    let mut problems = check_manifest(source, manifest, &path);
+    let mut problems = check_manifest(source, manifest, &policy, &path);
     let secrets = secrets::read(source, manifest, surroundings, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let errors: Vec<_> = problems
@@ -182,7 +179,8 @@ fn prepare(
     let mut options = with_defaults(manifest, source);
     options.extend(key_names(source, manifest, &options, surroundings));
     let ready = ready(source, Arc::clone(&plugin), secrets, options, about);
-    let found = try_out(&ready, &path);
+    let found =
+        options::try_out(source, &ready, &path).map(|found| options::merged(found, &mut problems));
     let state = match &found {
         Some(error) if error.severity == Severity::Error => Err(unavailable([error])),
         _ => Ok(ready),
@@ -191,49 +189,14 @@ fn prepare(
     (state, policy, problems)
 }
 
-/// Tries the source out: options that do not fit one another would refuse its genuine deliveries for good.
-fn try_out(ready: &Ready, path: &KeyPath) -> Option<Problem> {
-    match ready.plugin.try_out(&ready.setup) {
-        TriedOut::Fits | TriedOut::Unknown => None,
-        TriedOut::Misconfigured(what) => {
-            // It begins with the option's name.
-            let (option, what) = what.split_once(' ').unwrap_or((&what, "is of no use"));
-            let options = path.then("options");
-            let is_option = ready
-                .plugin
-                .manifest()
-                .options
-                .iter()
-                .any(|o| o.name == option);
-            let path = if is_option {
-                options.then(option)
-            } else {
-                options
-            };
-            let what = if is_option {
-                format!("it {what}")
-            } else {
-                format!("{option} {what}")
-            };
-            Some(Problem::error(path, what))
-        }
-        TriedOut::Refused(reason) => {
-            let what = format!(
-                "the plugin refuses its own sample, signed with this source's secrets: {reason}"
-            );
-            let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
-            Some(Problem::warning(path.clone(), what).hint(hint))
-        }
-        TriedOut::Failed(fault) => {
-            let what = format!("its sample would be answered 500: {fault}");
-            let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
-            Some(Problem::warning(path.clone(), what).hint(hint))
-        }
-    }
-}
-
 fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable {
-    let reasons: Vec<_> = errors.into_iter().map(ToString::to_string).collect();
+    let reason = |error: &Problem| match &error.hint {
+        Some(hint) if hint.starts_with("did you mean") => {
+            format!("{error} ({})", hint.lines().next().unwrap_or_default())
+        }
+        _ => error.to_string(),
+    };
+    let reasons: Vec<_> = errors.into_iter().map(reason).collect();
     Unavailable {
         reason: reasons.join("; "),
     }
@@ -325,7 +288,12 @@ fn key_names(
 }
 
 /// Returns what the plugin asks of the source, and what it does not know.
-fn check_manifest(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
+fn check_manifest(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    policy: &Policy,
+    path: &KeyPath,
+) -> Vec<Problem> {
     let plugin = &manifest.name;
     let mut problems = Vec::new();
     if manifest.needs_public_url && source.public_url.is_none() {
@@ -345,9 +313,9 @@ fn check_manifest(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) 
         let hint = "`sign_challenges = true` has such answers signed with the source's secret";
         problems.push(Problem::warning(path.then("sign_challenges"), what).hint(hint));
     }
-    problems.extend(missing_options(source, manifest, path));
-    problems.extend(unknown_options(source, manifest, path));
-    problems.extend(bad_options(&options, manifest, path));
+    problems.extend(options::missing_ones(source, manifest, path));
+    problems.extend(options::unknown_ones(source, manifest, path));
+    problems.extend(options::bad_ones(&options, manifest, policy, path));
     let has_id = options.get("id").is_some_and(|at| !at.is_empty());
     if manifest.is_generic() && !has_id && source.repeat.is_none() {
         let what =
@@ -427,70 +395,6 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
         Problem::error(path.clone(), what).hint(&hint)
     };
     foreign.map(problem).collect()
-}
-
-fn missing_options(
-    source: &SourceSettings,
-    manifest: &Manifest,
-    path: &KeyPath,
-) -> impl Iterator<Item = Problem> {
-    let missing_ones = manifest.options.iter().filter(|option| {
-        option.required && option.default.is_none() && !source.options.contains_key(&option.name)
-    });
-    missing_ones.map(|option| {
-        let path = path.then("options").then(&option.name);
-        let example = format!("options.{} = \"…\"", option.name);
-        missing(path, &manifest.name, &option.description, &example)
-    })
-}
-
-fn unknown_options(
-    source: &SourceSettings,
-    manifest: &Manifest,
-    path: &KeyPath,
-) -> impl Iterator<Item = Problem> {
-    let known = || manifest.options.iter().map(|option| option.name.as_str());
-    // A plugin that lists no options may read some all the same.
-    let lists_some = !manifest.options.is_empty();
-    let unknown = source
-        .options
-        .keys()
-        .filter(move |name| lists_some && !known().any(|k| k == *name));
-    unknown.map(move |name| {
-        let what = format!("the plugin `{}` has no option of that name", manifest.name);
-        let problem = Problem::warning(path.then("options").then(name), what);
-        problem.hint(nearest(name, "its options", known()))
-    })
-}
-
-/// Tells of values that are not what the plugin says that it takes. Without one that it needs nothing works; without another
-/// much does, and trying the source out shows whether.
-fn bad_options(
-    options: &BTreeMap<String, String>,
-    manifest: &Manifest,
-    path: &KeyPath,
-) -> Vec<Problem> {
-    let bad = manifest.options.iter().filter_map(|option| {
-        let value = options.get(&option.name)?;
-        let path = path.then("options").then(&option.name);
-        if value.is_empty() && option.required {
-            let what = format!("it is empty, but the plugin `{}` needs it", manifest.name);
-            return Some(Problem::error(path, what).hint(option.description.as_str()));
-        }
-        let wrong = option.grammar.check(value).err()?;
-        let hint = match &wrong.near {
-            Some((given, called, known)) => {
-                nearest(given, called, known.iter().map(String::as_str))
-            }
-            None => option.description.clone(),
-        };
-        let problem = match option.required {
-            true => Problem::error(path, wrong.to_string()),
-            false => Problem::warning(path, wrong.to_string()),
-        };
-        Some(problem.hint(hint))
-    });
-    bad.collect()
 }
 
 fn missing_secrets(

@@ -56,7 +56,7 @@ impl JwtAlgorithm {
     }
 
     /// Returns what its public key must be; `None` where its key is a secret.
-    fn public(self) -> Option<PublicAlgorithm> {
+    pub fn public(self) -> Option<PublicAlgorithm> {
         match self {
             Self::Hs256 | Self::Hs384 | Self::Hs512 => None,
             Self::Es256 => Some(PublicAlgorithm::EcdsaP256),

@@ -168,6 +168,7 @@ impl Grammar {
             _ if value.is_empty() => Ok(()),
             Self::Text | Self::Unknown(_) => Ok(()),
             Self::Length(from, to) if (*from..=*to).contains(&value.len()) => Ok(()),
+            Self::Length(from, to) if from == to => wrong(format!("it must have {from} bytes")),
             Self::Length(from, to) => wrong(format!("it must have {from} to {to} bytes")),
             Self::Boolean => {
                 let known = ["true", "false"].map(str::to_owned);
@@ -196,10 +197,20 @@ impl Grammar {
             Self::Condition(kinds) => conditions(value).try_for_each(|one| condition(one, kinds)),
             Self::Template(template) => template.check(value),
             Self::Answer(known) => answer(value, known),
+            Self::List { .. } if serde_json::from_str::<Vec<Value>>(value).is_ok() => {
+                wrong("it is an array: write one text, with spaces between the values")
+            }
             Self::List { of } => value
                 .split_ascii_whitespace()
                 .try_for_each(|one| of.check(one)),
         }
+    }
+
+    /// Returns whether a value has a part that fits and that can stand for the whole: one of several alternatives.
+    pub fn has_sound_alternative(&self, value: &str) -> bool {
+        let is_sound = |one: &&str| !one.is_empty() && self.check(one).is_ok();
+        matches!(self, Self::Locator(locators) if locators.either)
+            && alternatives(value).iter().any(is_sound)
     }
 
     /// Returns the names of the headers that a value names.
@@ -302,13 +313,12 @@ fn locator(value: &str, kinds: &[Kind]) -> Result<(), Wrong> {
         return wrong("a locator is KIND:NAME, as in header:X-Id or json:/id");
     };
     let Some(known) = kinds.iter().find(|known| known.name() == kind) else {
-        let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
-        let what = "it holds a kind of locator that there is not here";
-        return unknown(what, kind, "kinds", names);
+        return unknown_kind(kind, kinds);
     };
     if name.is_empty() {
         return wrong("a locator has a name after its colon, as in header:X-Id or json:/id");
     }
+    one_name(name, kinds)?;
     match known {
         Kind::Header => header_name(name),
         Kind::Json | Kind::Claim => pointer(name),
@@ -319,6 +329,35 @@ fn locator(value: &str, kinds: &[Kind]) -> Result<(), Wrong> {
             _ => wrong("element: has a place after it, counted from 1"),
         },
     }
+}
+
+/// Checks that a locator's name holds no slip that a plugin would take for a part of it, and find nothing by.
+fn one_name(name: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+    let parts = name.split(['+', '|']).skip(1);
+    for (word, _) in parts.filter_map(|part| part.trim_start().split_once(':')) {
+        let near = Kind::ALL.map(|kind| {
+            let distance = strsim::damerau_levenshtein(&word.to_lowercase(), kind.name());
+            (distance <= kind.name().len() / 3).then_some(kind.name())
+        });
+        if near.contains(&Some(word)) {
+            return wrong(
+                "it holds a second locator that is not taken as one: there is a blank before it, or this option takes no such + or |",
+            );
+        }
+        if near.iter().any(Option::is_some) {
+            return unknown_kind(word, kinds);
+        }
+    }
+    match name.trim() == name {
+        true => Ok(()),
+        false => wrong("a locator's name begins or ends with a blank"),
+    }
+}
+
+fn unknown_kind(given: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+    let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
+    let what = "it holds a kind of locator that there is not here";
+    unknown(what, given, "kinds", names)
 }
 
 fn condition(text: &str, kinds: &[Kind]) -> Result<(), Wrong> {

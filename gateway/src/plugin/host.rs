@@ -24,7 +24,7 @@ use super::{Fault, Setup};
 
 use super::manifest::SignedBody;
 use crate::crypto::jwt::JwtError;
-use crate::crypto::{Mac, Sha256};
+use crate::crypto::{Mac, PublicAlgorithm, Sha256};
 use crate::delivery::{Delivery, Secret, Verified};
 use crate::encoding::Encoding;
 
@@ -200,8 +200,9 @@ pub enum Asked {
         /// Its first active value; `None` where there is no value.
         fitting: Option<Vec<u8>>,
     },
-    /// A signature that only the provider's private key makes, under this public key's name.
-    PublicKey(String),
+    /// A signature that only the provider's private key makes, under this public key's name; and the kinds of keys that
+    /// could fit, where they are known.
+    PublicKey(String, Vec<PublicAlgorithm>),
     /// A token whose claims are signed, under this secret's or public key's name.
     Jwt(String),
 }

@@ -215,6 +215,9 @@ pub struct OptionSpec {
     /// Whether the source is of no use without it.
     #[serde(default)]
     pub required: bool,
+    /// Whether no delivery passes with a value that does not fit its grammar, although the option may be left out.
+    #[serde(default)]
+    pub essential: bool,
     /// What holds where it is not given.
     pub default: Option<String>,
     /// The secret the names of whose values, in the form `named`, hold where it is not given, with spaces between.

@@ -55,7 +55,7 @@ impl<'a> Tried<'a> {
                 text,
                 encoding: *encoding,
             }),
-            Asked::Token { .. } | Asked::PublicKey(_) | Asked::Jwt(_) => None,
+            Asked::Token { .. } | Asked::PublicKey(..) | Asked::Jwt(_) => None,
         }
     }
 

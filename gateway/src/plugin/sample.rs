@@ -12,7 +12,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::manifest::Sample;
-use super::{Asked, Fault, Manifest, Plugin, Setup, TriedOut, WasmPlugin, misconfigured};
+use super::{Asked, Fault, Manifest, Plugin, Setup, TriedOut, WasmPlugin, grammar, misconfigured};
+use crate::crypto::{Keyring, PublicAlgorithm};
 use crate::delivery::{Delivery, Secret, Verdict, withheld};
 use crate::encoding::Encoding;
 
@@ -60,11 +61,11 @@ pub enum SampleError {
         /// Its value.
         value: String,
     },
-    /// Only the provider can sign it.
+    /// Only the provider can sign it, for a key of that name and of one of these kinds, where they are known.
     #[error(
         "the plugin verifies with the public key `{0}`: only the provider has the private key that signs"
     )]
-    PublicKey(String),
+    PublicKey(String, Vec<PublicAlgorithm>),
     /// It is not a signature that is asked for.
     #[error(
         "the plugin verifies a JSON Web Token under `{0}`, whose claims only the provider knows"
@@ -149,6 +150,10 @@ pub(super) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> TriedOut {
     }
     let manifest = plugin.manifest();
     draft.headers = named_headers(manifest, setup);
+    let names_algorithm = setup
+        .options
+        .keys()
+        .any(|name| name.starts_with("algorithm"));
     match sign(plugin, setup, &draft) {
         Ok(_) => TriedOut::Fits,
         Err(SampleError::Refused { what, reason }) => match misconfigured(&reason) {
@@ -160,7 +165,31 @@ pub(super) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> TriedOut {
             None => TriedOut::Refused(reason),
         },
         Err(SampleError::Fault(fault)) if !fault.is_temporary() => TriedOut::Failed(fault),
+        // Where options name no algorithm, another delivery may be verified with another key.
+        Err(obstacle) if manifest.says_how() && names_algorithm => {
+            lacks_key(&obstacle, &setup.keys).map_or(TriedOut::Unknown, TriedOut::Misconfigured)
+        }
         Err(_) => TriedOut::Unknown,
+    }
+}
+
+/// Says what the source lacks to verify what its plugin asked for, if it lacks anything.
+fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
+    let missing = |name: &str| format!("they verify with `secrets.{name}`, which is missing");
+    match obstacle {
+        SampleError::Token(name) => keyring.get(name)?.is_empty().then(|| missing(name)),
+        SampleError::PublicKey(name, kinds) => {
+            let keys = keyring.public(name)?;
+            let Some(first) = keys.first() else {
+                return Some(missing(name));
+            };
+            let (has, needs) = (first.algorithm(), kinds.first()?);
+            let fits = keys.iter().any(|key| kinds.contains(&key.algorithm()));
+            (!fits).then(|| {
+                format!("they verify with a key of {needs}, but `secrets.{name}` is one of {has}")
+            })
+        }
+        _ => None,
     }
 }
 
@@ -199,6 +228,13 @@ fn named_headers(manifest: &Manifest, setup: &Setup) -> Vec<(String, String)> {
             }
         }
     }
+    // A JSON Web Token's sample has it in one header, whatever the options say.
+    let jwt = given("algorithms").and(given("token"));
+    if let Some(header) =
+        jwt.and_then(|place| grammar::alternatives(place)[0].strip_prefix("header:"))
+    {
+        named.push((header.to_owned(), "{option:prefix}{signature}".to_owned()));
+    }
     named
 }
 
@@ -236,7 +272,7 @@ fn signature(asked: Vec<Asked>) -> Result<Option<Fitting>, SampleError> {
             Asked::Mac { secret, .. } | Asked::Token { secret, .. } => {
                 SampleError::NoSecret(secret)
             }
-            Asked::PublicKey(name) => SampleError::PublicKey(name),
+            Asked::PublicKey(name, kinds) => SampleError::PublicKey(name, kinds),
             Asked::Jwt(name) => SampleError::Token(name),
         };
         obstacle = obstacle.or(Some(met));

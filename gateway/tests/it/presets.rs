@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
-use hookgate::crypto::Key;
+use hookgate::crypto::{Key, KeyForm, PublicKey};
 use hookgate::delivery::{Delivery, Verdict};
 use hookgate::kit::vectors::{self, Expect, Presets, Vector};
 use hookgate::plugin::grammar::Grammar;
@@ -133,9 +133,9 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
         let request = match signed(plugin, &setup) {
             Ok(request) => request,
             // Its certificates are the provider's; those of the tests' own are in the plugin's vectors and `jose`.
-            Err(SampleError::PublicKey(key)) if key == "x5c" => continue,
+            Err(SampleError::PublicKey(key, _)) if key == "x5c" => continue,
             // Only the provider can sign it: published or self-made signatures show it, see below.
-            Err(SampleError::PublicKey(_) | SampleError::Token(_) | SampleError::NoSecret(_)) => {
+            Err(SampleError::PublicKey(..) | SampleError::Token(_) | SampleError::NoSecret(_)) => {
                 unsigned.insert(name);
                 continue;
             }
@@ -524,6 +524,17 @@ fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
     }
 }
 
+/// Returns public keys of Ed25519, ECDSA P-256 and RSA.
+fn public_keys() -> Vec<PublicKey> {
+    let all = include_str!("../../src/crypto/signatures.json");
+    let all: Vec<serde_json::Value> = serde_json::from_str(all).unwrap();
+    let texts = all
+        .iter()
+        .map(|one| one["key"].as_str().unwrap().as_bytes());
+    let keys = texts.map(|text| PublicKey::decode(KeyForm::Base64, text, None).unwrap());
+    keys.collect()
+}
+
 /// A source that says nothing but its secrets is never told to be wrong for that.
 #[test]
 fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
@@ -532,6 +543,12 @@ fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
         let plugin = shipped(name);
         let mut setup = Arc::into_inner(setup(plugin)).unwrap();
         setup.label = "/acme/orders".into();
+        let secrets = plugin.manifest().secrets.iter();
+        for spec in secrets.filter(|spec| spec.kind == SecretKind::PublicKey) {
+            for key in public_keys() {
+                setup.keys.add_public(&spec.name, key);
+            }
+        }
         let needed = |o: &&OptionSpec| o.required && !setup.options.contains_key(&o.name);
         if plugin
             .manifest()

@@ -259,7 +259,7 @@ fn an_authentic_event_is_not_refused_because_of_its_labels() {
                 body: Some(body.to_owned().into()),
             };
             match sample::sign(&plugin, &setup, &draft) {
-                Ok(_) | Err(SampleError::PublicKey(_) | SampleError::NoSecret(_)) => {}
+                Ok(_) | Err(SampleError::PublicKey(..) | SampleError::NoSecret(_)) => {}
                 Err(error) => panic!("{name}, {body}: {error}"),
             }
         }

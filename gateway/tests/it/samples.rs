@@ -166,7 +166,7 @@ fn what_only_the_provider_can_sign_is_an_error_that_says_so() {
     let signature = ("webhook-signature".into(), "v1a,{signature:base64}".into());
     draft.headers = vec![signature];
     let error = sample::sign(&plugin, &setup, &draft).unwrap_err();
-    assert!(matches!(error, SampleError::PublicKey(_)), "{error}");
+    assert!(matches!(error, SampleError::PublicKey(..)), "{error}");
 }
 
 #[test]

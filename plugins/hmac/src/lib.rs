@@ -19,11 +19,16 @@ impl Provider for Hmac {
     fn handle() -> Result<Verdict, Rejection> {
         let options = Signed::read()?;
         let algorithm = algorithm()?;
-        if options.holds_secret() != is_plain(algorithm) {
-            return Err(wrong(
-                "signed",
-                "holds {secret} where algorithm is sha1, sha256 or sha512, and only there",
-            ));
+        match (is_plain(algorithm), options.holds_secret()) {
+            (true, false) => {
+                let problem = "is a plain digest, and signed holds no {secret}; the name of an HMAC begins with hmac-";
+                return Err(wrong("algorithm", problem));
+            }
+            (false, true) => {
+                let problem = "holds {secret}, which needs the algorithm sha1, sha256 or sha512";
+                return Err(wrong("signed", problem));
+            }
+            _ => {}
         }
         let mac = Mac {
             algorithm,

@@ -66,9 +66,10 @@ impl Options {
             extensions: words(&text("x5c_extensions").unwrap_or_default()),
         });
         let timestamp = Timestamp::read()?;
-        if !matches!(timestamp.locator, None | Some(Locator::Claim(_))) {
+        if !timestamp.locator.as_ref().is_none_or(is_claim) {
             return Err(wrong("timestamp", "is not claim:, which alone is signed"));
         }
+        check_dependent_options()?;
         Ok(Self {
             key: match &chain {
                 Some(_) => no_key(&algorithms)?,
@@ -125,6 +126,33 @@ impl Options {
         // What stands around the token, nobody signed.
         Message::new().literal(payload.clone()).content();
         Ok(String::from_utf8(payload).ok().map(Json::Text))
+    }
+}
+
+fn is_claim(locator: &Locator) -> bool {
+    match locator {
+        Locator::First(all) => all.iter().all(is_claim),
+        one => matches!(one, Locator::Claim(_)),
+    }
+}
+
+/// Checks what counts only beside another option, before a good token would be needed to show it.
+fn check_dependent_options() -> Result<(), Rejection> {
+    let is_pointer = |places: String| places.trim_ascii_start().starts_with('/');
+    if text("audience").is_some() && !text("audience_at").is_none_or(is_pointer) {
+        return Err(wrong("audience_at", "is no JSON pointer, such as /aud"));
+    }
+    if text("body_sha256").is_some() {
+        is_digest_in_base64()?;
+    }
+    Ok(())
+}
+
+fn is_digest_in_base64() -> Result<bool, Rejection> {
+    match text("body_sha256_encoding").as_deref() {
+        None | Some("hex") => Ok(false),
+        Some("base64") => Ok(true),
+        Some(_) => Err(wrong("body_sha256_encoding", "is neither hex nor base64")),
     }
 }
 
@@ -320,10 +348,10 @@ fn check_body(claims: &Json) -> Result<(), Rejection> {
         .text(&pointer)?
         .ok_or_else(|| Rejection::bad_signature([&pointer, ": absent"].concat()))?;
     let digest = verification::digest(DigestAlgorithm::Sha256, &[Segment::Body]);
-    let fits = match text("body_sha256_encoding").as_deref() {
-        None | Some("hex") => claim.eq_ignore_ascii_case(&encode::hex(&digest)),
-        Some("base64") => encode::from_base64(claim.as_bytes()) == Some(digest),
-        Some(_) => return Err(wrong("body_sha256_encoding", "is neither hex nor base64")),
+    let fits = if is_digest_in_base64()? {
+        encode::from_base64(claim.as_bytes()) == Some(digest)
+    } else {
+        claim.eq_ignore_ascii_case(&encode::hex(&digest))
     };
     if fits {
         Ok(())

@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
+use data_encoding::BASE64URL_NOPAD;
 use hookgate::http::client;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign;
+use hookgate_tests::site::Site;
+use ring::hmac;
 use serde_json::Value;
 
 use crate::world;
@@ -63,7 +66,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
         ),
         (
             "options.max_age = \"5m\"",
-            "it must be a whole number",
+            "it is not a number of seconds",
             true,
         ),
         // Each is well formed, and they do not fit one another: only the plugin knows.
@@ -112,6 +115,145 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
     }
     let order = world::order("acme/good", SECRET, "o-1", "c-1", "");
     assert_eq!(connection.deliver(&order).await.unwrap().status, 202);
+}
+
+/// The public key of RFC 8032's first test.
+const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
+
+/// Returns a site with a source `s-N` for each plugin and its options, which have `; ` between them.
+fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
+    let mut site = Site::new(&world::head()).expect("a site");
+    for (number, (plugin, options)) in sources.enumerate() {
+        let (secret, own) = match plugin {
+            "signature" => (("public_key", ED25519), "options.header = 'X-Sig'"),
+            "hmac" => (("secret", SECRET), "options.header = 'X-Sig'"),
+            _ => (("secret", SECRET), ""),
+        };
+        let options = options.replace("; ", "\noptions.");
+        let lines = format!("repeat = 'duplicate'\n{own}\noptions.{options}");
+        let (name, secrets) = (format!("s-{number}"), [(secret.0, secret.1.as_bytes())]);
+        site = site
+            .source(&name, plugin, &secrets, &lines)
+            .expect("a source");
+    }
+    site
+}
+
+/// Returns the errors and warnings that `check` printed of the source `s-N`, each with its hint.
+fn problems(said: &str, number: usize) -> Vec<&str> {
+    let all = said.split("hookgate.toml:");
+    let own = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
+    own.filter(|part| !part.contains(" note: ")).collect()
+}
+
+/// A plugin, options with which nothing can pass, the key at fault, and what is said of it.
+#[rustfmt::skip]
+const HOPELESS: [(&str, &str, &str, &str); 23] = [
+    ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
+    ("hmac", "algorithm = 'HMAC-SHA256 '", "options.algorithm", "did you mean `hmac-sha256`?"),
+    ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "is none of hmac-sha1"),
+    ("hmac", "algorithm = 'sha256'", "options.algorithm", "begins with hmac-"),
+    ("hmac", "id = 'Header:X-Id'", "options.id", "did you mean `header`?"),
+    ("hmac", "signed = '{url}{body}'", "public_url", "it is required"),
+    ("hmac", "signed = '{header:X Id}.{body}'", "options.signed", "no header's name"),
+    ("hmac", "signed = '{id}.{body}'; id = 'json:/id '", "options.id", "ends with a blank"),
+    ("hmac", "timestamp = 'json:/t|jsn:/u'", "options.timestamp", "did you mean `json`?"),
+    ("hmac", "signed = '{timestamp}.{body}'; timestamp = 'claim:/iat'", "options.timestamp", "kinds: header"),
+    ("paddle", "id = 'json:/event_id+jsn:/state'", "options.id", "did you mean `json`?"),
+    ("paddle", "timestamp = 'signature:ts '", "options.timestamp", "ends with a blank"),
+    ("signature", "algorithm = 'rsa-sha256'", "options", "a key of RSA, but `secrets.public_key` is one of Ed25519"),
+    ("token", "token = 'header:X-T'; encoding = 'Base64'", "options.encoding", "did you mean `base64`?"),
+    ("jwt", "algorithms = ' '", "options.algorithms", "it is empty"),
+    ("jwt", "algorithms = ['HS256']", "options.algorithms", "write one text"),
+    ("jwt", "algorithms = 'RS256'; token = 'header:X-T'", "options", "`secrets.public_key`, which is missing"),
+    ("jwt", "algorithms = 'RS256'; jwks = 'https://keys.test/a'", "options.jwks", "`key_hosts`"),
+    ("jwt", "algorithms = 'HS256'; issuer = ['a', 'b']", "options.issuer", "write one text"),
+    ("jwt", "algorithms = 'HS256'; claims = 'sub=acme'", "options.claims", "begins with /"),
+    ("jwt", "algorithms = 'HS256'; body_sha256 = 'sha256'", "options.body_sha256", "begins with /"),
+    ("jwt", "algorithms = 'HS256'; audience = 'me'; audience_at = 'aud'", "options.audience_at", "no JSON pointer"),
+    ("jwt", "algorithms = 'HS256'; body_sha256 = '/s'; body_sha256_encoding = 'Hex'", "options.body_sha256_encoding", "did you mean `hex`?"),
+];
+
+#[tokio::test]
+async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
+    let site = site(HOPELESS.iter().map(|case| (case.0, case.1)));
+    let (_, said) = site.check().await.unwrap();
+    let gateway = site.start().await.unwrap();
+    let (_, ready) = client::get(gateway.admin, "/readyz").await.unwrap();
+    let ready: Value = serde_json::from_slice(&ready).unwrap();
+    let unavailable = ready["unavailable_sources"].as_array().unwrap();
+    assert_eq!(unavailable.len(), HOPELESS.len(), "{said}");
+    assert!(
+        ready.to_string().contains("(did you mean `hmac-sha256`?)"),
+        "{ready}"
+    );
+    let mut connection = Connection::to(gateway.ingress);
+    for (number, (_, options, key, says)) in HOPELESS.iter().enumerate() {
+        let mut told = problems(&said, number);
+        told.retain(|problem| problem.contains(&format!("s-{number}.{key}: ")));
+        let is_told = matches!(told[..], [one] if one.contains(" error: ") && one.contains(says));
+        assert!(is_told, "{options}: {:?}", problems(&said, number));
+        let delivery = Signed::post(&format!("acme/s-{number}"), &[], "{}");
+        let answer = connection.deliver(&delivery).await.unwrap();
+        assert_eq!(answer.status, 503, "{options}");
+    }
+}
+
+#[tokio::test]
+async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
+    // Options of `hmac`, and whether they are warned of.
+    let cases = [
+        (
+            "challenge = ''; answer = '{challenge}'; challenge_if = 'json:/state=s'",
+            false,
+        ),
+        ("id = 'json:/id + json:/state'", true),
+        ("type = 'json:/id+json:/state'", true),
+        ("timestamp = 'json:/t|json:/u '", true),
+        ("probe = 'get'", true),
+    ];
+    let site = site(cases.iter().map(|case| ("hmac", case.0)));
+    let (is_good, said) = site.check().await.unwrap();
+    assert!(is_good, "{said}");
+    let gateway = site.start().await.unwrap();
+    let mut connection = Connection::to(gateway.ingress);
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let body = format!(r#"{{"id":"1","state":"s","t":{now}}}"#);
+    let signature = sign::hmac_sha256_hex(SECRET, &[body.as_bytes()]);
+    for (number, (options, is_warned)) in cases.into_iter().enumerate() {
+        let mut told = problems(&said, number);
+        told.retain(|problem| problem.contains(".options."));
+        assert_eq!(told.len(), usize::from(is_warned), "{options}: {said}");
+        let headers = [("X-Sig", signature.as_str())];
+        let delivery = Signed::post(&format!("acme/s-{number}"), &headers, body.clone());
+        let answer = connection.deliver(&delivery).await.unwrap();
+        assert_eq!(answer.status, 202, "{options}");
+    }
+}
+
+#[tokio::test]
+async fn tokens_and_their_times_may_be_in_one_of_several_places() {
+    let jwt = "algorithms = 'HS256'; token = 'header:X-A|header:X-B'; timestamp = 'claim:/iat|claim:/nbf'";
+    let site = site([("token", "token = 'header:X-A|header:X-B'"), ("jwt", jwt)].into_iter());
+    let (is_good, said) = site.check().await.unwrap();
+    assert!(is_good, "{said}");
+    let gateway = site.start().await.unwrap();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let claims = format!(r#"{{"nbf":{now},"exp":{}}}"#, now + 300);
+    let signed =
+        [r#"{"alg":"HS256"}"#, &claims].map(|part| BASE64URL_NOPAD.encode(part.as_bytes()));
+    let signed = signed.join(".");
+    let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
+    let mac = BASE64URL_NOPAD.encode(hmac::sign(&key, signed.as_bytes()).as_ref());
+    let mut connection = Connection::to(gateway.ingress);
+    for (source, token) in [
+        ("acme/s-0", SECRET),
+        ("acme/s-1", &format!("{signed}.{mac}")),
+    ] {
+        let delivery = Signed::post(source, &[("X-B", token)], "{}");
+        let answer = connection.deliver(&delivery).await.unwrap();
+        assert_eq!(answer.status, 202, "{source}");
+    }
 }
 
 #[tokio::test]

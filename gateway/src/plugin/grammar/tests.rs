@@ -90,7 +90,7 @@ fn locators_are_held_to_their_kinds() {
         ("header:X Y", "no header's"),
         ("json:a", "begins with /"),
         ("element:0", "from 1"),
-        ("header:X+json:/a", "no header's"),
+        ("header:X+json:/a", "a second locator"),
         ("bodi", "KIND:NAME"),
     ];
     takes(one, &good, &bad[..6]);
@@ -151,9 +151,26 @@ fn a_bar_stands_between_places_or_within_a_name() {
         &[("json:/a+json:|header:X", "name after")],
     );
     let one = r#"{"locator":{"kinds":["header","json"]}}"#;
-    takes(one, &[], &[("header:X|json:/a", "no header's")]);
+    takes(one, &[], &[("header:X|json:/a", "a second locator")]);
     let all: Vec<_> = places("json:/a+json:/b|header:X|element:1").collect();
     assert_eq!(all, ["json:/a", "json:/b", "header:X", "element:1"]);
+}
+
+#[test]
+fn a_slip_after_the_first_locator_is_no_part_of_its_name() {
+    let both = r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
+    let good = ["json:/a+xmlns:b", "json:/a b", "json:/a|urn:b"];
+    let bad = [
+        ("json:/a+jsn:/b", "header json"),
+        ("header:X|headr:Y", "header json"),
+        ("json:/a|Header:Y", "header json"),
+        ("json:/a + json:/b", "a blank before it"),
+        ("json:/a |json:/b", "ends with a blank"),
+        ("json:/a ", "ends with a blank"),
+    ];
+    takes(both, &good, &bad);
+    assert!(grammar(both).has_sound_alternative("header:X Y|json:/a"));
+    assert!(!grammar(both).has_sound_alternative("json:/a|jsn:/b"));
 }
 
 #[test]
@@ -181,6 +198,7 @@ fn placeholders_are_known() {
 fn lists_hold_values_of_one_form() {
     let methods = r#"{"list":{"of":{"enum":["GET","HEAD"]}}}"#;
     takes(methods, &["HEAD", "GET  HEAD"], &[("HEAD PUT", "GET HEAD")]);
+    takes(methods, &[], &[(r#"["GET"]"#, "write one text")]);
     assert_eq!(
         grammar(methods).to_string(),
         "with spaces between: GET | HEAD"

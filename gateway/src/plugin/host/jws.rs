@@ -57,11 +57,10 @@ fn verify(
     let length: usize = parts.iter().map(Part::length).sum();
     charge(context, 4 * length)?;
     // Also where the token is none: a sample's is none before it is signed.
+    let asked = |name: &str| Asked::PublicKey(name.to_owned(), Vec::new());
     match &key {
-        wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| Asked::PublicKey("x5c".into())),
-        wit_jws::JwsKey::Known(wit::Key::Named(name)) => {
-            context.data_mut().note(|| Asked::PublicKey(name.clone()));
-        }
+        wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| asked("x5c")),
+        wit_jws::JwsKey::Known(wit::Key::Named(name)) => context.data_mut().note(|| asked(name)),
         wit_jws::JwsKey::Known(_) => {}
     }
     let Some(jws) = Jws::read(&token) else {

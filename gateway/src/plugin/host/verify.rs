@@ -354,7 +354,9 @@ fn verify_signature(
     let each = length + SIGNATURE;
     charge(context, length + keys.len() * each + signature.text.len())?;
     if let Public::Named(_, name) = &public {
-        context.data_mut().note(|| Asked::PublicKey(name.clone()));
+        context
+            .data_mut()
+            .note(|| Asked::PublicKey(name.clone(), vec![scheme.algorithm()]));
     }
     let message = whole(&parts);
     let signature = Encoding::from(signature.encoding).decode(&signature.text);
@@ -401,7 +403,10 @@ fn verify_jwt(
                 return Ok(None);
             };
             if let Public::Named(_, name) = &public {
-                context.data_mut().note(|| Asked::PublicKey(name.clone()));
+                let kinds = algorithms.iter().filter_map(|algorithm| algorithm.public());
+                context
+                    .data_mut()
+                    .note(|| Asked::PublicKey(name.clone(), kinds.collect()));
             }
             let keys = JwtKeys::Public(public.keys());
             let fitting = crypto::jwt::verify_jwt(&algorithms, keys, token, now);

@@ -157,7 +157,7 @@ impl Manifest {
     }
 
     /// Returns whether its options say what is verified, as those of generic plugins and their presets do.
-    fn says_how(&self) -> bool {
+    pub(in crate::plugin) fn says_how(&self) -> bool {
         let options = ["signed", "algorithms", "token"];
         let mut known = self.options.iter();
         known.any(|option| options.contains(&option.name.as_str()))

@@ -1,0 +1,151 @@
+//! What is wrong with a source's options: each by its grammar, and all together by trying the source out.
+//!
+//! A mistake is an error only where no delivery could pass with it. Any other is a warning: the source may work as it is.
+
+use std::collections::BTreeMap;
+
+use super::missing;
+use crate::config::problem::{KeyPath, Problem, Severity, nearest};
+use crate::config::settings::SourceSettings;
+use crate::plugin::grammar::Grammar;
+use crate::plugin::{Manifest, TriedOut};
+use crate::tenants::{NoEventId, Policy, Ready, Repeat};
+
+/// Tells of options that the plugin needs and the source lacks.
+pub(super) fn missing_ones(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> impl Iterator<Item = Problem> {
+    let absent = manifest.options.iter().filter(|option| {
+        option.required && option.default.is_none() && !source.options.contains_key(&option.name)
+    });
+    absent.map(|option| {
+        let path = path.then("options").then(&option.name);
+        let example = format!("options.{} = \"…\"", option.name);
+        missing(path, &manifest.name, &option.description, &example)
+    })
+}
+
+/// Tells of options that the plugin does not list.
+pub(super) fn unknown_ones(
+    source: &SourceSettings,
+    manifest: &Manifest,
+    path: &KeyPath,
+) -> impl Iterator<Item = Problem> {
+    let known = || manifest.options.iter().map(|option| option.name.as_str());
+    // A plugin that lists no options may read some all the same.
+    let lists_some = !manifest.options.is_empty();
+    let unknown = source
+        .options
+        .keys()
+        .filter(move |name| lists_some && !known().any(|k| k == *name));
+    unknown.map(move |name| {
+        let what = format!("the plugin `{}` has no option of that name", manifest.name);
+        let problem = Problem::warning(path.then("options").then(name), what);
+        problem.hint(nearest(name, "its options", known()))
+    })
+}
+
+/// Tells of values that do not fit their grammar.
+pub(super) fn bad_ones(
+    options: &BTreeMap<String, String>,
+    manifest: &Manifest,
+    policy: &Policy,
+    path: &KeyPath,
+) -> Vec<Problem> {
+    let needs_id = (policy.no_event_id == NoEventId::Reject && policy.repeat != Repeat::Deliver)
+        || options
+            .get("signed")
+            .is_some_and(|signed| signed.contains("{id}"));
+    let bad = manifest.options.iter().filter_map(|option| {
+        let value = options.get(&option.name)?;
+        let path = path.then("options").then(&option.name);
+        let is_list = matches!(option.grammar, Grammar::List { .. });
+        if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
+            let what = format!("it is empty, but the plugin `{}` needs it", manifest.name);
+            return Some(Problem::error(path, what).hint(option.description.as_str()));
+        }
+        let wrong = option.grammar.check(value).err()?;
+        let hint = match &wrong.near {
+            Some((given, called, known)) => {
+                nearest(given, called, known.iter().map(String::as_str))
+            }
+            None => option.description.clone(),
+        };
+        let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
+        let problem = match is_needed && !option.grammar.has_sound_alternative(value) {
+            true => Problem::error(path, wrong.to_string()),
+            false => Problem::warning(path, wrong.to_string()),
+        };
+        Some(problem.hint(hint))
+    });
+    bad.collect()
+}
+
+/// Tries the source out: options that do not fit one another would refuse its genuine deliveries for good.
+pub(super) fn try_out(source: &SourceSettings, ready: &Ready, path: &KeyPath) -> Option<Problem> {
+    if has_unapproved_key_set(source, ready) {
+        let what = "keys may not be fetched from this URL";
+        let hint =
+            "it has to be among both the source's `key_hosts` and those of the plugin or preset";
+        return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
+    }
+    match ready.plugin.try_out(&ready.setup) {
+        TriedOut::Fits | TriedOut::Unknown => None,
+        TriedOut::Misconfigured(what) => Some(misconfigured(&what, ready.plugin.manifest(), path)),
+        TriedOut::Refused(reason) => {
+            let what = format!(
+                "the plugin refuses its own sample, signed with this source's secrets: {reason}"
+            );
+            let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
+            Some(Problem::warning(path.clone(), what).hint(hint))
+        }
+        TriedOut::Failed(fault) => {
+            let what = format!("its sample would be answered 500: {fault}");
+            let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
+            Some(Problem::warning(path.clone(), what).hint(hint))
+        }
+    }
+}
+
+/// Returns whether the option `jwks` of a plugin for JSON Web Tokens names a key set that may not be fetched.
+fn has_unapproved_key_set(source: &SourceSettings, ready: &Ready) -> bool {
+    let is_approved = |url: &str| match &ready.setup.remote {
+        Some(remote) => remote.is_approved(url),
+        // A command that fetches no keys has none, whatever is approved.
+        None => !source.key_hosts.is_empty(),
+    };
+    let given = |name: &str| {
+        ready
+            .setup
+            .options
+            .get(name)
+            .filter(|text| !text.is_empty())
+    };
+    let url = given("algorithms").and(given("jwks"));
+    url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
+}
+
+/// Makes an error of a plugin's words, which mostly begin with the key at fault.
+fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
+    let (key, what) = words.split_once(' ').unwrap_or((words, "is of no use"));
+    let options = path.then("options");
+    if manifest.options.iter().any(|option| option.name == key) {
+        Problem::error(options.then(key), format!("it {what}"))
+    } else if key == "public_url" {
+        Problem::error(path.then(key), format!("it {what}"))
+    } else {
+        Problem::error(options, format!("{key} {what}"))
+    }
+}
+
+/// Returns an error with the hint of the warning about the same key, which it takes out of `known`: one mistake is told once.
+pub(super) fn merged(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
+    let is_same = |known: &Problem| known.severity == Severity::Warning && known.path == found.path;
+    if let (Severity::Error, Some(at)) = (found.severity, known.iter().position(is_same)) {
+        let warning = known.remove(at);
+        found.hint = found.hint.or(warning.hint);
+    }
+    found
+}
