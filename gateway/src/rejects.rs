@@ -28,6 +28,12 @@ const OF_ALL: usize = 2000;
 /// The bytes that are kept of a reason.
 const MAX_REASON: usize = 1024;
 
+/// The requests that are kept in a second, and at once, beside those that are explained: to redact and hash each of a flood
+/// would take time from other sources.
+const DETAILED: Quota = match (NonZeroU32::new(1000), NonZeroU32::new(5000)) {
+    (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
+    _ => unreachable!(),
+};
 /// The largest body whose sender waits for its digest, in bytes.
 const SMALL_BODY: usize = 16 << 10;
 /// The KiB of larger bodies that are hashed in a second, and at once.
@@ -50,7 +56,7 @@ pub struct Reject {
     /// Why it was refused.
     #[serde(flatten)]
     pub cause: Cause,
-    /// `None` of a copy that gave its request up to wait for another delivery of its event.
+    /// `None` in a flood, and of a copy that gave its request up to wait for another delivery of its event.
     pub request: Option<Request>,
 }
 
@@ -137,6 +143,7 @@ impl Reject {
 /// The refusals that are kept. They outlast a reload of the configuration, but not the process.
 pub struct Rejects {
     kept: Mutex<Kept>,
+    detailed: DefaultDirectRateLimiter,
     hashed: DefaultDirectRateLimiter,
 }
 
@@ -151,6 +158,7 @@ impl Default for Rejects {
     fn default() -> Self {
         Self {
             kept: Mutex::default(),
+            detailed: RateLimiter::direct(DETAILED),
             hashed: RateLimiter::direct(HASHED),
         }
     }
@@ -160,8 +168,11 @@ impl Rejects {
     /// Keeps the refusal of a delivery that was read whole.
     #[cold]
     pub fn keep_read(&self, source: &Source, delivery: &Delivery, outcome: &Outcome, cause: Cause) {
-        let request = Request::read(delivery, source);
         let arrival = (delivery.id, delivery.received_at);
+        if cause.explanation.is_none() && self.detailed.check().is_err() {
+            return self.keep(Reject::new(arrival, Some(source), outcome, cause, None));
+        }
+        let request = Request::read(delivery, source);
         let reject = Reject::new(arrival, Some(source), outcome, cause, Some(request));
         let reject = Arc::new(reject);
         self.hash(&reject, &delivery.body);

@@ -162,7 +162,10 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     }
     let request = &reject["request"];
     if request.is_null() {
-        let why = "not kept: it was a copy that waited for another delivery of its event";
+        let why = match reject["explanation"].is_null() {
+            true => "not kept: it came in a flood",
+            false => "not kept: it was a copy that waited for another delivery of its event",
+        };
         return line("request", why);
     }
     let (method, path) = (text(&request["method"]), text(&request["path"]));

@@ -345,6 +345,24 @@ async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
 }
 
 #[tokio::test]
+async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
+    let rig = memory();
+    let rejection = Rejection::new(RejectKind::BadSignature, "no");
+    rig.says(Ok(Verdict::Reject(rejection)));
+    let is_bare = |reject: &Arc<Reject>| reject.request.is_none();
+    let mut sent = 0;
+    while !rig.gateway.rejects.newest().iter().any(is_bare) {
+        for _ in 0..100 {
+            rig.deliver("{}").await;
+        }
+        sent += 100;
+        assert!(sent < 100_000, "each request is kept");
+    }
+    assert!(sent > 5000, "{sent}");
+    assert!(!rig.gateway.rejects.newest().iter().all(is_bare));
+}
+
+#[tokio::test]
 async fn a_flood_of_handshakes_is_told_to_come_later_and_leaves_events_alone() {
     let rig = memory();
     let answer = Response {
