@@ -1,9 +1,8 @@
-//! The plugin author's kit: scaffold, build, presets from a captured request, and published signatures run through the
-//! real host.
+//! The plugin author's kit: scaffold, presets from a captured request, and published signatures run through the real host.
+//! What builds a plugin is the crate `hookgate-build`.
 //!
 //! Stands apart from what serves: no delivery comes here, and nothing that serves knows it.
 
-pub mod build;
 pub mod discover;
 pub mod scaffold;
 pub mod vectors;

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use data_encoding::HEXLOWER;
+use hookgate_build::BuildError;
 
 use super::help;
 use crate::crypto;
-use crate::kit::build::{self, BuildError};
 use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
 
 use crate::kit::scaffold::{self, ScaffoldError};
@@ -235,7 +235,7 @@ pub fn run(
             ..
         } => preset::make(&preset::Asked::new(name, request, secret, to, upon), out),
         PluginCommand::Build { directory, out: to } => {
-            let to = to.unwrap_or_else(|| build::default_output(Path::new(".")));
+            let to = to.unwrap_or_else(|| hookgate_build::default_output(Path::new(".")));
             build_plugins(&directory, &to, out, err)
         }
         PluginCommand::Inspect { file, upon, limits } => {
@@ -349,7 +349,7 @@ fn build_plugins(
     err: &mut dyn Write,
 ) -> Result<Finding, PluginCommandError> {
     // Progress that cannot be shown is no reason not to build.
-    let built = build::build(directory, to, |line| {
+    let built = hookgate_build::build(directory, to, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
     for plugin in built {
