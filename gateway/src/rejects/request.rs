@@ -119,7 +119,7 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&Ready>) -> Strin
     let is_withheld = match ready {
         Some(ready) if ready.signature_headers.contains(name) => true,
         _ if is_plain => false,
-        Some(ready) => is_credential(name, value) || ready.setup.keys.has_secret(value),
+        Some(ready) => is_credential(name, value) || holds_secret(value, ready),
         None => true,
     };
     if is_withheld {
@@ -131,6 +131,15 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&Ready>) -> Strin
         true => Url::of(&text).shown(),
         false => cut(&text, MAX_VALUE),
     }
+}
+
+/// Returns whether a value is one of the source's secrets, or has one after a word, as in `Token SECRET` or `key=SECRET`.
+fn holds_secret(value: &[u8], ready: &Ready) -> bool {
+    let after_word = value.splitn(2, |byte| b" =:".contains(byte)).nth(1);
+    let mut both = [value]
+        .into_iter()
+        .chain(after_word.map(<[u8]>::trim_ascii));
+    both.any(|text| ready.setup.keys.has_secret(text))
 }
 
 /// Returns whether a header's name or the form of its value is that of a credential.

@@ -196,7 +196,9 @@ async fn no_credential_is_kept_wherever_it_stands() {
     let token = "[tenants.acme.sources.token]\nplugin = \"token\"\nsecrets.secret = [\"env:SECRET\"]\n\
                  options.token = \"header:X-Code\"\n";
     let rig = rig(token).await;
+    let after_word = format!("Token  {SECRET}");
     let headers = [
+        ("X-Worded", after_word.as_str()),
         ("Authorization", "hush"),
         ("Cookie", "a=hush"),
         ("Verif-Hash", "hush"),
@@ -229,7 +231,7 @@ async fn no_credential_is_kept_wherever_it_stands() {
         }
     }
     let all = rig.json(&["list"]).await.to_string();
-    assert!(!all.contains("hush"), "{all}");
+    assert!(!all.contains("hush") && !all.contains(SECRET), "{all}");
 }
 
 #[tokio::test]
