@@ -1,4 +1,5 @@
-//! Tells the operator of a delivery that is refused through no fault of its sender's, who is mostly told to come again.
+//! Keeps each refused delivery for `rejects`, and logs those that are refused through no fault of their sender's, who is
+//! mostly told to come again.
 
 use uuid::Uuid;
 
