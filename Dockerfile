@@ -1,6 +1,6 @@
 # syntax=docker/dockerfile:1
 #
-# Two images. The gateway with its plugins and their presets, or the worker alone; and nothing else: no shell, no package
+# Two images. The gateway, whose providers are built in, or the worker; and nothing else: no shell, no package
 # manager, nothing that is writable. They run as nobody in particular with a read-only root; the configuration comes in
 # HOOKGATE_CONFIG or WORKER_CONFIG, and the worker keeps what it parks in a volume at /parking.
 #
@@ -22,12 +22,9 @@ COPY . .
 ARG TARGETARCH
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
-    --mount=type=cache,target=/src/plugins/target,id=hookgate-plugins-${TARGETARCH} \
     cargo build --locked --release --package hookgate --package hookgate-consumer --bins \
-    && target/release/hookgate plugin build plugins --out /plugins \
-    && cp plugins/*/presets/*.json /plugins/ \
-    && infra/image/root.sh target/release/hookgate /plugins /image \
-    && infra/image/root.sh target/release/hookgate-worker - /worker \
+    && infra/image/root.sh target/release/hookgate /image \
+    && infra/image/root.sh target/release/hookgate-worker /worker \
     && mkdir /parking
 
 FROM scratch AS worker

@@ -18,26 +18,20 @@ setup: ## Install what the build needs beyond cargo (says what it does; harmless
 backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, DuckDB, and a stand-in for AWS
 	@tests/setup.sh
 
-build: setup ## Build gateway, worker and demo (one development build serves demo and tests)
-	@# The gateway's last crates leave a core idle: what every plugin stands on is built meanwhile.
-	@cargo build $(CARGO_FLAGS) --quiet --release --target wasm32-unknown-unknown --manifest-path plugins/Cargo.toml -p wit-bindgen & \
-		tests/timed.sh "gateway and worker" "5 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins \
-		&& wait $$! || { kill $$! 2>/dev/null; exit 1; }
+build: setup ## Build the gateway with its providers, worker and demo (one development build serves demo and tests)
+	@tests/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
 
-plugins: build ## Build the plugins into target/plugins, and put their presets beside them
-	@tests/timed.sh "the plugins" "a minute" $(HOOKGATE) plugin build plugins --out $(TARGET)/plugins
-	@rm -f $(TARGET)/plugins/*.json && cp plugins/*/presets/*.json $(TARGET)/plugins/
+plugins: build ## Write the shipped plugins and presets as files into target/plugins
+	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
+	@$(HOOKGATE) plugin export --out $(TARGET)/plugins
 
 languages: plugins ## Build, test and measure the plugins in JavaScript and Python
 	@plugins/languages/build.sh
 
 demo: build ## Bring real webhooks through gateway and worker to their effect, over two kills and a poison event
-	@tests/timed.sh "the demo's plugins" "10 seconds" \
-		sh -c 'for name in $(DEMO); do $(HOOKGATE) plugin build "plugins/$$name" --out $(TARGET)/plugins || exit; done'
 	$(TARGET)/debug/demo $(DEMO)
 
 story: backends build ## Run six ways to get a webhook wrong, naive and right, beside reference figures; UPDATE=1 writes docs/story.md
-	@$(HOOKGATE) plugin build plugins/hmac --out $(TARGET)/plugins
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/story.md)
 
 shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
@@ -102,7 +96,7 @@ infra-docs: ## Write the tables of variables and outputs in infra/ anew
 	@infra/tests/setup.sh
 	@$(TARGET)/infra/bin/python infra/tests/docs.py --write
 
-infra-image: plugins ## Put the image's root filesystem together and run it: without rights, read-only (needs no Docker)
+infra-image: build ## Put the image's root filesystem together and run it: without rights, read-only (needs no Docker)
 	@infra/tests/setup.sh
 	@infra/image/test.sh
 

@@ -87,7 +87,7 @@ pub enum Command {
     /// Send a running gateway the sample of a source's plugin, signed with the source's secret
     #[command(after_help = help::SEND)]
     Send(send::SendCommand),
-    /// List the providers that the plugins and presets at hand are for
+    /// List the providers: the shipped ones, and those of the plugin directory
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
     /// Build, inspect and test plugins

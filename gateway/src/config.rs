@@ -181,9 +181,10 @@ impl Default for Admin {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Plugins {
-    /// Where the plugins are, as `*.wasm`. Default `"plugins"`. Like every path here, it starts at this file's
-    /// directory unless it is absolute.
-    pub directory: PathBuf,
+    /// Where your own plugins (`*.wasm`) and presets (`*.json`) are. Each goes before the shipped provider of its name.
+    /// Default: `"plugins"`, if that is there. Like every path here, it starts at this file's directory unless it is
+    /// absolute.
+    pub directory: Option<PathBuf>,
     /// Where compiled plugins are kept for the next start. Default: nowhere. Whoever can write there can run
     /// code in the gateway.
     pub cache: Option<PathBuf>,
@@ -206,7 +207,7 @@ pub(crate) struct Plugins {
     /// `hookgate plugin bench --runtimes` shows, and compiling one takes seconds: set `cache`.
     pub runtimes: bool,
     /// The SHA-256 that a plugin's file, or a preset's, must have, by the plugin's name, in hexadecimal as
-    /// `sha256sum` and `hookgate plugin inspect` print it. Another file of that name is refused.
+    /// `sha256sum` and `hookgate plugin inspect` print it. Another file of that name is refused, and so is a shipped provider.
     pub pinned: BTreeMap<String, String>,
     /// How often the directory, this file and the files of secrets are looked at for changes, which then take
     /// effect: all of them or, where there is any mistake, none. Default `"2s"`; `"0s"` never looks. SIGHUP has
@@ -218,7 +219,7 @@ impl Default for Plugins {
     fn default() -> Self {
         let limits = crate::plugin::Limits::default();
         Self {
-            directory: "plugins".into(),
+            directory: None,
             cache: None,
             fuel: limits.fuel,
             memory: Size(limits.memory),

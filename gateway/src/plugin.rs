@@ -4,6 +4,7 @@
 //! Its "no" is a verdict; a [`Fault`] is the plugin's or the host's own failure. Only the modules below name
 //! wasmtime; the pipeline knows this file alone.
 
+pub mod file;
 pub mod grammar;
 #[cfg(test)]
 pub(crate) mod guests;
@@ -17,6 +18,7 @@ mod preset;
 pub mod registry;
 pub mod sample;
 mod sandbox;
+pub mod shipped;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,19 +1,16 @@
 #!/bin/sh
-# root.sh BINARY PLUGINS DESTINATION
+# root.sh BINARY DESTINATION
 #
-# Puts together an image's root filesystem: the program, the shared libraries that it names, the plugins (`-`: none, as
-# for the worker), the certificate authorities, and the user. The Dockerfile's last stages are this, and the place of the
-# worker's volume.
+# Puts together an image's root filesystem: the program, the shared libraries that it names, the certificate
+# authorities, and the user. The Dockerfile's last stages are this, and the place of the worker's volume.
 set -eu
 
 fail() { printf 'root.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 3 ] || fail "usage: root.sh BINARY PLUGINS DESTINATION"
-binary=$1 plugins=$2 image=$3
+[ $# = 2 ] || fail "usage: root.sh BINARY DESTINATION"
+binary=$1 image=$2
 [ -x "$binary" ] || fail "there is no program $binary
 hint: cargo build --release --package hookgate --package hookgate-consumer"
-[ "$plugins" = - ] || [ -f "$plugins/github.wasm" ] || fail "there are no plugins in $plugins
-hint: make plugins"
 [ -e "$image" ] && fail "$image is there already
 hint: name a directory that is not, or remove it"
 authorities=/etc/ssl/certs/ca-certificates.crt
@@ -32,10 +29,8 @@ ldd "$binary" | sed -n 's/^[^/]*\(\/[^ ]*\) (0x.*$/\1/p' | while read -r library
     install -m 0555 "$library" "$image$library"
 done
 
-if [ "$plugins" != - ]; then
-    mkdir "$image/plugins"
-    install -m 0444 "$plugins"/*.wasm "$plugins"/*.json "$image/plugins/"
-fi
+# For an operator's own plugins. Deployments name it, so it must be there.
+[ "$name" != hookgate ] || mkdir "$image/plugins"
 install -m 0444 "$authorities" "$image$authorities"
 printf 'hookgate:x:65532:65532::/:/nonexistent\n' >"$image/etc/passwd"
 printf 'hookgate:x:65532:\n' >"$image/etc/group"

@@ -23,8 +23,8 @@ ok() { passed=$((passed + 1)); say "ok: $*"; }
 wrong() { say "failed: $1" >&2; shift; [ $# = 0 ] || cat "$@" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
 
 image=$work/image worker=$work/worker
-infra/image/root.sh "$binary" "$target/plugins" "$image"
-infra/image/root.sh "$(dirname "$binary")/hookgate-worker" - "$worker"
+infra/image/root.sh "$binary" "$image"
+infra/image/root.sh "$(dirname "$binary")/hookgate-worker" "$worker"
 chmod 0755 "$work"
 
 # As user 65532 outside, too, where this runs as root.
@@ -56,9 +56,8 @@ chmod -R a+rX "$work/secrets" "$work/tls"
 [ -z "$(find "$image" -perm /0222)" ] || wrong "something is writable: $(find "$image" -perm /0222 | head -3)"
 [ -z "$(find "$image" -perm /6000)" ] || wrong "something has a set-user-id bit"
 [ "$(find "$image" -type f -perm /0111 -not -path '*/lib*' | wc -l)" = 1 ] || wrong "there is another program than the gateway"
-[ "$(find "$image/plugins" -name '*.wasm' | wc -l)" -ge 7 ] || wrong "plugins are missing"
-[ "$(find "$image/plugins" -name '*.json' | wc -l)" -ge 50 ] || wrong "presets are missing"
-ok "the root has one program, its libraries, plugins, presets; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with $(basename "$(dirname "$binary")")'s program"
+[ "$(run "" providers --plugins /plugins | wc -l)" -gt 200 ] || wrong "providers are missing"
+ok "the root has one program with its providers, and its libraries; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with $(basename "$(dirname "$binary")")'s program"
 
 [ -z "$(find "$worker" -perm /0222)" ] || wrong "something of the worker's is writable"
 [ "$(find "$worker" -type f -perm /0111 -not -path '*/lib*')" = "$worker/hookgate-worker" ] || wrong "the worker's root has another program"

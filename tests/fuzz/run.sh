@@ -19,6 +19,11 @@ cargo +nightly --version >/dev/null 2>&1 ||
 command -v c++ >/dev/null || apt_install "which libFuzzer is built with" g++
 cargo_install cargo-fuzz 0.13.2 "which builds and runs the targets"
 
+# The plugins inside the gateway are built by the usual compiler: nightly need not have their target.
+plugins/setup.sh
+HOOKGATE_PLUGIN_TOOLCHAIN=$(rustc --print sysroot)
+export HOOKGATE_PLUGIN_TOOLCHAIN
+
 fuzz() { # command, target, more
     cargo +nightly fuzz "$1" --fuzz-dir tests/fuzz/targets --target-dir "$target" --sanitizer "$sanitizer" "${@:2}"
 }

@@ -1,9 +1,8 @@
-//! A gateway of a few sources: its configuration, files of secrets and all built plugins in a directory of its own.
+//! A gateway of a few sources: its configuration and files of secrets in a directory of its own.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use tempfile::TempDir;
@@ -20,11 +19,10 @@ pub struct Site {
 }
 
 impl Site {
-    /// Begins a site with the configuration's head, which looks for plugins in `plugins`.
+    /// Begins a site with the configuration's head, whose plugin directory, `plugins`, is empty.
     pub fn new(head: &str) -> io::Result<Self> {
         let directory = tempfile::tempdir()?;
-        let plugins = gateway::plugins().canonicalize()?;
-        symlink(plugins, directory.path().join("plugins"))?;
+        fs::create_dir(directory.path().join("plugins"))?;
         Ok(Self {
             directory,
             config: head.to_owned(),

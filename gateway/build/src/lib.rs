@@ -1,6 +1,6 @@
 //! Builds provider plugins: cargo for the WebAssembly target, then the component around each module.
 //!
-//! The one build helper: the project's own plugins and a third party's crate go through it alike. Runs
+//! The one build helper: the gateway's build and `hookgate plugin build` go through it alike. Runs
 //! cargo in a directory that holds a crate or a workspace, and writes one `<name>.wasm` for each of its
 //! cdylib packages. Knows nothing of what a plugin does and prints nothing.
 
@@ -15,7 +15,11 @@ use std::thread;
 use serde_json::Value;
 use wit_component::ComponentEncoder;
 
-const TARGET: &str = "wasm32-unknown-unknown";
+/// The target that plugins are built for.
+pub const TARGET: &str = "wasm32-unknown-unknown";
+
+/// The variable that names another toolchain than the usual one, by its directory (`rustc --print sysroot`).
+pub const TOOLCHAIN: &str = "HOOKGATE_PLUGIN_TOOLCHAIN";
 
 /// A small stack, since an instance's memory is set up anew for every delivery. rustc has wasm-ld place
 /// it below the data, so that what overflows it traps.
@@ -89,6 +93,9 @@ pub enum BuildError {
 /// Builds every plugin of the crate or workspace in `directory` and writes it into `out`, which is
 /// made where it is missing. `progress` is given cargo's progress line by line.
 ///
+/// Cargo works in `target_directory`, or else where it would by itself. A build script names one: the
+/// cargo that runs it holds the lock of the usual one.
+///
 /// # Errors
 ///
 /// See [`BuildError`]. Nothing is written unless all plugins became components; each file is replaced
@@ -96,13 +103,15 @@ pub enum BuildError {
 pub fn build(
     directory: &Path,
     out: &Path,
+    target_directory: Option<&Path>,
     mut progress: impl FnMut(&str),
 ) -> Result<Vec<Built>, BuildError> {
     if !directory.join("Cargo.toml").is_file() {
         return Err(BuildError::NoManifest(directory.into()));
     }
     let root = workspace_root(directory)?;
-    let messages = run_cargo(directory, root.join("Cargo.lock").is_file(), &mut progress)?;
+    let locked = root.join("Cargo.lock").is_file();
+    let messages = run_cargo(directory, target_directory, locked, &mut progress)?;
     let components = modules(&messages, &root, directory)?
         .into_iter()
         .map(|(name, module)| Ok((name, component(&module)?)))
@@ -141,6 +150,7 @@ fn workspace_root(directory: &Path) -> Result<PathBuf, BuildError> {
 /// Runs the build and returns its messages, one JSON document a line.
 fn run_cargo(
     directory: &Path,
+    target_directory: Option<&Path>,
     locked: bool,
     progress: &mut impl FnMut(&str),
 ) -> Result<String, BuildError> {
@@ -148,6 +158,10 @@ fn run_cargo(
     command.args(["build", "--release", "--target", TARGET, "--config", STACK]);
     command.arg("--message-format=json-render-diagnostics");
     command.args(locked.then_some("--locked"));
+    if let Some(target) = target_directory {
+        command.env("CARGO_TARGET_DIR", target);
+        command.env("CARGO_BUILD_BUILD_DIR", target);
+    }
     command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -171,17 +185,25 @@ fn run_cargo(
 fn cargo(directory: &Path) -> Command {
     let mut command = Command::new(program("CARGO", "cargo"));
     // Flags for the machine's own processor and linker would break the WebAssembly build; colours
-    // would hide which lines are progress.
+    // would hide which lines are progress; and below `cargo clippy`, the wrapper would be clippy.
     command
         .current_dir(directory)
         .env_remove("RUSTFLAGS")
         .env_remove("CARGO_ENCODED_RUSTFLAGS")
-        .env("CARGO_TERM_COLOR", "never");
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
+        .env("CARGO_TERM_COLOR", "never")
+        .envs(of_toolchain("rustc").map(|rustc| ("RUSTC", rustc)));
     command
 }
 
-fn program(variable: &str, default: &str) -> OsString {
-    std::env::var_os(variable).unwrap_or_else(|| default.into())
+fn program(variable: &str, name: &str) -> OsString {
+    let named = of_toolchain(name).or_else(|| std::env::var_os(variable));
+    named.unwrap_or_else(|| name.into())
+}
+
+fn of_toolchain(program: &str) -> Option<OsString> {
+    let toolchain = PathBuf::from(std::env::var_os(TOOLCHAIN)?);
+    Some(toolchain.join("bin").join(program).into())
 }
 
 /// Reads both outputs at once, lest cargo wait on a full pipe: all of stdout, and stderr's complaints.
@@ -419,7 +441,13 @@ mod tests {
 
     #[test]
     fn a_directory_without_a_crate_is_refused() {
-        let error = build(Path::new("no-such-directory"), Path::new("out"), |_| {}).unwrap_err();
+        let error = build(
+            Path::new("no-such-directory"),
+            Path::new("out"),
+            None,
+            |_| {},
+        )
+        .unwrap_err();
         assert!(matches!(error, BuildError::NoManifest(_)));
         assert!(error.to_string().contains("\nhint: "), "{error}");
     }

@@ -186,7 +186,7 @@ Exit codes:
 pub(super) const PROVIDERS: &str = "\
 Examples:
   hookgate providers
-  hookgate providers --plugins target/plugins --json | jq -r '.providers[].name'
+  hookgate providers --json | jq -r '.providers[].name'
 
 Exit codes:
   0   the providers are listed
@@ -216,7 +216,7 @@ Exit codes:
 pub(super) const PLUGIN_BUILD: &str = "\
 Examples:
   hookgate plugin build acme
-  hookgate plugin build plugins --out target/plugins
+  hookgate plugin build acme --out plugins
 
 Exit codes:
   0  every plugin is built
@@ -224,8 +224,9 @@ Exit codes:
 
 pub(super) const PLUGIN_INSPECT: &str = "\
 Examples:
-  hookgate plugin inspect plugins/github.wasm
-  hookgate plugin inspect plugins/calendly.json
+  hookgate plugin inspect github
+  hookgate plugin inspect plugins/acme.wasm
+  hookgate plugin inspect plugins/acme.json
 
 Exit codes:
   0  it is printed
@@ -234,8 +235,8 @@ Exit codes:
 pub(super) const PLUGIN_TEST: &str = "\
 Examples:
   hookgate plugin test plugins/acme.wasm --vectors acme/vectors.json --explain
-  hookgate plugin test plugins/hmac.wasm --vectors vectors.json --options options.json
-  hookgate plugin test plugins/calendly.json --vectors vectors.json
+  hookgate plugin test hmac --vectors vectors.json --options options.json
+  hookgate plugin test calendly --vectors vectors.json
 
 The fields of both files are described in docs/plugins.md.
 
@@ -246,11 +247,20 @@ Exit codes:
 pub(super) const PLUGIN_BENCH: &str = "\
 Examples:
   hookgate plugin bench plugins/acme.wasm
-  hookgate plugin bench plugins/hmac.wasm --vectors vectors.json --options options.json
+  hookgate plugin bench hmac --vectors vectors.json --options options.json
 
 Exit codes:
   0  it is measured
   1  the plugin cannot be loaded, or nothing it accepts is at hand";
+
+pub(super) const PLUGIN_EXPORT: &str = "\
+Examples:
+  hookgate plugin export calendly --out plugins
+  hookgate plugin export --out all-providers
+
+Exit codes:
+  0  the files are there
+  1  a name is unknown, another file is in the way, or one could not be written";
 
 pub(super) const COMPLETIONS: &str = "\
 Examples:

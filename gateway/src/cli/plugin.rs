@@ -1,9 +1,10 @@
-//! `hookgate plugin new | build | inspect | test | bench`: the tools of who writes a plugin.
+//! `hookgate plugin new | build | inspect | test | bench | export`: the tools of who writes a plugin.
 //!
 //! Prints to the writers it is given and never ends the process; the caller turns what is returned into an
 //! exit code. Knows no configuration: a plugin is built, shown and tested by itself.
 
 mod bench;
+mod export;
 mod preset;
 
 use std::fmt::Display;
@@ -21,7 +22,7 @@ use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, Sign
 use crate::kit::scaffold::{self, ScaffoldError};
 use crate::kit::vectors::{self, Presets, Report, VectorsError};
 use crate::plugin::registry::{self, PresetError, RefusedReason};
-use crate::plugin::{Limits, Manifest, Plugin, Sandbox, SandboxError, WasmPlugin};
+use crate::plugin::{Limits, Manifest, Plugin, Sandbox, SandboxError, WasmPlugin, shipped};
 
 /// Makes, builds, shows, tests and measures provider plugins.
 #[derive(Debug, clap::Subcommand)]
@@ -64,7 +65,7 @@ pub enum PluginCommand {
     /// Shows what a plugin says of itself: its schemes, secrets and options
     #[command(after_help = help::PLUGIN_INSPECT)]
     Inspect {
-        /// The component, or a preset's JSON
+        /// The component, a preset's JSON, or the name of a shipped provider
         file: PathBuf,
         /// Where a preset's plugin is
         #[command(flatten)]
@@ -76,7 +77,7 @@ pub enum PluginCommand {
     /// Runs published signatures through a plugin
     #[command(after_help = help::PLUGIN_TEST)]
     Test {
-        /// The component, or a preset's JSON: then the signatures of its provider are run
+        /// The component, a preset's JSON, or the name of a shipped provider; of a preset, its provider's signatures are run
         file: PathBuf,
         /// Where a preset's plugin is
         #[command(flatten)]
@@ -97,7 +98,7 @@ pub enum PluginCommand {
     /// Measures what a delivery costs in the sandbox, beside the same hashing without one
     #[command(after_help = help::PLUGIN_BENCH)]
     Bench {
-        /// The component
+        /// The component, or the name of a shipped one
         file: PathBuf,
         /// Signatures, of which the first valid one is measured [default: the plugin's sample, signed]
         #[arg(long, value_name = "FILE")]
@@ -109,12 +110,15 @@ pub enum PluginCommand {
         #[command(flatten)]
         limits: RuntimeLimits,
     },
+    /// Writes shipped providers as files: to change a preset, or to keep a provider as it is over an upgrade
+    #[command(after_help = help::PLUGIN_EXPORT)]
+    Export(export::ExportCommand),
 }
 
 /// Where a preset's plugin is.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Upon {
-    /// The directory of the plugin that a preset is for [default: the preset's own]
+    /// The directory of the plugin that a preset is for [default: the preset's own, then the shipped]
     #[arg(long, value_name = "DIR")]
     plugins: Option<PathBuf>,
 }
@@ -155,7 +159,7 @@ pub enum PluginCommandError {
     #[error(transparent)]
     Build(#[from] BuildError),
     /// The file cannot be read.
-    #[error("reading {}: {source}\nhint: `hookgate plugin build DIR` writes plugins to target/plugins", path.display())]
+    #[error("reading {}: {source}\nhint: `hookgate plugin build DIR` writes plugins to target/plugins; `hookgate providers` lists the shipped", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,
@@ -187,6 +191,9 @@ pub enum PluginCommandError {
     /// No preset was made.
     #[error(transparent)]
     Preset(#[from] preset::PresetCommandError),
+    /// Not all files were written.
+    #[error(transparent)]
+    Export(#[from] export::ExportError),
     /// Nothing can be measured.
     #[error("{0}")]
     Bench(String),
@@ -238,9 +245,11 @@ pub fn run(
             let to = to.unwrap_or_else(|| hookgate_build::default_output(Path::new(".")));
             build_plugins(&directory, &to, out, err)
         }
+        PluginCommand::Export(command) => command.run(out),
         PluginCommand::Inspect { file, upon, limits } => {
-            let digest = crypto::sha256(&read(&file)?);
-            let finding = inspect(&load_any(&file, &upon, limits)?, out, err)?;
+            let given = Given::read(&file)?;
+            let digest = crypto::sha256(&given.bytes);
+            let finding = inspect(&given.load_any(&upon, limits)?, out, err)?;
             writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
             Ok(finding)
         }
@@ -252,12 +261,12 @@ pub fn run(
         } => {
             let presets = options.as_deref().map(vectors::read_presets).transpose()?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
-            let bytes = read(&file)?.len();
+            let given = Given::read(&file)?;
             let started = Instant::now();
-            let plugin = load(&file, limits)?;
+            let plugin = given.load(limits)?;
             let loaded = bench::Loaded {
                 plugin: &plugin,
-                bytes,
+                bytes: given.bytes.len(),
                 compiled_in: started.elapsed(),
             };
             let (vectors, presets) = (vectors.unwrap_or_default(), presets.unwrap_or_default());
@@ -274,8 +283,9 @@ pub fn run(
             let presets = options.as_deref().map(vectors::read_presets);
             let presets = presets.transpose()?.unwrap_or_default();
             let vectors = vectors::read(&vectors)?;
-            let plugin = load_any(&file, &upon, limits)?;
-            let provider = is_preset(&file).then(|| plugin.manifest().name.clone());
+            let given = Given::read(&file)?;
+            let plugin = given.load_any(&upon, limits)?;
+            let provider = given.is_preset().then(|| plugin.manifest().name.clone());
             let report = vectors::run_of(provider.as_deref(), &plugin, &vectors, &presets);
             let explained = Explained {
                 plugin: &plugin,
@@ -315,31 +325,56 @@ fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
     Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
 }
 
-fn load(file: &Path, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
-    let bytes = read(file)?;
-    let loaded = sandbox(of)?.load(&bytes);
-    loaded.map_err(|source| PluginCommandError::Refused {
-        path: file.into(),
-        source,
-    })
+/// The plugin or preset that a command is about.
+struct Given {
+    path: PathBuf,
+    bytes: Vec<u8>,
+    /// Where a preset's plugin may be; `None` for a shipped one.
+    directory: Option<PathBuf>,
 }
 
-fn is_preset(file: &Path) -> bool {
-    file.extension().is_some_and(|kind| kind == "json")
-}
-
-/// Loads a component, or a preset upon its own.
-fn load_any(file: &Path, upon: &Upon, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
-    if !is_preset(file) {
-        return load(file, of);
+impl Given {
+    /// Reads a file or, where there is none of that name, takes the shipped provider.
+    fn read(file: &Path) -> Result<Self, PluginCommandError> {
+        let shipped = file.to_str().filter(|_| !file.exists());
+        Ok(match shipped.and_then(shipped::find) {
+            Some(shipped) => Self {
+                path: shipped.file().into(),
+                bytes: shipped.bytes().into(),
+                directory: None,
+            },
+            None => Self {
+                path: file.into(),
+                bytes: read(file)?,
+                directory: file.parent().map(PathBuf::from),
+            },
+        })
     }
-    let own = file.parent().unwrap_or(Path::new(""));
-    let directory = upon.plugins.as_deref().unwrap_or(own);
-    let loaded = registry::load_file(&sandbox(of)?, file, directory);
-    loaded.map_err(|source| PluginCommandError::RefusedPreset {
-        path: file.into(),
-        source: source.into(),
-    })
+
+    fn is_preset(&self) -> bool {
+        self.path.extension().is_some_and(|kind| kind == "json")
+    }
+
+    fn load(&self, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
+        let loaded = sandbox(of)?.load(&self.bytes);
+        loaded.map_err(|source| PluginCommandError::Refused {
+            path: self.path.clone(),
+            source,
+        })
+    }
+
+    /// Loads a component, or a preset upon its own.
+    fn load_any(&self, upon: &Upon, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
+        if !self.is_preset() {
+            return self.load(of);
+        }
+        let directory = upon.plugins.as_deref().or(self.directory.as_deref());
+        let loaded = registry::load_preset(&sandbox(of)?, &self.bytes, directory);
+        loaded.map_err(|source| PluginCommandError::RefusedPreset {
+            path: self.path.clone(),
+            source: source.into(),
+        })
+    }
 }
 
 fn build_plugins(
@@ -349,7 +384,7 @@ fn build_plugins(
     err: &mut dyn Write,
 ) -> Result<Finding, PluginCommandError> {
     // Progress that cannot be shown is no reason not to build.
-    let built = hookgate_build::build(directory, to, |line| {
+    let built = hookgate_build::build(directory, to, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
     for plugin in built {

@@ -1,7 +1,7 @@
-//! `hookgate providers`: what the plugins and presets at hand are for, and how well each is known.
+//! `hookgate providers`: what the shipped providers and the files at hand are for, and how well each is known.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -9,17 +9,18 @@ use serde_json::{Value, json};
 use super::{CONFIG, FAILED, OK};
 use crate::config;
 use crate::config::secret::Process;
+use crate::config::settings::PluginDirectory;
 use crate::plugin::manifest::Evidence;
-use crate::plugin::registry::Registry;
-use crate::plugin::{Manifest, Plugin as _, Sandbox};
+use crate::plugin::registry::{Loader, Pins, Registry};
+use crate::plugin::{Limits, Manifest, Sandbox};
 
 /// Where the plugins are.
 #[derive(Debug, clap::Args)]
 pub struct ProvidersCommand {
-    /// The configuration whose plugin directory is listed
-    #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
-    config: PathBuf,
-    /// The plugin directory to list instead
+    /// The configuration whose plugin directory is listed with the shipped providers [default: hookgate.toml, if it is there]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The plugin directory to list with them instead
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     plugins: Option<PathBuf>,
     /// Print one JSON object: `providers`, each with its manifest, and `refused`, the files that are none
@@ -29,9 +30,14 @@ pub struct ProvidersCommand {
 
 /// Runs the command.
 pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let (directory, limits) = match &command.plugins {
-        Some(directory) => (directory.clone(), crate::plugin::Limits::default()),
-        None => match config::load(&command.config, &Process) {
+    let default = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
+    let file = command.config.as_deref().or(default);
+    let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
+        None => {
+            let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
+            (directory, Limits::default())
+        }
+        Some(file) => match config::load(file, &Process) {
             Ok(loaded) => {
                 let settings = loaded.settings;
                 (settings.plugin_directory, settings.plugin)
@@ -52,23 +58,24 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
 }
 
 fn list(
-    directory: &std::path::Path,
-    limits: crate::plugin::Limits,
+    directory: &PluginDirectory,
+    limits: Limits,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), String> {
     let sandbox = Sandbox::new(limits).map_err(|error| error.to_string())?;
-    let registry = Registry::open(&sandbox, directory).map_err(|error| {
+    let loader = Loader {
+        sandbox: &sandbox,
+        pins: &Pins::new(),
+        before: &Registry::default(),
+    };
+    let registry = Registry::load(loader, directory.to_read(), []).map_err(|error| {
         format!(
-            "cannot read the plugins in {}: {error}\nhint: `make plugins` builds them into target/plugins",
-            directory.display()
+            "cannot read the plugins in {}: {error}\nhint: name a directory of your own plugins, or none: the shipped providers need none",
+            directory.path.display()
         )
     })?;
-    let manifests: Vec<_> = registry
-        .names()
-        .filter_map(|name| registry.get(name))
-        .map(|plugin| plugin.manifest())
-        .collect();
+    let manifests = registry.manifests();
     let written = if json {
         write_json(&manifests, &registry, out)
     } else {
@@ -78,13 +85,13 @@ fn list(
 }
 
 fn write_json(
-    manifests: &[&Manifest],
+    manifests: &[Manifest],
     registry: &Registry,
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
     let providers: Vec<_> = manifests
         .iter()
-        .map(|manifest| provider(manifest))
+        .map(|manifest| provider(manifest, registry.file(&manifest.name)))
         .collect();
     let refused: Vec<_> = registry.refused.iter().map(ToString::to_string).collect();
     writeln!(
@@ -94,11 +101,13 @@ fn write_json(
     )
 }
 
-/// Returns a provider's facts for a script: numbers as the manifest has them, `null` where it says nothing.
-fn provider(manifest: &Manifest) -> Value {
+/// Returns a provider's facts for a script: numbers as the manifest has them, `null` where it says nothing. A shipped
+/// provider has no file.
+fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
     json!({
         "name": manifest.name,
         "version": manifest.version,
+        "file": file.map(Path::to_string_lossy),
         "documentation": manifest.documentation,
         "known_by": manifest.evidence.map(Evidence::name),
         "checked": manifest.checked,
@@ -118,11 +127,11 @@ fn provider(manifest: &Manifest) -> Value {
 }
 
 fn write_table(
-    manifests: &[&Manifest],
+    manifests: &[Manifest],
     registry: &Registry,
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
-    let rows = manifests.iter().map(|manifest| row(manifest));
+    let rows = manifests.iter().map(row);
     let head = [
         "PROVIDER",
         "KNOWN BY",

@@ -45,7 +45,7 @@ pub struct Settings {
     /// The time that the gateway serves on after SIGTERM.
     pub drain_delay: Duration,
     /// Where the plugins are.
-    pub plugin_directory: PathBuf,
+    pub plugin_directory: PluginDirectory,
     /// The digests that plugins' files must have.
     pub pins: Pins,
     /// The time between looks for changed files; `None` if the gateway never looks.
@@ -70,6 +70,32 @@ pub struct Settings {
     pub max_message: usize,
     /// All sources.
     pub sources: Vec<SourceSettings>,
+}
+
+/// The directory of the operator's own plugins and presets.
+#[derive(Debug, Clone)]
+pub struct PluginDirectory {
+    /// Where it is.
+    pub path: PathBuf,
+    /// False for the default one, which need not be there.
+    pub is_named: bool,
+}
+
+impl PluginDirectory {
+    /// Makes one of what a file in `directory` names, or of the default.
+    pub fn of(directory: &Path, named: Option<&Path>) -> Self {
+        Self {
+            path: directory.join(named.unwrap_or(Path::new("plugins"))),
+            is_named: named.is_some(),
+        }
+    }
+
+    /// Returns the path to read; `None` for a default that is not there. A link that leads nowhere is there.
+    pub fn to_read(&self) -> Option<&Path> {
+        let found = self.path.symlink_metadata();
+        let is_absent = found.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
+        (self.is_named || !is_absent).then_some(&self.path)
+    }
 }
 
 impl Settings {

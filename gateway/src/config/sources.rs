@@ -4,71 +4,27 @@
 //! only checks takes the problems.
 
 mod options;
+mod plugins;
 mod secrets;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use super::Loaded;
 use super::policy::{self, Provider};
-use super::problem::{KeyPath, Problem, Problems, Severity, file_hint, io_reason, nearest};
+use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Surroundings;
 use super::settings::{Settings, SourceSettings};
 use crate::keys::{HostPattern, Keys, Remote};
 use crate::plugin::manifest::{OptionSpec, SecretSpec};
-use crate::plugin::registry::Registry;
-use crate::plugin::{Manifest, Plugin, Sandbox, Setup};
+use crate::plugin::{Manifest, Plugin, Setup};
 use crate::telemetry::Telemetry;
 use crate::tenants::{Policy, Ready, Source, Tenants, Unavailable};
+pub use plugins::Plugins;
 use secrets::Secrets;
 
-/// The plugins at hand.
-pub trait Plugins {
-    /// Returns the plugin of that name.
-    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
-
-    /// Returns the names of all, in order.
-    fn names(&self) -> Vec<&str>;
-
-    /// Returns whether files were found that are none.
-    fn any_refused(&self) -> bool {
-        false
-    }
-}
-
-impl Plugins for Registry {
-    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
-        self.get(name)
-            .map(|plugin| Arc::clone(plugin) as Arc<dyn Plugin>)
-    }
-
-    fn names(&self) -> Vec<&str> {
-        self.names().collect()
-    }
-
-    fn any_refused(&self) -> bool {
-        !self.refused.is_empty()
-    }
-}
-
 impl Loaded {
-    /// Loads the plugins, and tells what keeps any from being one. Without the directory there are none.
-    pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {
-        self.plugins_after(sandbox, &Registry::default())
-    }
-
-    /// Returns the same, without compiling what another registry has.
-    pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
-        let directory = &self.settings.plugin_directory;
-        let registry = Registry::reopen(sandbox, directory, &self.settings.pins, before);
-        let mut problems = self.problems.none();
-        problems.add_all(plugin_problems(directory, registry.as_ref()));
-        self.document.locate(&mut problems);
-        (registry.unwrap_or_default(), problems)
-    }
-
     /// Returns the live snapshot, and every problem of its sources. A source with an error is in it as unavailable.
     pub fn tenants(
         &self,
@@ -99,43 +55,6 @@ impl Loaded {
     }
 }
 
-fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error>) -> Vec<Problem> {
-    let path = KeyPath::new(&["plugins", "directory"]);
-    let registry = match registry {
-        Ok(registry) => registry,
-        Err(error) => {
-            let what = format!(
-                "cannot read the directory {}: {}",
-                directory.display(),
-                io_reason(error)
-            );
-            return vec![Problem::error(path, what).hint(file_hint(error))];
-        }
-    };
-    // Whether the file was wanted shows in the sources that name it.
-    let refused = registry
-        .refused
-        .iter()
-        .map(|file| Problem::warning(path.clone(), file.to_string()));
-    let manifests = registry
-        .names()
-        .filter_map(|name| registry.get(name))
-        .map(|plugin| plugin.manifest());
-    let newer = manifests
-        .filter(|manifest| !manifest.unknown.is_empty())
-        .map(|manifest| {
-            let keys: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
-            let (name, keys) = (&manifest.name, keys.join(", "));
-            Problem::warning(
-                path.clone(),
-                format!(
-                    "the manifest of `{name}` has keys that this gateway does not know: {keys}"
-                ),
-            )
-        });
-    refused.chain(newer).collect()
-}
-
 /// What all sources share.
 struct About<'a> {
     keys: Option<&'a Arc<Keys>>,
@@ -153,12 +72,7 @@ fn prepare(
 ) -> Prepared {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {
-        let what = format!("there is no plugin `{}`", source.plugin);
-        let mut hint = nearest(&source.plugin, "plugins", plugins.names());
-        if plugins.any_refused() {
-            hint += "\nfiles were refused that may be it: see the warnings for `plugins.directory`";
-        }
-        let mut problems = vec![Problem::error(path.then("plugin"), what).hint(hint)];
+        let mut problems = vec![plugins.lacks(&source.plugin, path.then("plugin"))];
         problems.extend(secrets::unreadable(source, surroundings, &path));
         let policy = policy::policy(source, &Provider::default(), &settings.timing);
         return (Err(unavailable(&problems)), policy, problems);

@@ -218,7 +218,10 @@ fn the_text_in_an_environment_variable_is_read_and_its_paths_start_at_the_workin
     let text = "[plugins]\ndirectory = \"providers\"\n";
     let world = World::default().variable("HOOKGATE_CONFIG", text);
     let loaded = load(Path::new("env:HOOKGATE_CONFIG"), &world).unwrap();
-    assert_eq!(loaded.settings.plugin_directory, Path::new("providers"));
+    assert_eq!(
+        loaded.settings.plugin_directory.path,
+        Path::new("providers")
+    );
 }
 
 #[test]
@@ -541,7 +544,7 @@ fn an_empty_file_gives_the_defaults() {
     assert_eq!(settings.admin_listen, "127.0.0.1:8081".parse().unwrap());
     assert_eq!(settings.http.max_body, 1 << 20);
     assert_eq!(settings.drain_delay, Duration::from_secs(10));
-    assert_eq!(settings.plugin_directory, Path::new("plugins"));
+    assert_eq!(settings.plugin_directory.path, Path::new("plugins"));
     assert_eq!(
         settings.backend,
         BackendSettings {
@@ -574,7 +577,10 @@ fn paths_start_at_the_files_directory() {
         .file("/etc/hookgate/hookgate.toml", text)
         .file("/etc/hookgate/key", &format!("{KEY}\n"));
     let loaded = load(Path::new("/etc/hookgate/hookgate.toml"), &world).unwrap();
-    assert_eq!(loaded.settings.plugin_directory, Path::new("/opt/plugins"));
+    assert_eq!(
+        loaded.settings.plugin_directory.path,
+        Path::new("/opt/plugins")
+    );
     assert_eq!(
         loaded.settings.plugin.cache.as_deref(),
         Some(Path::new("/etc/hookgate/c"))

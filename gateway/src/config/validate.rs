@@ -13,7 +13,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER_PERMISSIVE;
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::settings::{FetchSettings, Settings};
+use super::settings::{FetchSettings, PluginDirectory, Settings};
 use super::units::Ttl;
 use super::{Config, listen, sizes};
 use crate::http::tls::{self, TlsFiles};
@@ -31,7 +31,7 @@ pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problem
         tls: tls(config, directory, problems),
         http: http_limits(config),
         drain_delay: config.server.drain_delay.0,
-        plugin_directory: directory.join(&config.plugins.directory),
+        plugin_directory: PluginDirectory::of(directory, config.plugins.directory.as_deref()),
         pins: pins(config, problems),
         watch: Some(config.plugins.watch.0).filter(|every| !every.is_zero()),
         plugin: plugin_limits(config, directory),

@@ -1,4 +1,4 @@
-//! A provider that a generic plugin serves by options alone: a JSON file beside the plugins.
+//! A provider that a generic plugin serves by options alone: a JSON file, shipped or in the plugin directory.
 //!
 //! It names the plugin (`of`), the options (`options`), and whatever else of the plugin's manifest is another
 //! for this provider: its name, its secrets' descriptions, what is known of its retries. Such a file is data:
@@ -52,7 +52,14 @@ pub enum PresetError {
 
 impl Preset {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, PresetError> {
-        Ok(serde_json::from_slice(bytes)?)
+        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        Ok(serde_json::from_slice(text)?)
+    }
+
+    /// Returns the provider's name: its plugin's, where it gives none.
+    pub(super) fn name(&self) -> &str {
+        let own = self.manifest.get("name").and_then(Value::as_str);
+        own.unwrap_or(&self.of)
     }
 
     /// Returns the manifest of the provider: the plugin's, with what the preset says, and its options as defaults.

@@ -1,19 +1,21 @@
-//! The plugins of a directory, by the names in their manifests, and the presets beside them.
+//! The plugins at hand, by the names in their manifests: those of a directory, the presets beside them, and the shipped.
 //!
-//! One file that is no plugin does not stop the others: it is reported, and only the sources that name it
-//! are unavailable. What was compiled before is not compiled again: a component is known by its digest.
+//! A file goes before the shipped provider of its name, also when it is refused: what the operator meant to replace never
+//! serves in its place. One file that is no plugin does not stop the others: it is reported, and only the sources that
+//! name it are unavailable. Of the shipped plugins only those are compiled that are wanted, and what was compiled before
+//! is not compiled again: a component is known by its digest.
 
-use std::collections::{BTreeMap, HashMap};
-use std::io::Read;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
-use rustix::fs::{Mode, OFlags};
 
+use super::file::read;
 use super::preset::Preset;
 pub use super::preset::PresetError;
-use super::{Plugin, Sandbox, SandboxError, WasmPlugin};
+use super::shipped::{self, Shipped};
+use super::{Manifest, Plugin, Sandbox, SandboxError, WasmPlugin};
 use crate::crypto;
 
 /// The SHA-256 digest of a file.
@@ -22,53 +24,15 @@ pub type Digest = [u8; 32];
 /// The digests that files must have, by the names in their manifests.
 pub type Pins = BTreeMap<String, Digest>;
 
-/// The largest plugin, in bytes: several times what a language's runtime takes.
-const MAX_PLUGIN: u64 = 128 << 20;
-/// The largest preset, in bytes.
-const MAX_PRESET: u64 = 1 << 20;
-
-/// Returns a file's bytes. Refuses what is no regular file, which could be waited for without end, and what is larger than
-/// any plugin or preset; links are followed.
-pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let most = match path.extension().is_some_and(|kind| kind == "wasm") {
-        true => MAX_PLUGIN,
-        false => MAX_PRESET,
-    };
-    // Opening a pipe that nobody writes to would wait, and a device's may do something.
-    if !std::fs::metadata(path)?.is_file() {
-        return Err(not_regular());
-    }
-    let flags = OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let file = std::fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    // It may be another by now.
-    let found = file.metadata()?;
-    if !found.is_file() {
-        return Err(not_regular());
-    }
-    let too_large = || {
-        let what = format!("it is larger than {} MiB", most >> 20);
-        std::io::Error::new(std::io::ErrorKind::FileTooLarge, what)
-    };
-    if found.len() > most {
-        return Err(too_large());
-    }
-    let mut bytes = Vec::with_capacity(usize::try_from(found.len()).unwrap_or_default());
-    file.take(most + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > most {
-        true => Err(too_large()),
-        false => Ok(bytes),
-    }
-}
-
-fn not_regular() -> std::io::Error {
-    std::io::Error::new(std::io::ErrorKind::InvalidInput, "it is no regular file")
-}
-
 /// The plugins at hand.
 #[derive(Default)]
 pub struct Registry {
     plugins: BTreeMap<String, (Arc<WasmPlugin>, Digest)>,
     compiled: HashMap<Digest, Arc<WasmPlugin>>,
+    /// The file that has a name, taken or refused.
+    files: BTreeMap<String, PathBuf>,
+    /// Why a shipped provider that is wanted cannot be had.
+    unusable: BTreeMap<String, RefusedReason>,
     /// What was found that is no plugin.
     pub refused: Vec<Refused>,
 }
@@ -111,6 +75,9 @@ pub enum RefusedReason {
         /// What it should be.
         pinned: Digest,
     },
+    /// It is a preset of a plugin whose file is refused.
+    #[error("it stands on {}, which is refused\nhint: mend that file, or remove it", .0.display())]
+    Beneath(PathBuf),
     /// Two files claim one name.
     #[error("its manifest's name {0:?} is taken by another file")]
     NameTaken(String),
@@ -125,71 +92,159 @@ impl Refused {
     }
 }
 
+/// What plugins are loaded with.
+#[derive(Clone, Copy)]
+pub struct Loader<'a> {
+    /// Compiles them.
+    pub sandbox: &'a Sandbox,
+    /// Holds for files and shipped providers alike.
+    pub pins: &'a Pins,
+    /// What this one has is not compiled again.
+    pub before: &'a Registry,
+}
+
+/// A preset's file, and what has come of reading it.
+type ReadPreset = (PathBuf, Option<Digest>, Result<Preset, RefusedReason>);
+
 impl Registry {
-    /// Loads every `*.wasm` of a directory, in the order of their names, then every preset, `*.json`.
+    /// Loads a directory, and of the shipped providers those that its presets stand on.
     pub fn open(sandbox: &Sandbox, directory: &Path) -> std::io::Result<Self> {
-        Self::reopen(sandbox, directory, &Pins::new(), &Self::default())
+        let loader = Loader {
+            sandbox,
+            pins: &Pins::new(),
+            before: &Self::default(),
+        };
+        Self::load(loader, Some(directory), [])
     }
 
-    /// Returns the same, held to pins, and without compiling what another registry has.
-    pub fn reopen(
-        sandbox: &Sandbox,
-        directory: &Path,
-        pins: &Pins,
-        before: &Self,
+    /// Loads every `*.wasm` of a directory, in the order of their names, then every preset, `*.json`, then the shipped
+    /// providers that are wanted and have no file. Fails if the directory cannot be read: it may hold any name.
+    pub fn load<'a>(
+        loader: Loader<'_>,
+        directory: Option<&Path>,
+        wanted: impl IntoIterator<Item = &'a str>,
     ) -> std::io::Result<Self> {
-        let mut paths = std::fs::read_dir(directory)?
-            .map(|entry| entry.map(|entry| entry.path()))
-            .collect::<Result<Vec<_>, _>>()?;
+        let mut paths = Vec::new();
+        if let Some(directory) = directory {
+            for entry in std::fs::read_dir(directory)? {
+                paths.push(entry?.path());
+            }
+        }
         paths.sort();
-        let is = |path: &Path, kind: &str| path.extension().is_some_and(|found| found == kind);
-        let (plugins, rest): (Vec<_>, Vec<_>) =
-            paths.into_iter().partition(|path| is(path, "wasm"));
-        let presets = rest.into_iter().filter(|path| is(path, "json"));
         let mut registry = Self::default();
-        for path in plugins.into_iter().chain(presets) {
-            let mut digest = None;
-            let added = read(&path).map_err(RefusedReason::from);
-            let added = added.and_then(|bytes| {
-                let found = *digest.insert(crypto::sha256(&bytes));
-                let plugin = match is(&path, "wasm") {
-                    true => registry.compiled(sandbox, &bytes, found, before)?,
-                    false => registry.preset(&bytes)?,
-                };
-                registry.add(plugin, found, pins)
-            });
-            if let Err(reason) = added {
-                registry.refused.push(Refused {
-                    path,
-                    digest,
-                    reason,
-                });
+        for path in paths.iter().filter(|path| is(path, "wasm")) {
+            registry.take_plugin(loader, path);
+        }
+        // All names are known before any preset looks for its plugin among the shipped.
+        let presets = paths.into_iter().filter(|path| is(path, "json"));
+        let presets: Vec<_> = presets.map(|path| registry.read_preset(path)).collect();
+        for preset in presets {
+            registry.take_preset(loader, preset);
+        }
+        for name in wanted.into_iter().collect::<BTreeSet<_>>() {
+            let has_file = registry.files.contains_key(name);
+            if let Err(reason) = registry.named(loader, name)
+                && !has_file
+                && shipped::find(name).is_some()
+            {
+                registry.unusable.insert(name.to_owned(), reason);
             }
         }
         Ok(registry)
     }
 
-    fn compiled(
-        &mut self,
-        sandbox: &Sandbox,
-        bytes: &[u8],
-        digest: Digest,
-        before: &Self,
-    ) -> Result<Arc<WasmPlugin>, RefusedReason> {
-        let plugin = match before.compiled.get(&digest) {
-            Some(plugin) => Arc::clone(plugin),
-            None => Arc::new(sandbox.load(bytes)?),
-        };
-        self.compiled.insert(digest, Arc::clone(&plugin));
+    fn take_plugin(&mut self, loader: Loader<'_>, path: &Path) {
+        let (mut digest, mut name) = (None, stem(path));
+        let added = read(path).map_err(RefusedReason::from).and_then(|bytes| {
+            let found = *digest.insert(crypto::sha256(&bytes));
+            let plugin = self.compiled(loader, &bytes, found)?;
+            name.clone_from(&plugin.manifest().name);
+            self.add(plugin, found, loader.pins, path)
+        });
+        self.files.entry(name).or_insert_with(|| path.to_owned());
+        self.note(path.to_owned(), digest, added);
+    }
+
+    fn read_preset(&mut self, path: PathBuf) -> ReadPreset {
+        let bytes = read(&path);
+        let digest = bytes.as_ref().ok().map(|bytes| crypto::sha256(bytes));
+        let preset = bytes.map_err(RefusedReason::from);
+        let preset = preset.and_then(|bytes| Ok(Preset::parse(&bytes)?));
+        let name = preset.as_ref().ok().map(Preset::name);
+        let name = name.map_or_else(|| stem(&path), str::to_lowercase);
+        self.files.entry(name).or_insert_with(|| path.clone());
+        (path, digest, preset)
+    }
+
+    fn take_preset(&mut self, loader: Loader<'_>, (path, digest, preset): ReadPreset) {
+        let added = preset.and_then(|preset| {
+            // A preset that is `of` its own name changes the shipped provider that it goes before.
+            let is_first = self.files.get(&preset.of) == Some(&path);
+            let of = match shipped::find(&preset.of).filter(|_| is_first) {
+                Some(shipped) => self.shipped(loader, shipped)?.0,
+                None => self.named(loader, &preset.of)?,
+            };
+            let plugin = Arc::new(of.with_manifest(preset.manifest(of.manifest())?));
+            self.add(plugin, digest.unwrap_or_default(), loader.pins, &path)
+        });
+        self.note(path, digest, added);
+    }
+
+    fn note(&mut self, path: PathBuf, digest: Option<Digest>, added: Result<(), RefusedReason>) {
+        if let Err(reason) = added {
+            self.refused.push(Refused {
+                path,
+                digest,
+                reason,
+            });
+        }
+    }
+
+    /// Returns the plugin of that name: one that is at hand or else, where no file has the name, the shipped one.
+    fn named(&mut self, loader: Loader<'_>, name: &str) -> Result<Arc<WasmPlugin>, RefusedReason> {
+        if let Some(plugin) = self.get(name) {
+            return Ok(Arc::clone(plugin));
+        }
+        if let Some(Withheld::File(refused)) = self.withheld(name) {
+            return Err(RefusedReason::Beneath(refused.path.clone()));
+        }
+        let shipped = shipped::find(name).filter(|_| !self.files.contains_key(name));
+        let shipped = shipped.ok_or_else(|| PresetError::NoPlugin(name.to_owned()))?;
+        let (plugin, digest) = self.shipped(loader, shipped)?;
+        held_to(loader.pins, name, digest)?;
+        let entry = (Arc::clone(&plugin), digest);
+        self.plugins.insert(name.to_owned(), entry);
         Ok(plugin)
     }
 
-    fn preset(&self, bytes: &[u8]) -> Result<Arc<WasmPlugin>, RefusedReason> {
-        let preset = Preset::parse(bytes)?;
-        let of = self.get(&preset.of);
-        let of = of.ok_or_else(|| PresetError::NoPlugin(preset.of.clone()))?;
-        let manifest = preset.manifest(of.manifest())?;
-        Ok(Arc::new(of.with_manifest(manifest)))
+    /// Loads a shipped provider. Its preset stands on whatever has the name of its plugin, a file too.
+    fn shipped(
+        &mut self,
+        loader: Loader<'_>,
+        shipped: Shipped,
+    ) -> Result<(Arc<WasmPlugin>, Digest), RefusedReason> {
+        let digest = crypto::sha256(shipped.bytes());
+        if is(shipped.file(), "wasm") {
+            return Ok((self.compiled(loader, shipped.bytes(), digest)?, digest));
+        }
+        let preset = Preset::parse(shipped.bytes())?;
+        let of = self.named(loader, &preset.of)?;
+        let plugin = of.with_manifest(preset.manifest(of.manifest())?);
+        Ok((Arc::new(plugin), digest))
+    }
+
+    fn compiled(
+        &mut self,
+        loader: Loader<'_>,
+        bytes: &[u8],
+        digest: Digest,
+    ) -> Result<Arc<WasmPlugin>, RefusedReason> {
+        let plugin = match loader.before.compiled.get(&digest) {
+            Some(plugin) => Arc::clone(plugin),
+            None => Arc::new(loader.sandbox.load(bytes)?),
+        };
+        self.compiled.insert(digest, Arc::clone(&plugin));
+        Ok(plugin)
     }
 
     fn add(
@@ -197,18 +252,14 @@ impl Registry {
         plugin: Arc<WasmPlugin>,
         found: Digest,
         pins: &Pins,
+        path: &Path,
     ) -> Result<(), RefusedReason> {
         let name = plugin.manifest().name.clone();
-        if let Some(pinned) = pins.get(&name).copied().filter(|pinned| *pinned != found) {
-            return Err(RefusedReason::Pinned {
-                name,
-                found,
-                pinned,
-            });
-        }
+        held_to(pins, &name, found)?;
         if self.plugins.contains_key(&name) {
             return Err(RefusedReason::NameTaken(name));
         }
+        self.files.insert(name.clone(), path.to_owned());
         self.plugins.insert(name, (plugin, found));
         Ok(())
     }
@@ -218,103 +269,118 @@ impl Registry {
         self.plugins.get(name).map(|(plugin, _)| plugin)
     }
 
-    /// Returns the digest of that plugin's file, or of its preset's.
-    pub fn digest(&self, name: &str) -> Option<&Digest> {
-        self.plugins.get(name).map(|(_, digest)| digest)
-    }
-
-    /// Returns the names of all plugins, in order.
+    /// Returns the names of all plugins that are loaded, in order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.plugins.keys().map(String::as_str)
+    }
+
+    /// Returns the file that has a name, taken or refused.
+    pub fn file(&self, name: &str) -> Option<&Path> {
+        self.files.get(name).map(PathBuf::as_path)
+    }
+
+    /// Returns the file that serves in the place of the shipped provider of that name, unless it is a copy of it.
+    pub fn instead_of_shipped(&self, name: &str) -> Option<&Path> {
+        let (file, (_, digest)) = self.file(name).zip(self.plugins.get(name))?;
+        (crypto::sha256(shipped::find(name)?.bytes()) != *digest).then_some(file)
+    }
+
+    /// Returns why a shipped provider that was wanted is not at hand.
+    pub fn withheld(&self, name: &str) -> Option<Withheld<'_>> {
+        if let Some(reason) = self.unusable.get(name) {
+            return Some(Withheld::Unusable(reason));
+        }
+        let file = shipped::find(name).and(self.file(name))?;
+        let refused = self.refused.iter().find(|refused| refused.path == file);
+        refused.map(Withheld::File)
+    }
+
+    /// Returns the manifests of all providers that a source could name, in the order of their names. Compiles nothing.
+    pub fn manifests(&self) -> Vec<Manifest> {
+        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
+        let names: BTreeSet<_> = self.names().chain(shipped).collect();
+        let names = names.into_iter();
+        names.filter_map(|name| self.manifest(name)).collect()
+    }
+
+    fn manifest(&self, name: &str) -> Option<Manifest> {
+        if let Some(plugin) = self.get(name) {
+            return Some(plugin.manifest().clone());
+        }
+        let shipped = shipped::find(name).filter(|_| !self.files.contains_key(name))?;
+        if let Some(manifest) = shipped.manifest() {
+            return Manifest::parse(manifest).ok();
+        }
+        let preset = Preset::parse(shipped.bytes()).ok()?;
+        preset.manifest(&self.manifest(&preset.of)?).ok()
+    }
+}
+
+/// Why a shipped provider is not at hand.
+#[derive(Debug, Clone, Copy)]
+pub enum Withheld<'a> {
+    /// A file goes before it, and is refused.
+    File(&'a Refused),
+    /// It is refused itself: by a pin, by the limits, or since its plugin is a file that it does not fit.
+    Unusable(&'a RefusedReason),
+}
+
+fn is(path: &Path, kind: &str) -> bool {
+    path.extension().is_some_and(|found| found == kind)
+}
+
+/// Returns the name that a file is taken to have if it does not say its own.
+fn stem(path: &Path) -> String {
+    let stem = path.file_stem().unwrap_or_default();
+    stem.to_string_lossy().to_lowercase()
+}
+
+fn held_to(pins: &Pins, name: &str, found: Digest) -> Result<(), RefusedReason> {
+    match pins.get(name) {
+        Some(&pinned) if pinned != found => Err(RefusedReason::Pinned {
+            name: name.to_owned(),
+            found,
+            pinned,
+        }),
+        _ => Ok(()),
     }
 }
 
 /// How many presets may stand one upon the other.
 const MAX_PRESETS: usize = 4;
 
-/// Loads one file by itself: a plugin or, where its name ends in `.json`, a preset, whose plugin is looked for among the
-/// files of a directory by its name.
-pub fn load_file(
+/// Loads one preset by itself. Its plugin is looked for by its name: among the files of a directory, then the shipped.
+pub fn load_preset(
     sandbox: &Sandbox,
-    file: &Path,
-    directory: &Path,
+    bytes: &[u8],
+    directory: Option<&Path>,
 ) -> Result<WasmPlugin, RefusedReason> {
-    load_upon(sandbox, file, directory, MAX_PRESETS)
+    load_upon(sandbox, bytes, directory, MAX_PRESETS)
 }
 
 fn load_upon(
     sandbox: &Sandbox,
-    file: &Path,
-    directory: &Path,
+    bytes: &[u8],
+    directory: Option<&Path>,
     presets: usize,
 ) -> Result<WasmPlugin, RefusedReason> {
-    let bytes = read(file)?;
-    if file.extension().is_none_or(|kind| kind != "json") {
-        return Ok(sandbox.load(&bytes)?);
-    }
-    let preset = Preset::parse(&bytes)?;
-    let files = ["wasm", "json"].map(|kind| directory.join(format!("{}.{kind}", preset.of)));
-    // A name in a file is no path out of the directory.
-    let is_name = !preset.of.contains(['/', '.']);
-    let found = files.into_iter().find(|file| is_name && file.exists());
-    let of = match found {
-        Some(of) if presets > 0 => load_upon(sandbox, &of, directory, presets - 1)?,
+    let preset = Preset::parse(bytes)?;
+    // A name in a file is no path out of the directory. Nor does a preset stand on itself.
+    let within = directory.filter(|_| !preset.of.contains(['/', '.']));
+    let kinds = ["wasm", "json"].into_iter();
+    let kinds = kinds.filter(|kind| *kind == "wasm" || preset.name() != preset.of);
+    let mut files = kinds.filter_map(|kind| Some(within?.join(format!("{}.{kind}", preset.of))));
+    let (file, bytes) = match (files.find(|file| file.exists()), shipped::find(&preset.of)) {
+        (Some(file), _) if presets > 0 => read(&file).map(|bytes| (file, bytes))?,
+        (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),
         _ => return Err(PresetError::NoPlugin(preset.of).into()),
+    };
+    let of = match is(&file, "wasm") {
+        true => sandbox.load(&bytes)?,
+        false => load_upon(sandbox, &bytes, directory, presets - 1)?,
     };
     Ok(of.with_manifest(preset.manifest(of.manifest())?))
 }
 
 #[cfg(test)]
-mod tests {
-    use std::fs::{self, File};
-    use std::os::unix::fs::symlink;
-    use std::os::unix::net::UnixListener;
-
-    use rustix::fs::{CWD, FileType, mknodat};
-
-    use super::*;
-
-    #[test]
-    fn only_regular_files_and_links_to_them_are_read_and_none_is_waited_for() {
-        let at = tempfile::tempdir().unwrap();
-        let path = |name: &str| at.path().join(name);
-        mknodat(CWD, path("pipe.wasm"), FileType::Fifo, Mode::RWXU, 0).unwrap();
-        symlink("pipe.wasm", path("link.wasm")).unwrap();
-        symlink("/dev/zero", path("zero.wasm")).unwrap();
-        let _socket = UnixListener::bind(path("socket.wasm")).unwrap();
-        fs::create_dir(path("directory.wasm")).unwrap();
-        for name in [
-            "pipe.wasm",
-            "link.wasm",
-            "zero.wasm",
-            "socket.wasm",
-            "directory.wasm",
-        ] {
-            let refused = read(&path(name)).unwrap_err();
-            assert_eq!(refused.to_string(), "it is no regular file", "{name}");
-        }
-        fs::write(path("a.wasm"), "a").unwrap();
-        symlink("a.wasm", path("b.wasm")).unwrap();
-        assert_eq!(read(&path("b.wasm")).unwrap(), b"a");
-    }
-
-    #[test]
-    fn files_larger_than_any_plugin_or_preset_are_refused_unread() {
-        let at = tempfile::tempdir().unwrap();
-        for (name, most) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
-            let path = at.path().join(name);
-            // Sparse: no disk is filled.
-            File::create(&path).unwrap().set_len(most + 1).unwrap();
-            let refused = read(&path).unwrap_err().to_string();
-            assert!(refused.contains("it is larger than"), "{name}: {refused}");
-        }
-        File::create(at.path().join("a.json"))
-            .unwrap()
-            .set_len(MAX_PRESET)
-            .unwrap();
-        assert_eq!(
-            read(&at.path().join("a.json")).unwrap().len() as u64,
-            MAX_PRESET
-        );
-    }
-}
+mod tests;

@@ -39,7 +39,7 @@ pub enum Reach {
 /// Every problem is worth knowing: none ends the check but where there is nothing to go on with.
 struct Collect {
     problems: Problems,
-    /// True if a mistake in `[plugins]` may be why there are none: that each source lacks its plugin is no news then.
+    /// True if a mistake in `[plugins]` may be why no file is taken: that a source lacks its plugin is no news then.
     lacks_plugins: bool,
 }
 
@@ -73,7 +73,7 @@ impl Policy for Collect {
     }
 
     fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
-        self.lacks_plugins &= plugins.names().next().is_none();
+        self.lacks_plugins &= plugins.names().all(|name| plugins.file(name).is_none());
         Ok(())
     }
 }

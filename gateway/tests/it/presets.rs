@@ -66,6 +66,23 @@ pub(crate) fn shipped(name: &str) -> &'static WasmPlugin {
         .unwrap_or_else(|| panic!("{name} is not shipped: run `make plugins`"))
 }
 
+#[test]
+fn the_binary_holds_every_provider_of_the_tree_and_knows_its_manifest_uncompiled() {
+    let directories = std::fs::read_dir(workspace().join("plugins")).unwrap();
+    let plugins = directories.map(Result::unwrap);
+    let plugins = plugins.filter(|entry| entry.path().join("manifest.json").is_file());
+    let mut of_tree = names();
+    of_tree.extend(plugins.map(|entry| entry.file_name().into_string().unwrap()));
+    let inside = hookgate::plugin::shipped::all().map(|shipped| shipped.name().to_owned());
+    assert_eq!(inside.collect::<BTreeSet<_>>(), of_tree);
+    let listed = Registry::default().manifests();
+    assert!(listed.iter().map(|manifest| &manifest.name).eq(&of_tree));
+    for manifest in &listed {
+        let asked = shipped(&manifest.name).manifest();
+        assert_eq!(format!("{manifest:?}"), format!("{asked:?}"));
+    }
+}
+
 /// Returns a source of this provider that says nothing but its secret.
 pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     let manifest = plugin.manifest();

@@ -119,7 +119,7 @@ variable "admin_port" {
 }
 
 variable "plugin_directory" {
-  description = "Where the image has the plugins."
+  description = "Where the image has your own plugins."
   type        = string
   default     = "/plugins"
 }

@@ -190,10 +190,13 @@ async fn providers_are_told_to_scripts() {
     let said = output(command).await;
     assert_eq!(said.code, Some(0), "{}", said.err);
     let told: Value = serde_json::from_str(&said.out).unwrap();
-    let names: Vec<_> = told["providers"].as_array().unwrap().iter().collect();
-    assert_eq!(names.len(), 2, "{told}");
-    assert_eq!(names[0]["name"], "github");
-    assert_eq!(names[0]["secrets"][0], "secret");
+    let all = told["providers"].as_array().unwrap();
+    assert_eq!(all.len(), hookgate::plugin::shipped::all().count());
+    let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
+    assert_eq!(own.len(), 2, "{own:?}");
+    assert_eq!(own[0]["name"], "github");
+    assert_eq!(own[0]["file"], "plugins/github.wasm");
+    assert_eq!(own[0]["secrets"][0], "secret");
     let refused = told["refused"][0].as_str().unwrap();
     assert!(refused.contains("none.json is refused"), "{refused}");
 }

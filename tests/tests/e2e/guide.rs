@@ -40,6 +40,7 @@ fn said(output: &Output) -> String {
 /// Listeners at these ports, which `send` and the gateway both read.
 fn config(ingress: u16, admin: u16) -> String {
     world::head()
+        .replace("directory = \"plugins\"\n", "")
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{ingress}"), 1)
         .replacen("127.0.0.1:0", &format!("127.0.0.1:{admin}"), 1)
 }
@@ -57,7 +58,8 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
         "the guide is longer than a page"
     );
     let at = world::directory();
-    world::configure(at.path(), &config(port(), port())).expect("a configuration");
+    let file = at.path().join("hookgate.toml");
+    fs::write(file, config(port(), port())).expect("a configuration");
     let gateway = Gateway::start(at.path(), &[]).await.expect("a gateway");
     let blocks = blocks(&page, "sh");
     assert_eq!(blocks.len(), 5, "{blocks:?}");

@@ -165,8 +165,8 @@ async fn the_first_steps_bring_a_refused_event_to_the_application_after_its_repa
 }
 
 /// Runs the demo with its files in a directory.
-async fn demo(plugins: &str, directory: &Path) -> (Output, String) {
-    let mut demo = Command::new(gateway::built("demo"));
+async fn demo(program: &Path, plugins: &str, directory: &Path) -> (Output, String) {
+    let mut demo = Command::new(program);
     demo.args(plugins.split(' '))
         .env("TMPDIR", directory)
         .kill_on_drop(true);
@@ -181,7 +181,8 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
         .lines()
         .find_map(|line| line.strip_prefix("DEMO := "));
     let directory = world::directory();
-    let (output, printed) = demo(plugins.expect("the demo's plugins"), directory.path()).await;
+    let plugins = plugins.expect("the demo's plugins");
+    let (output, printed) = demo(&gateway::built("demo"), plugins, directory.path()).await;
     assert!(output.status.success(), "{printed}");
     assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
 
@@ -208,8 +209,17 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
 #[tokio::test]
 async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
     let directory = world::directory();
-    // Without its plugin, the source of Stripe answers 503.
-    let (output, printed) = demo("github hmac", directory.path()).await;
+    // The demo runs the programs beside it. This gateway finds Stripe's plugin broken, and its source answers 503.
+    let prepare = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
+        printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
+        chmod +x hookgate"#;
+    let programs = world::directory();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", prepare]).current_dir(programs.path());
+    let built = gateway::built("demo").with_file_name("");
+    assert!(shell.arg(built).status().await.expect("sh runs").success());
+    let program = programs.path().join("demo");
+    let (output, printed) = demo(&program, "github hmac", directory.path()).await;
     assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(
         printed.contains("503  <-- unexpected") && printed.contains("\nFAILED: "),

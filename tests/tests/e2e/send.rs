@@ -1,6 +1,5 @@
 //! `hookgate send` against a running gateway: both are the real binary, on one configuration.
 
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use hookgate_tests::gateway::{self, Gateway};
@@ -37,14 +36,10 @@ public_url = "https://hooks.example/twilio"
 secrets.secret = ["env:SEND_SECRET"]
 "#;
 
-/// Returns a configuration of all of them, and their plugins.
+/// Returns a configuration of all of them.
 fn configured() -> TempDir {
     let directory = world::directory();
     world::configure(directory.path(), &(world::head() + SOURCES)).expect("a configuration");
-    for name in ["shopify", "slack", "standard-webhooks", "twilio"] {
-        let link = directory.path().join("plugins").join(name);
-        symlink(world::plugin(name), link.with_extension("wasm")).expect("a link");
-    }
     directory
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
-use super::{Finding, PluginCommandError, RuntimeLimits, Upon, load_any};
+use super::{Finding, Given, PluginCommandError, RuntimeLimits, Upon};
 use crate::config::secret::{Process, SecretRef};
 use crate::delivery::{Name, Verdict};
 use crate::kit::discover::{self, Captured, CapturedError, Proof};
@@ -180,15 +180,17 @@ fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
-    fs::write(path, text).map_err(|source| ScaffoldError::Io {
-        path: path.to_owned(),
-        source,
-    })
+    let made = fs::create_dir_all(path.parent().unwrap_or(Path::new("")));
+    made.and_then(|()| fs::write(path, text))
+        .map_err(|source| ScaffoldError::Io {
+            path: path.to_owned(),
+            source,
+        })
 }
 
 /// Has the plugin take the request: what it says of the event.
 fn take(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<String, PluginCommandError> {
-    let plugin = load_any(&asked.to, &asked.upon, RuntimeLimits::default())?;
+    let plugin = Given::read(&asked.to)?.load_any(&asked.upon, RuntimeLimits::default())?;
     let refused = |reason: String| PresetCommandError::NotTaken {
         path: asked.to.clone(),
         reason,

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use crate::config::Settings;
 use crate::config::secret::SecretRef;
 use crate::crypto;
-use crate::plugin::registry::{self, Digest};
+use crate::plugin::file;
+use crate::plugin::registry::Digest;
 
 /// A file's place on its disk, size and times: what changes with its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +79,7 @@ impl Files {
             });
         let own =
             Some(config.to_owned()).filter(|path| !path.to_string_lossy().starts_with("env:"));
-        let plugins = plugin_files(&settings.plugin_directory);
+        let plugins = plugin_files(&settings.plugin_directory.path);
         let all: BTreeSet<_> = own.into_iter().chain(plugins).chain(secrets).collect();
         let content = |path: PathBuf| {
             let stamp = Stamp::of(&path);
@@ -99,9 +100,7 @@ impl Files {
 /// Returns the digest of a regular file's content. Anything else, a pipe above all, could be waited for without end.
 fn digest(path: &Path) -> Option<Digest> {
     if is_plugin(path) {
-        return registry::read(path)
-            .ok()
-            .map(|bytes| crypto::sha256(&bytes));
+        return file::read(path).ok().map(|bytes| crypto::sha256(&bytes));
     }
     let is_file = std::fs::metadata(path).is_ok_and(|of| of.is_file());
     let bytes = is_file.then(|| std::fs::read(path).ok()).flatten()?;

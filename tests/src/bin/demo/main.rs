@@ -1,7 +1,7 @@
 //! The main job, shown from a provider's signature to its effect: the real gateway and the real worker, each killed on
 //! the way. Exit code 0 if every promise is kept, else 1.
 //!
-//! Its arguments name the plugins that it may use: those of its own sources, and more with published signatures.
+//! Its arguments name the plugins whose published signatures it sends.
 
 mod book;
 mod effects;
@@ -39,7 +39,7 @@ async fn main() -> ExitCode {
 async fn run() -> Result<String, Failure> {
     let plugins: Vec<String> = std::env::args().skip(1).collect();
     if plugins.is_empty() {
-        return Err("no plugins are named\nhint: `make demo` builds them and names them".into());
+        return Err("no plugins are named\nhint: `make demo` names them".into());
     }
     let directory = tempfile::tempdir()?;
     let story = Box::pin(story(directory.path(), &plugins));

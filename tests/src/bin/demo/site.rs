@@ -1,10 +1,9 @@
 //! The demo's directory: the configurations of gateway and worker, their secrets, and what the shop's provider sends.
 
 use std::net::SocketAddr;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::Signed;
 use hookgate_tests::published::{self, Published};
 use hookgate_tests::sign;
@@ -29,7 +28,6 @@ drain_delay = "0s"
 listen = "127.0.0.1:0"
 
 [plugins]
-directory = "plugins"
 cache = "compiled"
 
 [queue.listen]
@@ -58,19 +56,9 @@ options.ordering_key = "json:/customer"
 pub fn configure_gateway(directory: &Path, names: &[String]) -> Result<Vec<Published>, Failure> {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
     let sources = sources.canonicalize()?;
-    let built = gateway::plugins().canonicalize()?;
     let mut config = GATEWAY.to_owned();
     let mut all = Vec::new();
-    let plugins = directory.join("plugins");
-    std::fs::create_dir(&plugins)?;
     for plugin in names {
-        let file = format!("{plugin}.wasm");
-        symlink(built.join(&file), plugins.join(&file))?;
-        let presets = sources.join(plugin).join("presets");
-        for preset in presets.read_dir().into_iter().flatten() {
-            let preset = preset?;
-            symlink(preset.path(), plugins.join(preset.file_name()))?;
-        }
         all.extend(published::load(
             &sources,
             plugin,

@@ -1,14 +1,13 @@
 //! The real parts: PostgreSQL, and for each way a gateway with an empty queue, its provider and its consumers.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use hookgate_backends::postgres::Postgres;
 use hookgate_consumer::aws::AccessKey;
 use hookgate_consumer::worker::ParkingSettings;
 use hookgate_consumer::{Consumer, Webhook};
-use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::sign::{self, now};
 use hookgate_tests::wait::{Failure, until};
@@ -28,7 +27,6 @@ listen = "127.0.0.1:0"
 listen = "127.0.0.1:0"
 
 [plugins]
-directory = "../plugins"
 cache = "../compiled"
 
 [queue.listen]
@@ -60,10 +58,6 @@ pub struct Site {
 
 impl Stage {
     pub fn new(directory: &Path) -> Result<Self, Failure> {
-        let plugin = gateway::plugins().join("hmac.wasm").canonicalize();
-        let plugin = plugin.map_err(|_| "no plugin `hmac`\nhint: `make story` builds it")?;
-        fs::create_dir(directory.join("plugins"))?;
-        symlink(plugin, directory.join("plugins/hmac.wasm"))?;
         fs::write(directory.join("secret"), SECRET)?;
         Ok(Self {
             directory: directory.to_owned(),

@@ -59,6 +59,31 @@ async fn a_component_of_another_interface_is_refused() {
 }
 
 #[tokio::test]
+async fn a_broken_file_of_a_shipped_name_stops_its_source_and_says_what_to_do() {
+    let good = world::orders("acme", "good", "SECRET");
+    let bad = world::github("acme", "SECRET").replace("github", "stripe");
+    let bad = bad.replace("sources.stripe", "sources.bad");
+    let directory = configured(&(world::head() + &good + &bad));
+    fs::write(directory.path().join("plugins/stripe.wasm"), "<html>").unwrap();
+    assert_snapshot!(told_of_one_source(&directory).await);
+}
+
+#[tokio::test]
+async fn a_shipped_provider_says_why_a_file_or_a_pin_keeps_it_from_serving() {
+    let pin = format!("pinned.xero = \"{}\"\n", "0".repeat(64));
+    let sources = ["whatsapp", "telegram", "xero"]
+        .map(|name| world::github("acme", "SECRET").replace("github", name));
+    let directory = configured(&(world::head() + &pin + &sources.concat()));
+    let plugins = directory.path().join("plugins");
+    fs::write(plugins.join("meta.wasm"), "").unwrap();
+    let token = r#"{"v":1,"name":"token","version":"1","of":"github","options":{}}"#;
+    fs::write(plugins.join("mine.json"), token).unwrap();
+    let digest = hookgate::crypto::sha256(&fs::read(world::plugin("xero")).unwrap());
+    let text = said(directory.path(), &["check"]).await;
+    assert_snapshot!(text.replace(&data_encoding::HEXLOWER.encode(&digest), "DIGEST"));
+}
+
+#[tokio::test]
 async fn a_plugin_directory_that_is_a_file_is_refused() {
     let directory =
         configured(&(in_directory("file") + &world::orders("acme", "orders", "SECRET")));

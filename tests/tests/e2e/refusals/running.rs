@@ -128,7 +128,7 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_refused() {
 #[tokio::test]
 async fn every_command_has_its_help() {
     let directory = world::directory();
-    let commands: [&[&str]; 29] = [
+    let commands: [&[&str]; 30] = [
         &[],
         &["serve"],
         &["check"],
@@ -156,6 +156,7 @@ async fn every_command_has_its_help() {
         &["plugin", "inspect"],
         &["plugin", "test"],
         &["plugin", "bench"],
+        &["plugin", "export"],
         &["completions"],
         &["man"],
     ];

@@ -1,0 +1,163 @@
+//! The plugins that a configuration's sources name, and what is said where one cannot be had.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::config::Loaded;
+use crate::config::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest};
+use crate::plugin::registry::{Loader, RefusedReason, Registry, Withheld};
+use crate::plugin::{Plugin, Sandbox, shipped};
+
+/// The plugins at hand.
+pub trait Plugins {
+    /// Returns the plugin of that name.
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
+
+    /// Returns the names of all, in order.
+    fn names(&self) -> Vec<&str>;
+
+    /// Returns the error of a source that names, at `path`, a plugin that is not at hand.
+    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+        no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
+    }
+}
+
+fn no_plugin(name: &str, path: KeyPath) -> Problem {
+    Problem::error(path, format!("there is no plugin `{name}`"))
+}
+
+impl Plugins for Registry {
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
+        self.get(name)
+            .map(|plugin| Arc::clone(plugin) as Arc<dyn Plugin>)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        let shipped = shipped::all().map(|shipped| -> &str { shipped.name() });
+        let names: BTreeSet<_> = self.names().chain(shipped).collect();
+        names.into_iter().collect()
+    }
+
+    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+        if shipped::find(name).is_some() {
+            return Problem::error(path, withheld(name, self.withheld(name)));
+        }
+        let mut hint = nearest(name, "plugins", Plugins::names(self));
+        if hint.starts_with("plugins: ") {
+            hint = "`hookgate providers` lists the names; your own plugins go into `plugins.directory`".into();
+        }
+        if !self.refused.is_empty() {
+            hint += "\nfiles were refused that may be it: see the warnings for `plugins.directory`";
+        }
+        no_plugin(name, path).hint(hint)
+    }
+}
+
+/// Says in one line why a shipped provider does not serve, and what to do.
+fn withheld(name: &str, why: Option<Withheld<'_>>) -> String {
+    match why {
+        Some(Withheld::File(refused)) => {
+            let (file, reason) = (refused.path.display(), refused.reason.to_string());
+            let reason = reason.lines().next().unwrap_or_default();
+            format!(
+                "{file} goes before the shipped `{name}`, and is refused ({reason}): mend the file, or remove it"
+            )
+        }
+        Some(Withheld::Unusable(RefusedReason::Preset(misfit))) => format!(
+            "the shipped `{name}` does not fit the file that goes before its plugin ({misfit}): renew that file, or remove it"
+        ),
+        Some(Withheld::Unusable(reason)) => {
+            let reason = reason.to_string().replace("\nhint: ", "; ");
+            format!("the shipped `{name}` is refused: {reason}")
+        }
+        None => format!(
+            "the shipped `{name}` is not used while `plugins.directory`, which may hold another, cannot be read: \
+             make the directory, or leave the key out"
+        ),
+    }
+}
+
+impl Loaded {
+    /// Loads the directory's plugins and the shipped ones that sources name, and tells what keeps a file from being one.
+    /// With a directory that cannot be read there are none.
+    pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {
+        self.plugins_after(sandbox, &Registry::default())
+    }
+
+    /// Returns the same, without compiling what another registry has.
+    pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
+        let (directory, pins) = (&self.settings.plugin_directory, &self.settings.pins);
+        let loader = Loader {
+            sandbox,
+            pins,
+            before,
+        };
+        let sources = self.settings.sources.iter();
+        let wanted = sources.map(|source| source.plugin.as_str());
+        let registry = Registry::load(loader, directory.to_read(), wanted);
+        let mut problems = self.problems.none();
+        problems.add_all(plugin_problems(&directory.path, registry.as_ref()));
+        let registry = registry.unwrap_or_default();
+        problems.add_all(replaced(&registry));
+        self.document.locate(&mut problems);
+        (registry, problems)
+    }
+}
+
+/// Names the files that go before shipped providers: an upgrade does not renew them.
+fn replaced(registry: &Registry) -> Vec<Problem> {
+    const NAMED: usize = 5;
+    let files = registry
+        .names()
+        .filter_map(|name| registry.instead_of_shipped(name));
+    let mut files = files.map(|file| file.display().to_string());
+    let named: Vec<_> = files.by_ref().take(NAMED).collect();
+    let more = match files.count() {
+        _ if named.is_empty() => return Vec::new(),
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    let what = format!(
+        "in the place of shipped providers: {}{more}",
+        named.join(", ")
+    );
+    vec![Problem::note(KeyPath::new(&["plugins", "directory"]), what)]
+}
+
+fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error>) -> Vec<Problem> {
+    let path = KeyPath::new(&["plugins", "directory"]);
+    let registry = match registry {
+        Ok(registry) => registry,
+        Err(error) => {
+            let what = format!(
+                "cannot read the directory {}: {}",
+                directory.display(),
+                io_reason(error)
+            );
+            return vec![Problem::error(path, what).hint(file_hint(error))];
+        }
+    };
+    // Whether the file was wanted shows in the sources that name it.
+    let refused = registry
+        .refused
+        .iter()
+        .map(|file| Problem::warning(path.clone(), file.to_string()));
+    let manifests = registry
+        .names()
+        .filter_map(|name| registry.get(name))
+        .map(|plugin| plugin.manifest());
+    let newer = manifests
+        .filter(|manifest| !manifest.unknown.is_empty())
+        .map(|manifest| {
+            let keys: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
+            let (name, keys) = (&manifest.name, keys.join(", "));
+            Problem::warning(
+                path.clone(),
+                format!(
+                    "the manifest of `{name}` has keys that this gateway does not know: {keys}"
+                ),
+            )
+        });
+    refused.chain(newer).collect()
+}

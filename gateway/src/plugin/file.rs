@@ -1,0 +1,103 @@
+//! Reads the file of a plugin or a preset, whatever has been put in its place.
+
+use std::io::Read;
+use std::path::Path;
+
+use rustix::fs::{Mode, OFlags};
+
+/// The largest plugin, in bytes: several times what a language's runtime takes.
+const MAX_PLUGIN: u64 = 128 << 20;
+/// The largest preset, in bytes.
+const MAX_PRESET: u64 = 1 << 20;
+
+/// Returns a file's bytes. Refuses what is no regular file, which could be waited for without end, and what is larger than
+/// any plugin or preset; links are followed.
+pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
+    let most = match path.extension().is_some_and(|kind| kind == "wasm") {
+        true => MAX_PLUGIN,
+        false => MAX_PRESET,
+    };
+    // Opening a pipe that nobody writes to would wait, and a device's may do something.
+    if !std::fs::metadata(path)?.is_file() {
+        return Err(not_regular());
+    }
+    let flags = OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let file = std::fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    // It may be another by now.
+    let found = file.metadata()?;
+    if !found.is_file() {
+        return Err(not_regular());
+    }
+    let too_large = || {
+        let what = format!("it is larger than {} MiB", most >> 20);
+        std::io::Error::new(std::io::ErrorKind::FileTooLarge, what)
+    };
+    if found.len() > most {
+        return Err(too_large());
+    }
+    let mut bytes = Vec::with_capacity(usize::try_from(found.len()).unwrap_or_default());
+    file.take(most + 1).read_to_end(&mut bytes)?;
+    match bytes.len() as u64 > most {
+        true => Err(too_large()),
+        false => Ok(bytes),
+    }
+}
+
+fn not_regular() -> std::io::Error {
+    std::io::Error::new(std::io::ErrorKind::InvalidInput, "it is no regular file")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::os::unix::fs::symlink;
+    use std::os::unix::net::UnixListener;
+
+    use rustix::fs::{CWD, FileType, mknodat};
+
+    use super::*;
+
+    #[test]
+    fn only_regular_files_and_links_to_them_are_read_and_none_is_waited_for() {
+        let at = tempfile::tempdir().unwrap();
+        let path = |name: &str| at.path().join(name);
+        mknodat(CWD, path("pipe.wasm"), FileType::Fifo, Mode::RWXU, 0).unwrap();
+        symlink("pipe.wasm", path("link.wasm")).unwrap();
+        symlink("/dev/zero", path("zero.wasm")).unwrap();
+        let _socket = UnixListener::bind(path("socket.wasm")).unwrap();
+        fs::create_dir(path("directory.wasm")).unwrap();
+        for name in [
+            "pipe.wasm",
+            "link.wasm",
+            "zero.wasm",
+            "socket.wasm",
+            "directory.wasm",
+        ] {
+            let refused = read(&path(name)).unwrap_err();
+            assert_eq!(refused.to_string(), "it is no regular file", "{name}");
+        }
+        fs::write(path("a.wasm"), "a").unwrap();
+        symlink("a.wasm", path("b.wasm")).unwrap();
+        assert_eq!(read(&path("b.wasm")).unwrap(), b"a");
+    }
+
+    #[test]
+    fn files_larger_than_any_plugin_or_preset_are_refused_unread() {
+        let at = tempfile::tempdir().unwrap();
+        for (name, most) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
+            let path = at.path().join(name);
+            // Sparse: no disk is filled.
+            File::create(&path).unwrap().set_len(most + 1).unwrap();
+            let refused = read(&path).unwrap_err().to_string();
+            assert!(refused.contains("it is larger than"), "{name}: {refused}");
+        }
+        File::create(at.path().join("a.json"))
+            .unwrap()
+            .set_len(MAX_PRESET)
+            .unwrap();
+        assert_eq!(
+            read(&at.path().join("a.json")).unwrap().len() as u64,
+            MAX_PRESET
+        );
+    }
+}
