@@ -2,6 +2,7 @@
 
 mod ask;
 mod check;
+mod init;
 mod migrate;
 mod parked;
 mod source;
@@ -36,6 +37,7 @@ const EXAMPLES: &str = "\
 Examples:
   hookgate-worker run --to http://localhost:3000/hooks    the queue of ./hookgate.toml to your application
   hookgate-worker run --to postgres://localhost/shop      the same into a table of PostgreSQL
+  hookgate-worker init                                    writes ./worker.toml
   hookgate-worker check && hookgate-worker run            as ./worker.toml says
 
 HOOKGATE_LOG sets the log's level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
@@ -59,6 +61,12 @@ enum LogFormat {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Write a commented configuration for the queue of the hookgate.toml beside it, and a fresh secret that signs
+    Init {
+        /// The configuration file to write
+        #[arg(long, value_name = "FILE", default_value = source::WORKER)]
+        config: PathBuf,
+    },
     /// Tell everything that is wrong with the configuration, the queue and the databases
     Check {
         #[command(flatten)]
@@ -138,6 +146,7 @@ impl Cli {
     /// Runs the command: the exit code.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         let ran = match &self.command {
+            Command::Init { config } => init::run(config, out),
             Command::Check { source, offline } => check::run(source, *offline, out, err),
             Command::Migrate(migrate) => migrate.run(out),
             Command::Statements { name, config } => statements(name, config, out),

@@ -8,6 +8,7 @@ mod dev;
 mod events;
 mod health;
 mod help;
+mod init;
 mod lines;
 pub mod log;
 mod operator;
@@ -60,6 +61,13 @@ pub enum LogFormat {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Write a commented configuration with one source, and fresh secrets beside it
+    #[command(after_help = help::INIT)]
+    Init {
+        /// The configuration file to write
+        #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
+        config: PathBuf,
+    },
     /// Receive deliveries until SIGTERM or SIGINT; a second signal ends it at once, and SIGHUP has it read its files anew
     #[command(after_help = help::SERVE)]
     Serve(ConfigFile),
@@ -125,6 +133,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     }
     let out = &mut Unread::of(out);
     match command {
+        Command::Init { config } => init::run(&config, out, err),
         Command::Serve(file) => serve::run(&file.config, out, err),
         Command::Check(check) => check::run(&check, out),
         Command::Claims(command) => claims::run(&command, out, err),

@@ -339,6 +339,8 @@ pub(crate) struct Source {
 }
 
 impl Shape for Config {
+    const WRITTEN_BY: Option<&str> = Some("hookgate init");
+
     fn is_table(keys: &[&str]) -> bool {
         matches!(
             keys,

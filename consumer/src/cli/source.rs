@@ -10,7 +10,7 @@ use crate::config::{self, Listener, Loaded, Program};
 use crate::worker::{PARKING, ParkingSettings};
 
 pub(super) const WORKER: &str = "worker.toml";
-const GATEWAY: &str = "hookgate.toml";
+pub(super) const GATEWAY: &str = "hookgate.toml";
 
 /// The configuration of a worker that is started or checked.
 #[derive(Args)]
@@ -38,7 +38,10 @@ impl Source {
     fn path(&self) -> Result<&Path, Refusal> {
         let (default, hint) = match self.to {
             Some(_) => (GATEWAY, "run this beside the one that has [queue.listen]"),
-            None => (WORKER, "beside a hookgate.toml, `--to URL` needs none"),
+            None => (
+                WORKER,
+                "`hookgate-worker init` writes one; beside a hookgate.toml, `--to URL` needs none",
+            ),
         };
         let path = self.config.as_deref().unwrap_or(Path::new(default));
         if self.config.is_none() && !path.exists() {

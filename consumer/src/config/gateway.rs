@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hookgate_config::document::Shape;
+use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problems};
 use hookgate_config::secret::{Process, SecretRef};
 use serde::Deserialize;
@@ -96,6 +96,61 @@ struct Listen {
     access_keys: BTreeMap<String, SecretRef>,
 }
 
+impl Listen {
+    fn address(&self) -> SocketAddr {
+        self.address.unwrap_or(([127, 0, 0, 1], 9324).into())
+    }
+
+    /// Returns the URLs of the queue and of its dead letters.
+    fn urls(&self) -> [String; 2] {
+        let scheme = if self.tls_certificate.is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        let at = reached(self.address());
+        ["events", "events-dead"].map(|name| format!("{scheme}://{at}/000000000000/{name}.fifo"))
+    }
+
+    fn queue_keys(&self, id: &str, secret: &SecretRef) -> QueueKeys {
+        let [url, dead_letters] = self.urls();
+        vec![
+            ("url", url),
+            ("dead_letters", dead_letters),
+            ("access_key", id.to_owned()),
+            ("secret", secret.to_string()),
+        ]
+    }
+}
+
+/// The keys of `[queue]` in a `worker.toml`, with their values.
+pub(crate) type QueueKeys = Vec<(&'static str, String)>;
+
+/// Returns the keys for a gateway's queue, in a file beside the gateway's; `None` if that names none to consume.
+pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
+    let (_, Gateway { queue, aws }) = Document::read(path, &Process, &mut Problems::of(path))?;
+    match queue.kind {
+        Kind::Embedded => {
+            let listen = queue.listen?;
+            let named = listen.access_keys.get_key_value("worker");
+            let (id, secret) = named.or(listen.access_keys.first_key_value())?;
+            Some(listen.queue_keys(id, secret))
+        }
+        Kind::Sqs => {
+            let mut keys = vec![("url", queue.sqs.url?)];
+            keys.extend(aws.region.map(|region| ("region", region)));
+            keys.extend(aws.endpoint.map(|endpoint| ("endpoint", endpoint)));
+            Some(keys)
+        }
+        Kind::Memory => None,
+    }
+}
+
+/// Returns the keys for the queue of a gateway that `hookgate init` has configured.
+pub(crate) fn usual_queue_keys() -> QueueKeys {
+    Listen::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
+}
+
 /// Reads the gateway's configuration, and makes a worker for its queue.
 pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
     Reading::load(path, |Gateway { queue, aws }, reading| {
@@ -117,10 +172,8 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
         let at = |url: &str| QueueSettings::at(url, limits.visibility);
         let (queue, dead_letters, key) = match queue.kind {
             Kind::Embedded => {
-                let (account, key) = listener(queue.listen, reading)?;
-                let [events, dead] =
-                    ["events", "events-dead"].map(|name| at(&format!("{account}/{name}.fifo")));
-                (events, Some(dead), Some(key))
+                let ([events, dead], key) = listener(queue.listen, reading)?;
+                (at(&events), Some(at(&dead)), Some(key))
             }
             Kind::Sqs => {
                 let key = KeyPath::new(&["queue", "sqs", "url"]);
@@ -175,15 +228,14 @@ fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> Des
     }
 }
 
-/// Returns the URL that the embedded queues' names follow, and the first access key whose secret can be read.
-fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<(String, AccessKey)> {
+/// Returns the URLs of the embedded queues, and the first access key whose secret can be read.
+fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<([String; 2], AccessKey)> {
     let at = KeyPath::new(&["queue", "listen"]);
     let missing = format!(
         "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
     );
     let listen = reading.take(&at, listen.ok_or(missing))?;
-    let address = listen.address.unwrap_or(([127, 0, 0, 1], 9324).into());
-    if address.port() == 0 {
+    if listen.address().port() == 0 {
         reading.error(
             at.then("address"),
             "with port 0 only the gateway knows where it listens\nhint: name a port, such as 9324",
@@ -197,10 +249,5 @@ fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<(String
         hint: `hookgate queue keys new` makes one; that of `env:NAME` must be set for the worker too";
     let (id, place) = reading.take(&at, readable.ok_or(none))?;
     let key = reading.access_key(&at.then(id), id, place)?;
-    let scheme = if listen.tls_certificate.is_some() {
-        "https"
-    } else {
-        "http"
-    };
-    Some((format!("{scheme}://{}/000000000000", reached(address)), key))
+    Some((listen.urls(), key))
 }

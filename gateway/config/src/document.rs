@@ -21,6 +21,9 @@ const NEAR: usize = 200;
 
 /// A file's shape. Every key has a default, which stands in for a value that is wrong.
 pub trait Shape: DeserializeOwned + Default {
+    /// The command that writes such a file, for whoever has none.
+    const WRITTEN_BY: Option<&str> = None;
+
     /// Returns whether a list in this place is refused because a table belongs there.
     fn is_table(keys: &[&str]) -> bool;
 }
@@ -40,7 +43,7 @@ impl Document {
     ) -> Option<(Self, T)> {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
             Some(name) => problem::set(name, surroundings.variable(name), problems),
-            None => problem::readable(surroundings.file(file), problems),
+            None => problem::readable(surroundings.file(file), T::WRITTEN_BY, problems),
         }?;
         match text.contains('\n') {
             true => Self::parse(&text, problems),

@@ -5,9 +5,11 @@
 //! | [`document`] | TOML, read past its mistakes, and the line of each key |
 //! | [`problem`] | the report |
 //! | [`secret`] | `env:NAME` and `file:PATH` |
+//! | [`starter`] | writing a first configuration and its secrets |
 //! | [`units`] | durations, sizes and rates |
 
 pub mod document;
 pub mod problem;
 pub mod secret;
+pub mod starter;
 pub mod units;

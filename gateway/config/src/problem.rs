@@ -311,7 +311,7 @@ impl fmt::Display for Problems {
 pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -> Option<String> {
     // An empty one is a deployment's mistake, and not a wish for all of the defaults.
     if let Some(value) = value.filter(|value| !value.is_empty()) {
-        return readable(Ok(value), problems);
+        return readable(Ok(value), None, problems);
     }
     let problem = if name.is_empty() {
         Problem::error(KeyPath::default(), "it names no environment variable")
@@ -326,7 +326,11 @@ pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -
 }
 
 /// Returns the file's text, or a problem with the file as a whole.
-pub(crate) fn readable(read: io::Result<Vec<u8>>, problems: &mut Problems) -> Option<String> {
+pub(crate) fn readable(
+    read: io::Result<Vec<u8>>,
+    written_by: Option<&str>,
+    problems: &mut Problems,
+) -> Option<String> {
     let whole = KeyPath::default();
     let problem = match read.map(String::from_utf8) {
         Ok(Ok(text)) => return Some(text),
@@ -336,8 +340,10 @@ pub(crate) fn readable(read: io::Result<Vec<u8>>, problems: &mut Problems) -> Op
                 .at(before.split(|b| *b == b'\n').count())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            Problem::error(whole, "there is no such file")
-                .hint("check the path; one that is not absolute starts at the working directory")
+            let path = "check the path; one that is not absolute starts at the working directory";
+            let first = written_by.map(|command| format!("\n`{command}` writes a first one"));
+            let hint = format!("{path}{}", first.unwrap_or_default());
+            Problem::error(whole, "there is no such file").hint(hint)
         }
         Err(error) => Problem::error(whole, format!("cannot read it: {}", io_reason(&error)))
             .hint(file_hint(&error)),

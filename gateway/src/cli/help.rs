@@ -2,9 +2,10 @@
 
 pub(super) const HOOKGATE: &str = "\
 Examples:
-  hookgate check --config hookgate.toml
-  hookgate serve --config hookgate.toml
-  hookgate send acme/orders
+  hookgate init
+  hookgate check
+  hookgate serve
+  hookgate send acme/github
 
 Exit codes:
   0   it went well
@@ -12,6 +13,15 @@ Exit codes:
   2   the command line is not understood
   78  the configuration is at fault
 Each command's help says which of them it has.";
+
+pub(super) const INIT: &str = "\
+Examples:
+  hookgate init
+  hookgate init --config /etc/hookgate/hookgate.toml
+
+Exit codes:
+  0  the files are written; a secret that was there is kept
+  1  the configuration is there already, or its folder cannot be written to";
 
 pub(super) const SERVE: &str = "\
 Examples:
@@ -175,6 +185,7 @@ Exit codes:
 
 pub(super) const SEND: &str = "\
 Examples:
+  hookgate send
   hookgate send acme/orders
   hookgate send acme/orders --id evt_1 --count 2
   hookgate send acme/orders --to https://hooks.example.com --body order.json

@@ -3,12 +3,11 @@
 //! Standard output is for a shell, standard error for the person. No key is ever overwritten, and no configuration edited.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use hookgate_config::starter::store_secret;
 
 use super::{CONFIG, ConfigFile, FAILED, OK, help, here};
 use crate::config::secret::{Process, SecretRef, Surroundings as _};
@@ -108,7 +107,7 @@ fn new_key(
     let secret = new_secret().ok_or(KeysError::Random)?;
     match &place {
         SecretRef::File(path) => {
-            store(path, &secret).map_err(|error| KeysError::File(path.clone(), error))?;
+            store_secret(path, &secret).map_err(|error| KeysError::File(path.clone(), error))?;
             writeln!(err, "# The secret of `{id}` is in {}.", path.display())?;
         }
         SecretRef::Env(name) => writeln!(
@@ -142,17 +141,6 @@ fn exists(place: &SecretRef) -> bool {
         SecretRef::File(path) => path.exists(),
         SecretRef::Env(name) => Process.variable(name).is_some(),
     }
-}
-
-/// Writes a new file that its owner alone can read.
-fn store(path: &Path, secret: &str) -> io::Result<()> {
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
-    let written = writeln!(file, "{secret}").and_then(|()| file.sync_all());
-    written.inspect_err(|_| drop(std::fs::remove_file(path)))
 }
 
 /// Prints the environment of a consumer. Any region does; boto3 reads another variable for it than the other SDKs.

@@ -31,9 +31,9 @@ const MOST_NAMED: usize = 20;
 /// What to send, and where to.
 #[derive(Debug, clap::Args)]
 pub struct SendCommand {
-    /// The source
+    /// The source [default: the configuration's only one]
     #[arg(value_name = "TENANT/SOURCE")]
-    source: String,
+    source: Option<String>,
     /// The configuration that says how the source is verified
     #[command(flatten)]
     config: ConfigFile,
@@ -68,6 +68,8 @@ enum SendError {
     Sandbox(#[from] SandboxError),
     #[error("there is no source `{source}`\nhint: {hint}", source = .0, hint = .1)]
     NoSource(String, String),
+    #[error("name the source to send to, as TENANT/SOURCE\nhint: {0}")]
+    WhichSource(String),
     #[error("the source cannot work: {0}")]
     Unavailable(String),
     #[error("signing the sample: {0}")]
@@ -98,6 +100,8 @@ pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) 
 
 /// A source as the gateway has it.
 struct Target {
+    /// Its name, as TENANT/SOURCE.
+    source: String,
     plugin: Arc<WasmPlugin>,
     setup: Arc<Setup>,
     to: Destination,
@@ -114,7 +118,8 @@ impl SendCommand {
             .build()?;
         let mut good = true;
         for _ in 0..self.count {
-            let request = sample::sign(&target.plugin, &target.setup, &self.draft(body.clone()))?;
+            let draft = self.draft(&target.source, body.clone());
+            let request = sample::sign(&target.plugin, &target.setup, &draft)?;
             let (method, path) = (&request.method, request.shown_target());
             writeln!(out, "{method} {}{path}", target.to)?;
             let reply = runtime.block_on(post(&target.to, request))?;
@@ -126,10 +131,12 @@ impl SendCommand {
 
     fn target(&self) -> Result<Target, SendError> {
         let loaded = config::load(&self.config.config, &Process).map_err(SendError::Config)?;
+        let source = self.named(&loaded.settings)?;
         let sandbox = Sandbox::new(loaded.settings.plugin.clone())?;
         let (registry, _) = loaded.plugins(&sandbox);
-        let (plugin, setup) = self.source(&loaded, &registry)?;
+        let (plugin, setup) = prepared(&source, &loaded, &registry)?;
         Ok(Target {
+            source,
             plugin,
             setup,
             to: self.destination(&loaded.settings)?,
@@ -137,26 +144,16 @@ impl SendCommand {
         })
     }
 
-    fn source(
-        &self,
-        loaded: &Loaded,
-        registry: &Registry,
-    ) -> Result<(Arc<WasmPlugin>, Arc<Setup>), SendError> {
-        let (tenants, _) = loaded.tenants(registry, &Process, &Telemetry::default(), None);
-        let none = || {
-            let named = tenants
-                .sources()
-                .map(|s| format!("{}/{}", s.tenant, s.name));
-            SendError::NoSource(self.source.clone(), known(&self.source, named.collect()))
-        };
-        let (tenant, name) = self.source.split_once('/').ok_or_else(none)?;
-        let source = tenants.find(tenant, name).ok_or_else(none)?;
-        let ready = source.state.as_ref();
-        let ready = ready.map_err(|state| SendError::Unavailable(state.reason.clone()))?;
-        let plugin = registry
-            .get(&ready.plugin.manifest().name)
-            .ok_or_else(none)?;
-        Ok((Arc::clone(plugin), Arc::clone(&ready.setup)))
+    /// Returns the source that is meant, as TENANT/SOURCE.
+    fn named(&self, settings: &Settings) -> Result<String, SendError> {
+        let all = settings.sources.iter();
+        let mut all: Vec<_> = all.map(|s| format!("{}/{}", s.tenant, s.name)).collect();
+        match &self.source {
+            Some(named) if all.contains(named) => Ok(named.clone()),
+            Some(named) => Err(SendError::NoSource(named.clone(), known(named, all))),
+            None if all.len() == 1 => Ok(all.remove(0)),
+            None => Err(SendError::WhichSource(known("", all))),
+        }
     }
 
     /// Returns where the gateway is, and how it is spoken to.
@@ -199,16 +196,34 @@ impl SendCommand {
         })
     }
 
-    fn draft(&self, body: Option<Bytes>) -> Draft {
+    fn draft(&self, source: &str, body: Option<Bytes>) -> Draft {
         let id = self.id.clone();
         Draft {
-            path: format!("/in/{}", self.source),
+            path: format!("/in/{source}"),
             id: id.unwrap_or_else(|| format!("send-{}", uuid::Uuid::now_v7())),
             now_ms: SystemClock.wall_ms(),
             headers: self.headers.clone(),
             body,
         }
     }
+}
+
+/// Returns a source's plugin, and what it is told.
+fn prepared(
+    source: &str,
+    loaded: &Loaded,
+    registry: &Registry,
+) -> Result<(Arc<WasmPlugin>, Arc<Setup>), SendError> {
+    let (tenants, _) = loaded.tenants(registry, &Process, &Telemetry::default(), None);
+    let none = || SendError::Unavailable("`hookgate check` says why".into());
+    let (tenant, name) = source.split_once('/').ok_or_else(none)?;
+    let ready = tenants.find(tenant, name).ok_or_else(none)?.state.as_ref();
+    let ready = ready.map_err(|state| SendError::Unavailable(state.reason.clone()))?;
+    let plugin = registry.get(&ready.plugin.manifest().name);
+    Ok((
+        Arc::clone(plugin.ok_or_else(none)?),
+        Arc::clone(&ready.setup),
+    ))
 }
 
 fn read(path: &Path) -> Result<Bytes, SendError> {

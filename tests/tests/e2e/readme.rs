@@ -1,6 +1,5 @@
 //! What the README says is so: its configurations load, its first steps reach an application, and the demo prints its lines.
 
-use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
@@ -13,34 +12,13 @@ use crate::world::{self, blocks, port, until};
 const README: &str = include_str!("../../../README.md");
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
-/// Returns a directory that has the build as `target`.
-fn checkout() -> tempfile::TempDir {
-    let directory = world::directory();
-    let built = gateway::plugins().join("..").canonicalize();
-    symlink(built.expect("the build"), directory.path().join("target")).expect("a link");
-    directory
-}
-
 #[tokio::test]
 async fn the_configurations_are_free_of_problems() {
     let blocks = blocks(README, "toml");
     assert!(blocks.len() >= 2, "{} blocks", blocks.len());
     for config in blocks {
-        let config = match config.contains("[plugins]") {
-            true => config.to_owned(),
-            false => format!(
-                "[plugins]\ndirectory = 'target/plugins'\ncache = 'target/compiled'\n{config}"
-            ),
-        };
-        let directory = checkout();
-        std::fs::write(directory.path().join("hookgate.toml"), &config).expect("a file");
-        if config.contains("[queue.listen]") {
-            let made = gateway::command(directory.path())
-                .args(["queue", "keys", "new"])
-                .output()
-                .await;
-            assert!(made.expect("the gateway runs").status.success());
-        }
+        let directory = world::directory();
+        std::fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
         let names = config
             .split("env:")
             .skip(1)
@@ -59,33 +37,29 @@ async fn the_configurations_are_free_of_problems() {
     }
 }
 
-/// A shell in a checkout that is built, in which the README's commands are typed one by one.
+/// A shell in an empty folder, in which the README's commands are typed one by one.
 struct Shell {
     directory: tempfile::TempDir,
-    exports: String,
 }
 
 impl Shell {
-    /// Saves the configuration with free ports in the place of the default ones.
-    fn with(config: &str) -> Self {
-        let directory = checkout();
-        let [ingress, queue, admin] = [(); 3].map(|()| format!("127.0.0.1:{}", port()));
-        let config = config.replace("127.0.0.1:8080", &ingress).replace(
-            "[queue.listen]",
-            &format!("[queue.listen]\naddress = '{queue}'"),
-        );
-        let config = format!("{config}\n[admin]\nlisten = '{admin}'\n");
-        std::fs::write(directory.path().join("hookgate.toml"), config).expect("a file");
-        Self {
-            directory,
-            exports: String::new(),
+    /// Puts free ports in the place of those that `init` wrote.
+    fn free_ports(&self) {
+        let file = self.directory.path().join("hookgate.toml");
+        let mut config = std::fs::read_to_string(&file).expect("a file");
+        for usual in [":8080", ":8081", ":9324"] {
+            config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
         }
+        std::fs::write(file, config).expect("a file");
     }
 
     fn command(&self, line: &str) -> Command {
+        let programs = gateway::built("hookgate").with_file_name("");
+        let path = std::env::var("PATH").unwrap_or_default();
         let mut shell = Command::new("bash");
         shell
-            .args(["-eu", "-c", &format!("{}exec {line}", self.exports)])
+            .args(["-eu", "-c", &format!("exec {line}")])
+            .env("PATH", format!("{}:{path}", programs.display()))
             .current_dir(self.directory.path())
             .stdin(Stdio::null())
             .kill_on_drop(true);
@@ -105,7 +79,9 @@ impl Shell {
 async fn the_first_steps_bring_a_refused_event_to_the_application_after_its_repair() {
     let (_, section) = README.split_once("\n## Run it\n").expect("the section");
     let (section, _) = section.split_once("\n## ").expect("the next section");
-    let mut shell = Shell::with(blocks(section, "toml")[0]);
+    let shell = Shell {
+        directory: world::directory(),
+    };
     let application = Destination::default();
     application.object(|_| Some("not repaired yet"));
     let at = application.listen().await.expect("an application");
@@ -136,9 +112,10 @@ async fn the_first_steps_bring_a_refused_event_to_the_application_after_its_repa
                 })
                 .await;
             }
-            // `make test` has done it.
-            None if line == "make plugins" => {}
-            None if line.starts_with("export ") => shell.exports.extend([line, "\n"]),
+            None if line == "hookgate init" => {
+                shell.run(line).await;
+                shell.free_ports();
+            }
             None => {
                 if line.contains(" replay ") {
                     assert_eq!(application.calls(), 0);

@@ -5,6 +5,7 @@ mod backends;
 mod configuration;
 mod database;
 mod disk;
+mod first;
 mod plugins;
 mod running;
 

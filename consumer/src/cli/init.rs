@@ -1,0 +1,44 @@
+//! `hookgate-worker init`: a commented configuration with one destination, and a fresh secret that signs for it.
+
+use std::io::Write;
+use std::path::Path;
+
+use data_encoding::BASE64;
+use hookgate_config::starter;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use zeroize::Zeroizing;
+
+use super::source::GATEWAY;
+use super::{Refusal, failed};
+use crate::config::gateway;
+
+const TEXT: &str = include_str!("init/worker.toml.txt");
+
+/// Writes the files for the queue of the gateway beside them, and says what to do next.
+pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+    let mut key = Zeroizing::new([0; 32]);
+    let filled = SystemRandom::new().fill(&mut *key);
+    filled.map_err(|_| failed("the system has no random bytes"))?;
+    let mut secret = Zeroizing::new(String::from("whsec_"));
+    BASE64.encode_append(&*key, &mut secret);
+    let known = gateway::queue_keys(&config.with_file_name(GATEWAY));
+    let is_known = known.is_some();
+    let keys = known.unwrap_or_else(gateway::usual_queue_keys).into_iter();
+    let lines = keys.map(|(key, value)| format!("{key} = {}", toml::Value::String(value)));
+    let text = TEXT.replace("{queue}", &lines.collect::<Vec<_>>().join("\n"));
+    for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(failed)? {
+        writeln!(out, "{file}").map_err(failed)?;
+    }
+    let queue = match is_known {
+        true => String::new(),
+        false => format!(
+            "no {GATEWAY} beside it names a queue to consume: name yours in [queue], and\n  "
+        ),
+    };
+    writeln!(
+        out,
+        "\nNext:\n  {queue}name your application in `url` of [destinations.app], then\n  \
+         hookgate-worker check && hookgate-worker run"
+    )
+    .map_err(failed)
+}

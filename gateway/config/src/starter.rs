@@ -1,0 +1,86 @@
+//! The first files of a program: a configuration, and beside it the secrets that it names.
+//!
+//! No file is ever overwritten. The configuration is written last, so an attempt that was cut short can be repeated.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::problem::io_reason;
+
+/// What became of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Made {
+    /// It is new.
+    Wrote(PathBuf),
+    /// A secret was there, and is as it was.
+    Kept(PathBuf),
+}
+
+impl fmt::Display for Made {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Wrote(path) => write!(f, "wrote {}", path.display()),
+            Self::Kept(path) => write!(f, "kept {}, which was there", path.display()),
+        }
+    }
+}
+
+/// Writes the configuration and those of its secrets, by file name, that are missing. Only their owner can read the
+/// secrets. The error is one line that says what to do; no new file is left behind then.
+pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<Made>, String> {
+    if config.to_string_lossy().starts_with("env:") {
+        return Err("a configuration is written to a file, not to `env:`: name one".into());
+    }
+    let is_there = || {
+        let config = config.display();
+        format!("{config} is there already: use it, or name another file with `--config`")
+    };
+    if config.symlink_metadata().is_ok() {
+        return Err(is_there());
+    }
+    let cannot = |path: &Path, error: &io::Error| {
+        let (path, reason) = (path.display(), io_reason(error));
+        format!("cannot write {path}: {reason}; choose a folder that this user can write to")
+    };
+    let directory = config.parent().unwrap_or(Path::new(""));
+    fs::create_dir_all(directory).map_err(|error| cannot(config, &error))?;
+    let mut made = Vec::new();
+    let written = secrets.iter().try_for_each(|(name, secret)| {
+        let path = directory.join(name);
+        made.push(match store_secret(&path, secret) {
+            Ok(()) => Made::Wrote(path),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Made::Kept(path),
+            Err(error) => return Err(cannot(&path, &error)),
+        });
+        Ok(())
+    });
+    let written = written.and_then(|()| {
+        store(config, text.trim_end(), 0o644).map_err(|error| cannot(config, &error))
+    });
+    if let Err(error) = written {
+        for made in made {
+            if let Made::Wrote(path) = made {
+                // The first error is the one to report.
+                let _ = fs::remove_file(path);
+            }
+        }
+        return Err(error);
+    }
+    made.insert(0, Made::Wrote(config.to_owned()));
+    Ok(made)
+}
+
+/// Writes a secret as a new file that its owner alone can read.
+pub fn store_secret(path: &Path, secret: &str) -> io::Result<()> {
+    store(path, secret, 0o600)
+}
+
+fn store(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let mut options = File::options();
+    let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
+    let written = writeln!(file, "{text}").and_then(|()| file.sync_all());
+    written.inspect_err(|_| drop(fs::remove_file(path)))
+}

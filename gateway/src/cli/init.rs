@@ -1,0 +1,44 @@
+//! `hookgate init`: a commented configuration with one source, and fresh secrets beside it.
+
+use std::io::Write;
+use std::path::Path;
+
+use hookgate_config::starter::{self, Made};
+
+use super::{FAILED, OK};
+use crate::crypto::sigv4::new_secret;
+
+const TEXT: &str = include_str!("init/hookgate.toml.txt");
+
+/// Writes the files, and says what to type next.
+pub(super) fn run(config: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let made = match write(config) {
+        Ok(made) => made,
+        Err(error) => {
+            let _ = writeln!(err, "error: {error}");
+            return FAILED;
+        }
+    };
+    for file in made {
+        let _ = writeln!(out, "{file}");
+    }
+    let named = match config == Path::new("hookgate.toml") {
+        true => "",
+        false => ", each with this `--config`",
+    };
+    let _ = writeln!(
+        out,
+        "\nNext{named}:\n  \
+         hookgate serve &              takes deliveries at http://127.0.0.1:8080/in/acme/github\n  \
+         hookgate send acme/github     sends one, signed as GitHub would\n  \
+         hookgate events list          shows it in the queue"
+    );
+    OK
+}
+
+fn write(config: &Path) -> Result<Vec<Made>, String> {
+    let secrets = new_secret().zip(new_secret());
+    let (github, worker) = secrets.ok_or("the system has no random bytes")?;
+    let secrets = [("github.key", github.as_str()), ("worker.key", &worker)];
+    starter::write(config, TEXT, &secrets)
+}

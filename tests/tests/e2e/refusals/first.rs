@@ -1,0 +1,191 @@
+//! The first commands in an empty folder: what `init` writes works, and what is in its way is told.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::worker;
+use insta::assert_snapshot;
+use tokio::process::Command;
+
+use super::{output_of, said};
+use crate::world::{self, port};
+
+async fn worker_said(directory: &Path, arguments: &[&str]) -> String {
+    let mut command = worker::command(directory);
+    command.args(arguments);
+    let line = format!("$ hookgate-worker {}\n", arguments.join(" "));
+    line + &output_of(command, directory).await
+}
+
+fn read(directory: &Path, name: &str) -> String {
+    fs::read_to_string(directory.join(name)).expect("a file")
+}
+
+fn names(directory: &Path) -> Vec<String> {
+    let entries = directory.read_dir().expect("a directory");
+    let names = entries.map(|entry| entry.expect("an entry").file_name());
+    let mut names: Vec<_> = names.map(|name| name.display().to_string()).collect();
+    names.sort();
+    names
+}
+
+#[tokio::test]
+async fn what_init_writes_has_no_problems_and_is_never_overwritten() {
+    let directory = world::directory();
+    let at = directory.path();
+    let mut text = said(at, &["serve"]).await + &said(at, &["init"]).await;
+    text += &worker_said(at, &["init"]).await;
+    let files = names(at);
+    let before: Vec<_> = files.iter().map(|name| read(at, name)).collect();
+    text += &said(at, &["init"]).await;
+    text += &worker_said(at, &["init"]).await;
+    text += &said(at, &["init", "--config", "second.toml"]).await;
+    text += &said(at, &["init", "--config", "env:CONFIG"]).await;
+    text += &said(at, &["check", "--offline"]).await;
+    text += &worker_said(at, &["check", "--offline"]).await;
+    let after: Vec<_> = files.iter().map(|name| read(at, name)).collect();
+    assert_eq!(before, after);
+    assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn secrets_are_fresh_for_their_owner_alone_and_never_printed() {
+    let mut secrets = std::collections::BTreeSet::new();
+    for directory in [world::directory(), world::directory()] {
+        let at = directory.path();
+        let text = said(at, &["init"]).await + &worker_said(at, &["init"]).await;
+        let text = text + &read(at, "hookgate.toml") + &read(at, "worker.toml");
+        for name in ["github.key", "worker.key", "app.key"] {
+            let mode = fs::metadata(at.join(name)).unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "{name}");
+            let secret = read(at, name).trim_end().to_owned();
+            assert!(secret.len() >= 40 && !text.contains(&secret), "{name}");
+            assert!(secrets.insert(secret), "{name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_unwritable_folder_is_told_in_one_line() {
+    let directory = world::directory();
+    let at = directory.path();
+    fs::set_permissions(at, fs::Permissions::from_mode(0o555)).unwrap();
+    let mut text = String::new();
+    for program in ["hookgate", "hookgate-worker"] {
+        // By a descriptor, since another user may not reach the build's directory.
+        let binary = fs::File::open(gateway::built(program)).unwrap();
+        let mut command = std::process::Command::new("/proc/self/fd/0");
+        command.arg("init").current_dir(at).stdin(binary);
+        if rustix::process::geteuid().is_root() {
+            command.uid(65534).gid(65534);
+        }
+        text += &output_of(Command::from(command), at).await;
+    }
+    assert_eq!(names(at), [""; 0]);
+    assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn an_init_that_fails_half_way_leaves_no_secret_behind() {
+    let directory = world::directory();
+    let too_long = "a".repeat(300);
+    let text = said(directory.path(), &["init", "--config", &too_long]).await;
+    assert!(text.contains("exit code 1\n") && text.contains("error: cannot write aaa"));
+    assert_eq!(names(directory.path()), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
+    for (gateway, lines) in [
+        (
+            "[queue.listen]\naddress = '0.0.0.0:7'\naccess_keys.shop = 'env:KEY'",
+            "url = \"http://127.0.0.1:7/000000000000/events.fifo\"\n\
+             dead_letters = \"http://127.0.0.1:7/000000000000/events-dead.fifo\"\n\
+             access_key = \"shop\"\nsecret = \"env:KEY\"\n",
+        ),
+        (
+            "queue = { kind = 'sqs', sqs.url = 'https://sqs.example/1/q.fifo' }\naws.region = 'eu-west-1'",
+            "url = \"https://sqs.example/1/q.fifo\"\nregion = \"eu-west-1\"\n",
+        ),
+        (
+            "",
+            "url = \"http://127.0.0.1:9324/000000000000/events.fifo\"\n",
+        ),
+    ] {
+        let directory = world::directory();
+        fs::write(directory.path().join("hookgate.toml"), gateway).unwrap();
+        let text = worker_said(directory.path(), &["init"]).await;
+        assert_eq!(text.contains("name yours in [queue]"), gateway.is_empty());
+        let written = read(directory.path(), "worker.toml");
+        assert!(written.contains(lines), "{written}");
+    }
+}
+
+#[tokio::test]
+async fn the_only_source_need_not_be_named_and_a_folder_of_plugins_may_come_later() {
+    let directory = world::directory();
+    let at = directory.path();
+    said(at, &["init"]).await;
+    let mut config = read(at, "hookgate.toml");
+    for usual in [":8080", ":8081", ":9324"] {
+        config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
+    }
+    fs::write(at.join("hookgate.toml"), &config).unwrap();
+    let gateway = Gateway::start(at, &[]).await.unwrap();
+    let sent = said(at, &["send"]).await;
+    assert!(sent.contains("\n202 Accepted\n"), "{sent}");
+
+    fs::create_dir(at.join("plugins")).unwrap();
+    let preset = r#"{"v":1,"name":"forge","version":"1","of":"github","options":{}}"#;
+    fs::write(at.join("plugins/forge.json"), preset).unwrap();
+    for (name, plugin) in [("own", "forge"), ("shop", "shopify")] {
+        config += "\n[tenants.acme.sources.";
+        config.extend([
+            name,
+            "]\nplugin = '",
+            plugin,
+            "'\nsecrets.secret = ['file:github.key']\n",
+        ]);
+    }
+    fs::write(at.join("hookgate.toml"), &config).unwrap();
+    for source in ["acme/own", "acme/shop"] {
+        world::until("the gateway has taken the source", || async {
+            said(at, &["send", source]).await.contains("202 Accepted")
+        })
+        .await;
+    }
+    assert_eq!(gateway.events().await.unwrap().len(), 3);
+    assert_snapshot!(said(at, &["send"]).await);
+}
+
+#[tokio::test]
+async fn a_default_folder_of_plugins_that_leads_nowhere_is_an_error() {
+    let directory = world::directory();
+    said(directory.path(), &["init"]).await;
+    symlink("not-mounted", directory.path().join("plugins")).unwrap();
+    assert_snapshot!(said(directory.path(), &["check", "--offline"]).await);
+}
+
+#[tokio::test]
+async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
+    let directory = world::directory();
+    let at = directory.path();
+    let listed = said(at, &["providers"]).await;
+    assert!(listed.lines().count() > 200 && listed.contains("\ngithub "));
+    let shown = said(at, &["plugin", "inspect", "whatsapp"]).await;
+    assert!(shown.contains("\nname              whatsapp\n"), "{shown}");
+    let mut text = String::new();
+    for name in ["whatsapp", "whatsapp", "watsapp"] {
+        text += &said(at, &["plugin", "export", name, "--out", "plugins"]).await;
+    }
+    let of_file = said(at, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
+    assert!(of_file.lines().skip(1).eq(shown.lines().skip(1)));
+    fs::write(at.join("plugins/whatsapp.json"), "changed").unwrap();
+    text += &said(at, &["plugin", "export", "--out", "plugins"]).await;
+    assert_eq!(names(&at.join("plugins")), ["whatsapp.json"]);
+    assert_eq!(read(at, "plugins/whatsapp.json"), "changed");
+    assert_snapshot!(text);
+}
