@@ -3,14 +3,14 @@
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 HOOKGATE := $(TARGET)/debug/hookgate
 CARGO_FLAGS := $(if $(CI),--locked)
-# What the demo runs: the plugins of its own sources, and some with signatures that providers published.
+# The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo story shop test chaos model fuzz bench lint \
+.PHONY: help setup backends build plugins languages demo story shop test install-check chaos model fuzz bench lint \
 	infra-check infra-docs infra-image infra-e2e clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
 	@plugins/setup.sh
@@ -44,6 +44,9 @@ test: backends plugins ## Run all everyday tests
 	@tests/timed.sh "the tests" "5 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
 	cargo test $(CARGO_FLAGS) --workspace
 	cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml
+
+install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder
+	@tests/installed.sh
 
 chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
 	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
