@@ -188,6 +188,14 @@ impl Reload {
         for problem in change.warnings.iter() {
             tracing::warn!(target: target::RELOAD, "{problem}");
         }
+        for name in parts.registry.names() {
+            if let Some(file) = old.registry.file(name)
+                && parts.registry.file(name).is_none()
+            {
+                let file = file.display();
+                tracing::warn!(target: target::RELOAD, "the shipped `{name}` serves now, and {file} no longer");
+            }
+        }
         if !parts.fixed.is_empty() {
             let sections = parts.fixed.join(", ");
             tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
