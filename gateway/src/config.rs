@@ -207,7 +207,7 @@ pub(crate) struct Plugins {
     /// `hookgate plugin bench --runtimes` shows, and compiling one takes seconds: set `cache`.
     pub runtimes: bool,
     /// The SHA-256 that a plugin's file, or a preset's, must have, by the plugin's name, in hexadecimal as
-    /// `sha256sum` and `hookgate plugin inspect` print it. Another file of that name is refused, and so is a shipped provider.
+    /// `sha256sum` and `hookgate plugin inspect` print it. Anything else of that name is refused, a shipped provider too.
     pub pinned: BTreeMap<String, String>,
     /// How often the directory, this file and the files of secrets are looked at for changes, which then take
     /// effect: all of them or, where there is any mistake, none. Default `"2s"`; `"0s"` never looks. SIGHUP has

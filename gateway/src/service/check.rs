@@ -51,9 +51,12 @@ impl Policy for Collect {
             self.lacks_plugins = found.has_errors_in(&["plugins"]);
         }
         if stage == Stage::Sources && self.lacks_plugins {
-            found.retain(
-                |problem| !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin"),
-            );
+            // A slip of the pen is none of the directory's doing.
+            let is_slip = |hint: &String| hint.starts_with("did you mean");
+            found.retain(|problem| {
+                problem.hint.as_ref().is_some_and(is_slip)
+                    || !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin")
+            });
         }
         self.problems.extend_new(found);
         Ok(())

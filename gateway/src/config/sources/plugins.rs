@@ -73,7 +73,7 @@ fn withheld(name: &str, why: Option<Withheld<'_>>) -> String {
         }
         None => format!(
             "the shipped `{name}` is not used while `plugins.directory`, which may hold another, cannot be read: \
-             make the directory, or leave the key out"
+             mend that first"
         ),
     }
 }

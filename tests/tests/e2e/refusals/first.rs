@@ -6,11 +6,12 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
 use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::provider::Connection;
 use hookgate_tests::worker;
 use insta::assert_snapshot;
 use tokio::process::Command;
 
-use super::{output_of, said};
+use super::{SECRET, configured, output_of, said, serving};
 use crate::world::{self, port};
 
 async fn worker_said(directory: &Path, arguments: &[&str]) -> String {
@@ -159,6 +160,32 @@ async fn the_only_source_need_not_be_named_and_a_folder_of_plugins_may_come_late
     }
     assert_eq!(gateway.events().await.unwrap().len(), 3);
     assert_snapshot!(said(at, &["send"]).await);
+}
+
+#[tokio::test]
+async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_the_log_says_so() {
+    let directory = configured(&(world::head() + &world::orders("acme", "orders", "SECRET")));
+    let at = directory.path();
+    let gateway = serving(at).await;
+    fs::remove_file(at.join("plugins/hmac.wasm")).unwrap();
+    world::until("the log tells", || async {
+        read(at, "log").contains("the shipped `hmac` serves now, and plugins/hmac.wasm no longer")
+    })
+    .await;
+    let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");
+    let answer = Connection::to(gateway.ingress).deliver(&order).await;
+    assert_eq!(answer.unwrap().status, 202);
+}
+
+#[tokio::test]
+async fn a_mistake_among_the_limits_hides_no_misspelt_provider() {
+    let directory = world::directory();
+    let source = world::github("acme", "SECRET").replace("\"github\"", "\"githb\"");
+    let config = format!("plugins.fuel = 'much'\n{source}");
+    fs::write(directory.path().join("hookgate.toml"), config).unwrap();
+    let text = said(directory.path(), &["check"]).await;
+    assert!(text.contains("error: plugins.fuel"), "{text}");
+    assert!(text.contains("did you mean `github`?"), "{text}");
 }
 
 #[tokio::test]
