@@ -221,8 +221,17 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
 async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are_refused()
 -> io::Result<()> {
     let at = site("0s");
+    // Of a name that no shipped provider has, which would take over.
+    let (own, file) = (
+        at.path().join("plugins/own.json"),
+        at.path().join("hookgate.toml"),
+    );
+    fs::write(
+        &own,
+        r#"{"v":1,"name":"own","version":"1","of":"hmac","options":{}}"#,
+    )?;
+    fs::write(&file, version(0, "0s").replace("\"hmac\"", "\"own\""))?;
     let gateway = Gateway::start(at.path(), &[]).await.unwrap();
-    let file = at.path().join("hookgate.toml");
     let mut refused = 0;
     let mut why = async |what: &str| {
         gateway.signal(Signal::HUP).unwrap();
@@ -240,9 +249,8 @@ async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are
             .unwrap();
         assert_eq!(answer.status, 202, "{what}");
     };
-    fs::rename(at.path().join("plugins/hmac.wasm"), at.path().join("away"))?;
+    fs::remove_file(own)?;
     why("/acme/orders: ").await;
-    fs::rename(at.path().join("away"), at.path().join("plugins/hmac.wasm"))?;
     fs::write(&file, version(0, "0s").replace("options.id", "optoins.id"))?;
     why("unknown key").await;
     fs::remove_file(at.path().join("key0"))?;

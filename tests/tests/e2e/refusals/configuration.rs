@@ -119,7 +119,7 @@ async fn a_mistake_among_the_plugins_limits_hides_no_sources_problem() {
     let sources = world::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
         + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
     let mut text = String::new();
-    // With the second it is not known which plugins there are, and no source is said to lack its own.
+    // With the second it is not known which plugins there are, but a shipped name is plainly misspelt.
     for mistake in ["fuel = \"lots\"", "fuel = 0"] {
         let head = world::head().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
         let all = said(configured(&(head + &sources)).path(), &["check"]).await;
