@@ -39,6 +39,11 @@ for crate in cranelift-codegen regalloc2 wasmtime redb; do
     unoptimised+=(--config "profile.dev.package.$crate.opt-level=0")
 done
 export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
+# Cargo holds files in its own checkouts never to change, and would take what an earlier run made of them. It builds the
+# workspace's crates anew for each path of a wrapper, and the plugins when they are gone.
+ln -s "$(command -v env)" "$work/env"
+export RUSTC_WORKSPACE_WRAPPER=$work/env
+rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
 install=(cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/root"
     --git "file://$repository")
 
