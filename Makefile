@@ -56,6 +56,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder sandbox
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh
+	@tests/bench/start.sh $(TARGET)/release/hookgate
 	@tests/bench/neighbour.sh
 	@tests/bench/refusals.sh
 	@$(TARGET)/release/ladder queue $(TARGET)/release/hookgate 1000000

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The size, compile time and cost of every plugin, and what a gateway with all of them takes to start: Markdown.
+# The size, compile time and cost of every plugin: Markdown.
 # Takes the release build. Each delivery is the plugin's sample, or its first valid signature.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -21,24 +21,4 @@ for file in "$plugins"/*.wasm; do
         /^sandbox / { median = $2; p99 = $5 }
         /^native/ { native = $2 }
         END { sub(",", "", size); printf "| `%s` | %s | %s | %s us | %s us | %s | %s us |\n", name, size, compiled, median, p99, fuel, native }'
-done
-
-directory=$(mktemp -d)
-trap 'rm -rf "$directory"' EXIT
-printf '[server]\nlisten = "127.0.0.1:0"\ndrain_delay = "0s"\n[admin]\nlisten = "127.0.0.1:0"\n[plugins]\ndirectory = "%s"\ncache = "%s/cache"\n' \
-    "$(realpath "$plugins")" "$directory" > "$directory/hookgate.toml"
-count=$("$hookgate" providers --plugins "$plugins" | tail -n +2 | wc -l)
-for what in "compiling all" "from the compile cache"; do
-    rm -f "$directory/out"
-    begun=$(date +%s%N)
-    (cd "$directory" && exec "$hookgate" serve) > "$directory/out" 2> "$directory/log" &
-    pid=$!
-    # `serve` says that it is ready on its first line.
-    until [ -s "$directory/out" ] || ! kill -0 "$pid"; do :; done
-    ended=$(date +%s%N)
-    rss=$(awk '/^VmRSS/ { print int($2 / 1024) }' "/proc/$pid/status")
-    echo
-    echo "All $count loaded, $what: ready in $(( (ended - begun) / 1000000 )) ms, $rss MiB resident."
-    kill "$pid"
-    wait "$pid" || true
 done
