@@ -177,6 +177,7 @@ fn row(manifest: &Manifest) -> [String; 7] {
         retries,
         waits,
         manifest.handshake.as_ref().map_or("", |_| "yes").to_owned(),
-        manifest.scheme(),
+        // Some sign line breaks.
+        manifest.scheme().replace('\n', "\\n"),
     ]
 }

@@ -201,7 +201,11 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     let directory = world::directory();
     let at = directory.path();
     let listed = said(at, &["providers"]).await;
-    assert!(listed.lines().count() > 200 && listed.contains("\ngithub "));
+    let rows = listed
+        .lines()
+        .skip_while(|line| !line.starts_with("PROVIDER"));
+    assert_eq!(rows.count(), 1 + hookgate::plugin::shipped::all().count());
+    assert!(listed.contains("\ngithub "), "{listed}");
     let shown = said(at, &["plugin", "inspect", "whatsapp"]).await;
     assert!(shown.contains("\nname              whatsapp\n"), "{shown}");
     let mut text = String::new();
