@@ -68,7 +68,7 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	cargo bench $(CARGO_FLAGS) -p hookgate-freshness --bench cost
 
-model: backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
+model: setup backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \
 		cargo test $(CARGO_FLAGS) -p hookgate --test it -- chaos:: model:: --nocapture
 
