@@ -96,7 +96,8 @@ started+=($!)
 await '^ready' app.log
 hookgate-worker init
 sed -i "s/:8090\b/:$of_worker/; s/:3000\b/:$app/" worker.toml
-hookgate-worker check
+hookgate-worker check 2>&1 | tee check.log
+[ "$(cat check.log)" = ok ] || fail "what init wrote has problems"
 hookgate-worker run >worker.log 2>&1 &
 started+=($!)
 await '^got /acme/github v1,' app.log
