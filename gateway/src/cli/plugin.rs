@@ -352,7 +352,7 @@ impl Given {
     }
 
     fn is_preset(&self) -> bool {
-        self.path.extension().is_some_and(|kind| kind == "json")
+        crate::plugin::file::is_preset(&self.path)
     }
 
     fn load(&self, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {

@@ -10,10 +10,25 @@ const MAX_PLUGIN: u64 = 128 << 20;
 /// The largest preset, in bytes.
 const MAX_PRESET: u64 = 1 << 20;
 
+/// Returns whether a file's name is that of a component, in any letter case.
+pub fn is_component(path: &Path) -> bool {
+    ends_in(path, "wasm")
+}
+
+/// Returns whether a file's name is that of a preset, in any letter case.
+pub fn is_preset(path: &Path) -> bool {
+    ends_in(path, "json")
+}
+
+fn ends_in(path: &Path, kind: &str) -> bool {
+    let found = path.extension();
+    found.is_some_and(|found| found.eq_ignore_ascii_case(kind))
+}
+
 /// Returns a file's bytes. Refuses what is no regular file, which could be waited for without end, and what is larger than
 /// any plugin or preset; links are followed.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let most = match path.extension().is_some_and(|kind| kind == "wasm") {
+    let most = match is_component(path) {
         true => MAX_PLUGIN,
         false => MAX_PRESET,
     };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 
-use super::file::read;
+use super::file::{is_component, is_preset, read};
 use super::preset::Preset;
 pub use super::preset::PresetError;
 use super::shipped::{self, Shipped};
@@ -132,11 +132,11 @@ impl Registry {
         }
         paths.sort();
         let mut registry = Self::default();
-        for path in paths.iter().filter(|path| is(path, "wasm")) {
+        for path in paths.iter().filter(|path| is_component(path)) {
             registry.take_plugin(loader, path);
         }
         // All names are known before any preset looks for its plugin among the shipped.
-        let presets = paths.into_iter().filter(|path| is(path, "json"));
+        let presets = paths.into_iter().filter(|path| is_preset(path));
         let presets: Vec<_> = presets.map(|path| registry.read_preset(path)).collect();
         for preset in presets {
             registry.take_preset(loader, preset);
@@ -224,7 +224,7 @@ impl Registry {
         shipped: Shipped,
     ) -> Result<(Arc<WasmPlugin>, Digest), RefusedReason> {
         let digest = crypto::sha256(shipped.bytes());
-        if is(shipped.file(), "wasm") {
+        if is_component(shipped.file()) {
             return Ok((self.compiled(loader, shipped.bytes(), digest)?, digest));
         }
         let preset = Preset::parse(shipped.bytes())?;
@@ -325,10 +325,6 @@ pub enum Withheld<'a> {
     Unusable(&'a RefusedReason),
 }
 
-fn is(path: &Path, kind: &str) -> bool {
-    path.extension().is_some_and(|found| found == kind)
-}
-
 /// Returns the name that a file is taken to have if it does not say its own.
 fn stem(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default();
@@ -375,7 +371,7 @@ fn load_upon(
         (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),
         _ => return Err(PresetError::NoPlugin(preset.of).into()),
     };
-    let of = match is(&file, "wasm") {
+    let of = match is_component(&file) {
         true => sandbox.load(&bytes)?,
         false => load_upon(sandbox, &bytes, directory, presets - 1)?,
     };

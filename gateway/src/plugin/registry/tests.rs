@@ -67,12 +67,12 @@ fn of_the_shipped_only_what_is_wanted_is_compiled_and_only_once() {
 #[test]
 fn a_file_goes_before_the_shipped_provider_that_its_manifest_names() {
     let files = [
-        ("a.wasm", &plugin("stripe")[..]),
-        ("b.json", &preset("github", "stripe")),
+        ("a.WASM", &plugin("stripe")[..]),
+        ("b.Json", &preset("github", "stripe")),
         ("meta.wasm", &plugin("other")),
     ];
     let registry = load(&files, &["stripe", "github", "meta"]);
-    for (name, file) in [("stripe", "a.wasm"), ("github", "b.json")] {
+    for (name, file) in [("stripe", "a.WASM"), ("github", "b.Json")] {
         assert_eq!(version(&registry, name), Some("own"), "{name}");
         assert!(registry.instead_of_shipped(name).unwrap().ends_with(file));
     }

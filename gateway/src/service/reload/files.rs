@@ -108,8 +108,7 @@ fn digest(path: &Path) -> Option<Digest> {
 }
 
 fn is_plugin(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|of| of == "wasm" || of == "json")
+    file::is_component(path) || file::is_preset(path)
 }
 
 /// Returns the plugins and presets of a directory; `None` where it cannot be read.
