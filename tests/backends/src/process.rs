@@ -3,10 +3,11 @@
 
 use std::io::{self, BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -165,10 +166,19 @@ impl Drop for Process {
     }
 }
 
-/// Returns a port that nobody has at this moment.
+/// Ports below those that the system gives to port 0 and to outgoing connections.
+const PORTS: Range<u16> = 10_000..32_768;
+
+/// Returns a port for a program that opens it later. Nobody has it now, the system gives it to nobody by itself, and it
+/// is returned again only after all others.
 pub fn free_port() -> io::Result<u16> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    Ok(listener.local_addr()?.port())
+    // Each process begins elsewhere.
+    static LAST: LazyLock<Mutex<u16>> = LazyLock::new(|| Mutex::new(fastrand::u16(PORTS)));
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut ports = (*last + 1..PORTS.end).chain(PORTS.start..*last);
+    let free = ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
+    *last = free.ok_or(io::ErrorKind::AddrInUse)?;
+    Ok(*last)
 }
 
 fn is_installed(program: &str) -> bool {

@@ -23,10 +23,9 @@ pub fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory for the test")
 }
 
-/// Returns a port that nobody has at this moment.
+/// Returns a port for a program that opens it later.
 pub fn port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("an address").port()
+    hookgate_backends::process::free_port().expect("a free port")
 }
 
 /// Returns a page's blocks of code in one language.

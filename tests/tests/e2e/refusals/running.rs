@@ -35,10 +35,7 @@ async fn a_taken_port_for_operators_is_refused() {
 
 #[tokio::test]
 async fn events_without_a_gateway_say_where_it_was_looked_for() {
-    let address = {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    let address = format!("127.0.0.1:{}", world::port());
     let directory = world::directory();
     let text = said(directory.path(), &["events", "list", "--admin", &address]).await;
     assert_snapshot!(text.replace(&address, "ADDRESS"));
@@ -74,10 +71,7 @@ async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
 
 #[tokio::test]
 async fn health_finds_the_admin_listener_by_the_configuration_in_the_environment() {
-    let free = {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap()
-    };
+    let free = std::net::SocketAddr::from(([127, 0, 0, 1], world::port()));
     let everywhere = format!("[admin]\nlisten = \"0.0.0.0:{}\"", free.port());
     let head = world::head().replace("[admin]\nlisten = \"127.0.0.1:0\"", &everywhere);
     let directory = configured(&head);
