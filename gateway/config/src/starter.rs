@@ -34,12 +34,11 @@ pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<
     if config.to_string_lossy().starts_with("env:") {
         return Err("a configuration is written to a file, not to `env:`: name one".into());
     }
-    let is_there = || {
-        let config = config.display();
-        format!("{config} is there already: use it, or name another file with `--config`")
-    };
     if config.symlink_metadata().is_ok() {
-        return Err(is_there());
+        let config = config.display();
+        return Err(format!(
+            "{config} is there already: use it, or name another file with `--config`"
+        ));
     }
     let cannot = |path: &Path, error: &io::Error| {
         let (path, reason) = (path.display(), io_reason(error));
