@@ -44,7 +44,7 @@ export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
 ln -s "$(command -v env)" "$work/env"
 export RUSTC_WORKSPACE_WRAPPER=$work/env
 rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
-install=(cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/root"
+install=(cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
     --git "file://$repository")
 
 # A toolchain without the WebAssembly target: its compiler finds no library for it, and its cargo builds nothing.
@@ -63,7 +63,7 @@ forget_sources
 
 mkdir "$work/empty"
 cd "$work/empty"
-export PATH=$work/root/bin:$PATH
+export PATH=$work/prefix/bin:$PATH
 read -r ingress admin queue of_worker app < <(python3 -c 'import socket
 held = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
 print(*(port.getsockname()[1] for port in held))')
