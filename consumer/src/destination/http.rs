@@ -6,13 +6,12 @@
 
 mod answer;
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_message::Received;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
 use http::{HeaderValue, Method, Request, Uri};
 use http_body_util::Full;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
@@ -147,42 +146,21 @@ impl Http {
     }
 
     fn request(&self, event: &Received<'_>) -> Result<Request<Full<Bytes>>, Failure> {
-        let (id, effect) = (header_text(event.id), header_text(&event.effect()));
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(self.settings.url.clone())
-            .header("ce-specversion", "1.0")
-            .header("ce-id", &id)
-            .header(
-                "ce-source",
-                header_text(&format!("/{}/{}", event.tenant, event.source)),
-            )
-            .header("ce-type", header_text(event.kind))
-            .header("ce-time", header_text(event.time))
-            .header("idempotency-key", &effect)
             .header(
                 "user-agent",
                 concat!("hookgate-worker/", env!("CARGO_PKG_VERSION")),
             );
-        if let Some(subject) = event.subject {
-            request = request.header("ce-subject", header_text(subject));
-        }
-        let mut headers = event.context.headers.iter();
-        let coding = headers.find(|(name, _)| name == CONTENT_ENCODING.as_str());
-        // What a header cannot hold is left out: these are the sender's text as it came.
-        for (name, value) in [
-            (CONTENT_TYPE, event.content_type),
-            (CONTENT_ENCODING, coding.map(|(_, value)| &**value)),
-            (HeaderName::from_static("traceparent"), event.traceparent),
-        ] {
-            if let Some(value) = value.and_then(|value| HeaderValue::from_str(value).ok()) {
+        // What a header cannot hold is left out: some are the sender's text as it came.
+        for (name, value) in event.headers() {
+            if let Ok(value) = HeaderValue::from_str(&value) {
                 request = request.header(name, value);
             }
         }
-        if !event.context.flags.is_empty() {
-            request = request.header("ce-hookgateflags", event.context.flags.join(","));
-        }
         if !self.secrets.is_empty() {
+            let effect = event.idempotency_key();
             let at = now()
                 .duration_since(UNIX_EPOCH)
                 .unwrap_or_default()
@@ -224,20 +202,6 @@ impl Deliver for Http {
     fn pace(&self) -> Option<&Pace> {
         Some(&self.pace)
     }
-}
-
-/// Text as CloudEvents puts it into a header: what is no printable ASCII in percent (HTTP binding 1.0.2, 3.1.3.2).
-fn header_text(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_graphic() && byte != b'%' && byte != b'"' {
-            encoded.push(byte.into());
-        } else {
-            // Writing into memory does not fail.
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 #[allow(

@@ -10,12 +10,14 @@
 //! | `body` | how bytes travel in a queue that carries text |
 //! | `identity` | [`Identity`]: what an event is known by, and its text (`ce-id`) |
 //! | `received` | [`Received`]: a message taken apart again |
+//! | `headers` | the event as the headers of a request |
 //! | `text` | which text a queue carries |
 //! | [`harmless`] | a sender's text on a terminal |
 
 mod body;
 mod context;
 pub mod harmless;
+mod headers;
 mod identity;
 mod message;
 mod received;
