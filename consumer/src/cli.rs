@@ -11,7 +11,7 @@ use std::io::{IsTerminal as _, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 use hookgate_config::problem::{Problems, nearest};
 use http::Method;
 use tokio_util::sync::CancellationToken;
@@ -105,6 +105,10 @@ enum Command {
     Parked(ParkedCommand),
     /// Send parked events again, in order within each key, and wait for the result
     Replay(Replay),
+    /// Print what a shell needs to complete these commands
+    Completions(hookgate_shell::Completions),
+    /// Print the manual page, or write those of all commands
+    Man(hookgate_shell::Manual),
 }
 
 #[derive(Subcommand)]
@@ -164,6 +168,8 @@ impl Cli {
             }
             Command::Parked(command) => command.run(out, err),
             Command::Replay(replay) => replay.run(out, err),
+            Command::Completions(shell) => shell.run(Self::command(), out).map_err(failed),
+            Command::Man(manual) => manual.run(Self::command(), out).map_err(failed),
         };
         match ran {
             Ok(()) => OK,
@@ -268,6 +274,7 @@ fn warn_of(problems: &Problems) {
 
 fn ready(admin: SocketAddr, out: &mut dyn Write) {
     let _ = writeln!(out, "ready: admin http://{admin}").and_then(|()| out.flush());
+    let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
 }
 
 /// Works until the first signal and drains. A second signal ends it at once.

@@ -18,14 +18,13 @@ mod queue;
 mod rejects;
 mod send;
 mod serve;
-mod shell;
 mod table;
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 
 pub use lines::JsonLines;
 use lines::Unread;
@@ -102,9 +101,11 @@ pub enum Command {
     #[command(subcommand, after_help = help::PLUGIN)]
     Plugin(plugin::PluginCommand),
     /// Print what a shell needs to complete these commands
-    Completions(shell::CompletionsCommand),
+    #[command(after_help = help::COMPLETIONS)]
+    Completions(hookgate_shell::Completions),
     /// Print the manual page, or write those of all commands
-    Man(shell::ManCommand),
+    #[command(after_help = help::MAN)]
+    Man(hookgate_shell::Manual),
 }
 
 /// The configuration to use.
@@ -144,14 +145,19 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
         Command::Providers(command) => providers::run(&command, out, err),
-        Command::Completions(command) => shell::completions(&command, out),
-        Command::Man(command) => shell::man(&command, out, err),
-        Command::Plugin(command) => match plugin::run(command, out, err) {
-            Ok(finding) => finding.exit_code(),
-            Err(error) => {
-                let _ = writeln!(err, "error: {error}");
-                FAILED
-            }
-        },
+        Command::Completions(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
+        Command::Man(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
+        Command::Plugin(command) => told(
+            plugin::run(command, out, err).map(plugin::Finding::exit_code),
+            err,
+        ),
     }
+}
+
+/// Tells the error, if there is one, and returns the exit code.
+fn told(ended: Result<u8, impl std::fmt::Display>, err: &mut dyn Write) -> u8 {
+    ended.unwrap_or_else(|error| {
+        let _ = writeln!(err, "error: {error}");
+        FAILED
+    })
 }

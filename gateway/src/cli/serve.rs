@@ -21,6 +21,7 @@ pub(super) fn run(file: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
                 at.ingress, at.admin
             );
             let _ = out.flush();
+            let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
         })
     });
     let (code, message) = match served {
