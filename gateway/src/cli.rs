@@ -10,14 +10,18 @@ mod health;
 mod help;
 mod init;
 mod lines;
+mod listen;
 pub mod log;
 mod operator;
 pub mod plugin;
 mod providers;
 mod queue;
+mod record;
 mod rejects;
+mod replay;
 mod send;
 mod serve;
+mod source;
 mod table;
 
 use std::io::Write;
@@ -94,6 +98,15 @@ pub enum Command {
     /// Send a running gateway the sample of a source's plugin, signed with the source's secret
     #[command(after_help = help::SEND)]
     Send(send::SendCommand),
+    /// Print the events that a running gateway queues, and post them to your application; takes none out of the queue
+    #[command(after_help = help::LISTEN)]
+    Listen(listen::ListenCommand),
+    /// Stand in front of a running gateway, and keep each raw delivery as a file for `replay` and `plugin test`
+    #[command(after_help = help::RECORD)]
+    Record(record::RecordCommand),
+    /// Send recorded deliveries to a running gateway again
+    #[command(after_help = help::REPLAY)]
+    Replay(replay::ReplayCommand),
     /// List the providers: the shipped ones, and those of the plugin directory
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
@@ -128,11 +141,16 @@ fn here(listen: SocketAddr) -> SocketAddr {
 
 /// Runs a command and returns its exit code. A reader of the output that leaves before the end changes neither.
 pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    // `tail` has no end but that.
-    if let Command::Events(command @ events::EventsCommand::Tail { .. }) = &command {
-        return events::run(command, out, err);
-    }
-    let out = &mut Unread::of(out);
+    // These have no end but that.
+    let is_endless = matches!(
+        command,
+        Command::Events(events::EventsCommand::Tail { .. }) | Command::Listen(_)
+    );
+    let out: &mut dyn Write = if is_endless {
+        out
+    } else {
+        &mut Unread::of(out)
+    };
     match command {
         Command::Init { config } => init::run(&config, out, err),
         Command::Serve(file) => serve::run(&file.config, out, err),
@@ -144,6 +162,9 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Queue(command) => queue::run(&command, out, err),
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
+        Command::Listen(command) => listen::run(&command, out, err),
+        Command::Record(command) => record::run(&command, out, err),
+        Command::Replay(command) => replay::run(&command, out, err),
         Command::Providers(command) => providers::run(&command, out, err),
         Command::Completions(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
         Command::Man(command) => told(command.run(Cli::command(), out).map(|()| OK), err),

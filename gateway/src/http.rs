@@ -8,6 +8,7 @@ pub mod client;
 mod ended;
 mod ingress;
 mod peers;
+pub mod recorder;
 pub mod sqs;
 pub mod tls;
 
@@ -35,7 +36,7 @@ use crate::telemetry::SharedTelemetry;
 
 use activity::{Activity, Connections, Over, Watched};
 pub use budget::Part;
-pub use ingress::Ingress;
+pub use ingress::{Ingress, route};
 use peers::Peers;
 
 /// Streams that an HTTP/2 connection may have at once.

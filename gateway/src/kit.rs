@@ -4,6 +4,7 @@
 //! Stands apart from what serves: no delivery comes here, and nothing that serves knows it.
 
 pub mod discover;
+pub mod recordings;
 pub mod scaffold;
 pub mod vectors;
 

@@ -83,12 +83,19 @@ pub struct Filter {
 }
 
 impl Filter {
+    pub(super) fn of_source(source: Option<String>) -> Self {
+        Self {
+            source,
+            ..Self::default()
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.source.is_none() && self.event_type.is_none() && self.id.is_none()
     }
 
     /// Writes the filter as the rest of a query.
-    fn query(&self) -> String {
+    pub(super) fn query(&self) -> String {
         // The attribute begins with `/`; nobody has to write that.
         let source = self.source.as_deref();
         let source = source.map(|source| format!("/{}", source.trim_start_matches('/')));

@@ -194,6 +194,36 @@ Exit codes:
   0  every answer was a 2xx
   1  one was not, or nothing could be sent";
 
+pub(super) const LISTEN: &str = "\
+Examples:
+  hookgate listen acme/github --to http://localhost:3000/hooks
+  hookgate listen --after 0 --body
+
+Exit codes:
+  0   whoever reads the output closed it
+  1   the gateway cannot be asked at the start, or its queue cannot be looked into
+  78  the configuration is at fault";
+
+pub(super) const RECORD: &str = "\
+Examples:
+  hookgate record
+  hookgate record acme/github --out tests/github --listen 127.0.0.1:9000
+
+Exit codes:
+  0   never: it runs until it is interrupted
+  1   it cannot listen, or its directory cannot be written to
+  78  the configuration is at fault";
+
+pub(super) const REPLAY: &str = "\
+Examples:
+  hookgate replay deliveries
+  hookgate replay deliveries/000007-acme.stripe.json --sign
+
+Exit codes:
+  0   each was answered as its file expects: 2xx if valid, 4xx if invalid
+  1   one was not, or could not be read or sent
+  78  the configuration is at fault";
+
 pub(super) const PROVIDERS: &str = "\
 Examples:
   hookgate providers
@@ -248,6 +278,7 @@ Examples:
   hookgate plugin test plugins/acme.wasm --vectors acme/vectors.json --explain
   hookgate plugin test hmac --vectors vectors.json --options options.json
   hookgate plugin test calendly --vectors vectors.json
+  hookgate plugin test github --vectors deliveries
 
 The fields of both files are described in docs/plugins.md.
 

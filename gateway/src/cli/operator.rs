@@ -72,8 +72,17 @@ impl AdminAddress {
         Ok(Operator { address, token })
     }
 
+    /// Returns the gateway's configuration; `None` where only its address is named.
+    pub(super) fn configuration(&self) -> Result<Option<config::Loaded>, AskError> {
+        self.admin.is_none().then(|| self.load()).transpose()
+    }
+
+    fn load(&self) -> Result<config::Loaded, AskError> {
+        config::load(&self.config, &Process).map_err(AskError::Config)
+    }
+
     fn configured(&self) -> Result<Operator, AskError> {
-        let loaded = config::load(&self.config, &Process).map_err(AskError::Config)?;
+        let loaded = self.load()?;
         let (token, problems) = loaded.admin_token(&Process);
         if problems.has_errors() {
             return Err(AskError::Config(problems));
@@ -113,7 +122,7 @@ impl Operator {
 /// Tells what went wrong, if anything did, and returns the exit code.
 pub(super) fn exit_code(result: Result<(), AskError>, err: &mut dyn Write) -> u8 {
     match result {
-        // Whoever reads the output has seen enough: the only way that `tail` ends well.
+        // Whoever reads the output has seen enough: the only way that `tail` and `listen` end well.
         Err(AskError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => OK,
         Ok(()) => OK,
         // As `check` and `serve` report it.

@@ -1,11 +1,12 @@
 //! `hookgate plugin new | build | inspect | test | bench | export`: the tools of who writes a plugin.
 //!
 //! Prints to the writers it is given and never ends the process; the caller turns what is returned into an
-//! exit code. Knows no configuration: a plugin is built, shown and tested by itself.
+//! exit code. A plugin is built, shown and tested by itself: only recorded deliveries need a configuration.
 
 mod bench;
 mod export;
 mod preset;
+mod recorded;
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -15,7 +16,8 @@ use std::time::Instant;
 use data_encoding::HEXLOWER;
 use hookgate_build::BuildError;
 
-use super::help;
+use super::source::SourceError;
+use super::{ConfigFile, help};
 use crate::crypto;
 use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
 
@@ -74,7 +76,7 @@ pub enum PluginCommand {
         #[command(flatten)]
         limits: RuntimeLimits,
     },
-    /// Runs published signatures through a plugin
+    /// Runs published signatures or recorded deliveries through a plugin
     #[command(after_help = help::PLUGIN_TEST)]
     Test {
         /// The component, a preset's JSON, or the name of a shipped provider; of a preset, its provider's signatures are run
@@ -82,9 +84,12 @@ pub enum PluginCommand {
         /// Where a preset's plugin is
         #[command(flatten)]
         upon: Upon,
-        /// The signatures, and what must come of each: see Vectors in docs/plugins.md
-        #[arg(long, value_name = "FILE")]
+        /// The signatures, and what must come of each (see Vectors in docs/plugins.md): a file, or a directory of them
+        #[arg(long, value_name = "PATH")]
         vectors: PathBuf,
+        /// The configuration that has the sources of recorded deliveries
+        #[command(flatten)]
+        config: ConfigFile,
         /// The options of a generic plugin by "scheme/provider" or "scheme"
         #[arg(long, value_name = "FILE")]
         options: Option<PathBuf>,
@@ -200,6 +205,9 @@ pub enum PluginCommandError {
     /// The vectors or options cannot be used.
     #[error(transparent)]
     Vectors(#[from] VectorsError),
+    /// A recorded delivery has no source.
+    #[error("recorded deliveries are verified with the secrets of their source in `--config`: {0}")]
+    Recorded(#[from] SourceError),
     /// The output is gone.
     #[error("writing the output: {0}")]
     Output(#[from] io::Error),
@@ -276,23 +284,23 @@ pub fn run(
             file,
             upon,
             vectors,
+            config,
             options,
             explain,
             limits,
         } => {
             let presets = options.as_deref().map(vectors::read_presets);
             let presets = presets.transpose()?.unwrap_or_default();
-            let vectors = vectors::read(&vectors)?;
+            let mut vectors = vectors::read(&vectors)?;
             let given = Given::read(&file)?;
             let plugin = given.load_any(&upon, limits)?;
-            let provider = given.is_preset().then(|| plugin.manifest().name.clone());
-            let report = vectors::run_of(provider.as_deref(), &plugin, &vectors, &presets);
-            let explained = Explained {
+            recorded::configure(&mut vectors, plugin.manifest(), &config.config)?;
+            let test = Test {
                 plugin: &plugin,
                 vectors: &vectors,
                 presets: &presets,
             };
-            tell(&report, explain.then_some(&explained), out)
+            test.tell(&test.run(given.is_preset())?, explain, out)
         }
     }
 }
@@ -520,14 +528,25 @@ fn described(head: String, description: &str) -> String {
     }
 }
 
-/// What explanations of failed vectors are made of.
-struct Explained<'a> {
+/// A plugin, and what it is held to.
+struct Test<'a> {
     plugin: &'a WasmPlugin,
     vectors: &'a [vectors::Vector],
     presets: &'a Presets,
 }
 
-impl Explained<'_> {
+impl Test<'_> {
+    fn run(&self, is_preset: bool) -> io::Result<Report> {
+        let provider = is_preset.then_some(&*self.plugin.manifest().name);
+        let plugin = recorded::Fetching(self.plugin, super::operator::runtime()?);
+        Ok(vectors::run_of(
+            provider,
+            &plugin,
+            self.vectors,
+            self.presets,
+        ))
+    }
+
     fn why(&self, line: &vectors::Line) -> Vec<String> {
         let vector = self.vectors.get(line.place - 1);
         let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expect::Valid;
@@ -536,38 +555,40 @@ impl Explained<'_> {
             vectors::explain(self.plugin, vector, self.presets)
         })
     }
-}
 
-fn tell(
-    report: &Report,
-    explained: Option<&Explained<'_>>,
-    out: &mut dyn Write,
-) -> Result<Finding, PluginCommandError> {
-    for line in &report.lines {
-        writeln!(out, "{line}")?;
-        for why in explained.iter().flat_map(|explained| explained.why(line)) {
-            writeln!(out, "         {why}")?;
+    fn tell(
+        &self,
+        report: &Report,
+        explain: bool,
+        out: &mut dyn Write,
+    ) -> Result<Finding, PluginCommandError> {
+        let name = &self.plugin.manifest().name;
+        for line in &report.lines {
+            writeln!(out, "{line}")?;
+            for why in explain.then(|| self.why(line)).into_iter().flatten() {
+                writeln!(out, "         {why}")?;
+            }
         }
-    }
-    if report.of_others > 0 {
+        if report.of_others > 0 {
+            writeln!(
+                out,
+                "{} skipped, of other providers than `{name}`",
+                report.of_others
+            )?;
+        }
+        writeln!(out, "{}", skipped(report))?;
         writeln!(
             out,
-            "{} skipped, of other providers than the preset's",
-            report.of_others
+            "{} passed, {} failed",
+            report.passed(),
+            report.failed()
         )?;
+        Ok(if report.is_success() {
+            Finding::Good
+        } else {
+            Finding::Bad
+        })
     }
-    writeln!(out, "{}", skipped(report))?;
-    writeln!(
-        out,
-        "{} passed, {} failed",
-        report.passed(),
-        report.failed()
-    )?;
-    Ok(if report.is_success() {
-        Finding::Good
-    } else {
-        Finding::Bad
-    })
 }
 
 fn skipped(report: &Report) -> String {

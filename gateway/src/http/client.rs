@@ -1,19 +1,19 @@
-//! Requests to a gateway's own listeners, from the command line.
+//! Requests from the command line: to a gateway's own listeners, or to a developer's application.
 
 pub mod tls;
 
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, StatusCode, request};
+use http::{HeaderMap, Method, Request, StatusCode, Uri, request};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -130,11 +130,11 @@ pub async fn post_as(
     Ok((reply.status, reply.body))
 }
 
-/// Where a gateway takes deliveries.
+/// Where a gateway or an application takes requests.
 #[derive(Debug, Clone)]
 pub struct Destination {
-    /// Its address.
-    pub address: SocketAddr,
+    /// Its addresses, which are tried in turn: `localhost` has two. Never empty.
+    pub addresses: Vec<SocketAddr>,
     /// The name that it is asked by, with the port where one was named.
     pub authority: http::uri::Authority,
     /// How it is spoken to by TLS, where it is.
@@ -146,11 +146,69 @@ impl From<SocketAddr> for Destination {
     fn from(address: SocketAddr) -> Self {
         let authority = http::uri::Authority::try_from(address.to_string());
         Self {
-            address,
+            addresses: vec![address],
             authority: authority.unwrap_or_else(|_| http::uri::Authority::from_static("localhost")),
             tls: None,
         }
     }
+}
+
+/// Why a text leads nowhere.
+#[derive(Debug, thiserror::Error)]
+pub enum UrlError {
+    /// It is no URL of HTTP, or has a user in it.
+    #[error("it is no URL with http:// or https://, and without a user")]
+    Form,
+    /// Its host has no address.
+    #[error("no address of `{0}` is found")]
+    Host(String),
+    /// TLS cannot be set up.
+    #[error("TLS: {0}")]
+    Tls(#[from] rustls::Error),
+}
+
+impl Destination {
+    /// Returns where a URL leads, and its path and query. `own` is a certificate that needs no authority.
+    pub fn of_url(
+        url: &str,
+        own: Option<CertificateDer<'static>>,
+    ) -> Result<(Self, String), UrlError> {
+        let url: Uri = url.trim().parse().map_err(|_| UrlError::Form)?;
+        let (tls, usual_port) = match url.scheme_str() {
+            Some("http") => (None, 80),
+            Some("https") => (Some(Arc::new(tls::config(own)?)), 443),
+            _ => return Err(UrlError::Form),
+        };
+        let authority = url.authority().filter(|it| !it.as_str().contains('@'));
+        let authority = authority.ok_or(UrlError::Form)?.clone();
+        let port = match authority.port_u16() {
+            None if authority.as_str() != authority.host() => return Err(UrlError::Form),
+            port => port.unwrap_or(usual_port),
+        };
+        let found = (host(&authority), port).to_socket_addrs();
+        let addresses: Vec<_> = found.into_iter().flatten().collect();
+        if addresses.is_empty() {
+            return Err(UrlError::Host(authority.host().into()));
+        }
+        let query = url.query().map(|query| format!("?{query}"));
+        let target = format!("{}{}", url.path(), query.unwrap_or_default());
+        Ok((
+            Self {
+                addresses,
+                authority,
+                tls,
+            },
+            target,
+        ))
+    }
+}
+
+/// Returns a host without the brackets of IPv6.
+fn host(authority: &http::uri::Authority) -> &str {
+    authority
+        .host()
+        .trim_start_matches('[')
+        .trim_end_matches(']')
 }
 
 impl fmt::Display for Destination {
@@ -170,11 +228,18 @@ pub async fn deliver(
 ) -> Result<Reply, ClientError> {
     let mut request = Request::builder().method(method).uri(target);
     for (name, value) in headers {
-        request = request.header(name, value);
+        request = match name == http::header::CONTENT_LENGTH {
+            // A body may have been edited, or have come in chunks beside a wrong length.
+            true => request.header(name, body.len()),
+            false => request.header(name, value),
+        };
     }
-    let request = request.header("host", to.authority.as_str());
-    let (listener, address) = (Listener::Ingress, to.address);
-    let stream = connect(listener, address).await?;
+    // Some providers sign it.
+    if !headers.contains_key(http::header::HOST) {
+        request = request.header("host", to.authority.as_str());
+    }
+    let (listener, address) = (Listener::Ingress, to.addresses[0]);
+    let stream = connect(listener, &to.addresses).await?;
     let reply = match &to.tls {
         None => send(stream, request, body).await,
         Some(tls) => send_by_tls(stream, tls, to, request, body).await,
@@ -188,17 +253,17 @@ async fn exchange(
     request: request::Builder,
     body: Bytes,
 ) -> Result<Reply, ClientError> {
-    let stream = connect(listener, address).await?;
+    let stream = connect(listener, &[address]).await?;
     let request = request.header("host", address.to_string());
     let reply = send(stream, request, body).await;
     reply.map_err(|error| answer_error(listener, address, &*error))
 }
 
-async fn connect(listener: Listener, address: SocketAddr) -> Result<TcpStream, ClientError> {
-    let stream = TcpStream::connect(address).await;
+async fn connect(listener: Listener, addresses: &[SocketAddr]) -> Result<TcpStream, ClientError> {
+    let stream = TcpStream::connect(addresses).await;
     stream.map_err(|reason| ClientError::Connect {
         listener,
-        address,
+        address: addresses[0],
         reason,
     })
 }
@@ -224,9 +289,7 @@ async fn send_by_tls(
     request: request::Builder,
     body: Bytes,
 ) -> Result<Reply, SendError> {
-    let host = to.authority.host();
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let name = ServerName::try_from(host.to_owned())?;
+    let name = ServerName::try_from(host(&to.authority).to_owned())?;
     let stream = TlsConnector::from(Arc::clone(tls)).connect(name, stream);
     send(stream.await?, request, body).await
 }

@@ -50,6 +50,13 @@ impl<'a> Route<'a> {
     }
 }
 
+/// Returns the source that a path and query lead to, as TENANT/SOURCE, and the rest of the path.
+pub fn route(target: &str) -> Option<(&str, &str)> {
+    let path = target.split('?').next()?;
+    let rest = Route::of(path)?.rest;
+    Some((source_of(path, rest), rest))
+}
+
 /// What providers deliver and try a URL with.
 const METHODS: [Method; 6] = [
     Method::POST,

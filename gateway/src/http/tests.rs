@@ -481,3 +481,16 @@ fn certificates_and_keys_that_are_of_no_use_are_told_apart() {
     ];
     insta::assert_snapshot!(table.join("\n"));
 }
+
+#[test]
+fn a_path_is_cut_after_its_source() {
+    for (target, parts) in [
+        ("/in/acme/shop", Some(("acme/shop", ""))),
+        ("/in/acme/shop?next=/a/b", Some(("acme/shop", ""))),
+        ("/in/acme/shop/a/b?c", Some(("acme/shop", "/a/b"))),
+        ("/in/acme?shop=/", None),
+        ("/acme/shop", None),
+    ] {
+        assert_eq!(route(target), parts, "{target}");
+    }
+}

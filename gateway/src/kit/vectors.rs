@@ -5,29 +5,32 @@
 //! a refusal, and a vector whose secret is no key proves nothing.
 
 mod explain;
+mod files;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::{Deserialize, Serialize};
 
+use crate::config::secret::SecretValue;
 use crate::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
 use crate::delivery::{Delivery, Event, RejectKind, Rejection, Response, Verdict};
+use crate::http::route;
 use crate::keys::{HostPattern, Remote};
 use crate::plugin::manifest::{ChallengeSpec, SecretKind, SecretSpec};
 use crate::plugin::{Manifest, Plugin, Setup};
 
 pub use explain::explain;
+pub use files::{VectorsError, files, read, read_presets};
 
-/// How old a signature may be and how far ahead, in ms: what a source has that says nothing else.
-const TOLERANCE_MS: u64 = 300_000;
+/// How old a signature may be and how far ahead, where no source says it.
+const TOLERANCE: Duration = Duration::from_secs(300);
 /// When a delivery arrives whose vector gives no time, in ms since 1970: no tolerance is held against it.
 const SOME_TIME_MS: u64 = 1_700_000_000_000;
 /// The URL of a source whose scheme does not sign it.
@@ -69,10 +72,45 @@ pub struct Vector {
     pub event_id: Option<String>,
     /// The body of the answer to a handshake.
     pub expected_response: Option<String>,
+    /// Where it came to, if it was recorded.
+    pub recorded: Option<Recorded>,
+}
+
+/// Where a recorded delivery came to. `Debug` shows none of it, since a path may hold a token.
+#[derive(Clone)]
+pub struct Recorded {
+    /// Its path and query.
+    pub target: String,
+    /// The source of that path, once it is looked up.
+    pub source: Option<Arc<Configured>>,
+}
+
+impl fmt::Debug for Recorded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Recorded(withheld)")
+    }
+}
+
+/// A source as a configuration has it.
+pub struct Configured {
+    /// What its plugin is told.
+    pub setup: Arc<Setup>,
+    /// How old a signature may be.
+    pub max_age: Duration,
+    /// How far ahead a signature may be.
+    pub max_future: Duration,
+    /// The values of its first secret, for explanations.
+    pub secrets: Vec<SecretValue>,
+}
+
+impl Vector {
+    fn configured(&self) -> Option<&Configured> {
+        self.recorded.as_ref()?.source.as_deref()
+    }
 }
 
 /// What a vector is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// An event's delivery.
@@ -82,7 +120,7 @@ pub enum Kind {
 }
 
 /// What must come of a vector.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Expect {
     /// It is authentic.
@@ -115,6 +153,7 @@ struct Fields {
     expect: Expect,
     event_id: Option<String>,
     expected_response: Option<String>,
+    hookgate_target: Option<String>,
 }
 
 fn webhook() -> Kind {
@@ -152,8 +191,16 @@ impl TryFrom<Fields> for Vector {
             expect: fields.expect,
             event_id: fields.event_id,
             expected_response: fields.expected_response,
+            recorded: fields.hookgate_target.map(recorded).transpose()?,
         })
     }
+}
+
+fn recorded(target: String) -> Result<Recorded, &'static str> {
+    let is_path = target.parse::<http::uri::PathAndQuery>().is_ok() && route(&target).is_some();
+    let source = None;
+    let recorded = is_path.then_some(Recorded { target, source });
+    recorded.ok_or("`hookgate_target` is no path like /in/TENANT/SOURCE")
 }
 
 fn body(fields: &Fields) -> Result<Bytes, String> {
@@ -234,54 +281,6 @@ struct Preset {
     challenge: Option<ChallengeSpec>,
 }
 
-/// Why a file of vectors or presets cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum VectorsError {
-    /// It cannot be read.
-    #[error("reading {}: {source}\nhint: check that the file exists and that this user may read it", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// It is not what it should be.
-    #[error("reading {}: it is not {what}: {source}\nhint: docs/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
-    Malformed {
-        /// The file.
-        path: PathBuf,
-        /// What it should be.
-        what: &'static str,
-        /// Where and why it is not.
-        source: serde_json::Error,
-    },
-}
-
-/// Reads a file of vectors: a JSON array.
-pub fn read(path: &Path) -> Result<Vec<Vector>, VectorsError> {
-    read_json(path, "an array of vectors")
-}
-
-/// Reads a file of presets: a JSON object.
-pub fn read_presets(path: &Path) -> Result<Presets, VectorsError> {
-    read_json(path, "an object of options by scheme")
-}
-
-fn read_json<T: serde::de::DeserializeOwned>(
-    path: &Path,
-    what: &'static str,
-) -> Result<T, VectorsError> {
-    let text = std::fs::read(path).map_err(|source| VectorsError::Unreadable {
-        path: path.into(),
-        source,
-    })?;
-    serde_json::from_slice(&text).map_err(|source| VectorsError::Malformed {
-        path: path.into(),
-        what,
-        source,
-    })
-}
-
 /// What came of vectors.
 #[derive(Debug, Default)]
 pub struct Report {
@@ -289,7 +288,7 @@ pub struct Report {
     pub lines: Vec<Line>,
     /// How many vectors were not run, by scheme: the manifest does not name it.
     pub skipped: BTreeMap<String, usize>,
-    /// How many were not run because they are another provider's than the preset's.
+    /// How many were not run because they are another provider's than the preset's, or were recorded for another.
     pub of_others: usize,
 }
 
@@ -353,11 +352,12 @@ pub fn run_of(
 ) -> Report {
     let mut report = Report::default();
     for (index, vector) in vectors.iter().enumerate() {
-        if provider.is_some_and(|provider| provider != vector.provider) {
+        let own = vector.recorded.as_ref().map(|_| &*plugin.manifest().name);
+        if own.or(provider).is_some_and(|it| it != vector.provider) {
             report.of_others += 1;
             continue;
         }
-        if !plugin.manifest().schemes.contains(&vector.scheme) {
+        if own.is_none() && !plugin.manifest().schemes.contains(&vector.scheme) {
             *report.skipped.entry(vector.scheme.clone()).or_default() += 1;
             continue;
         }
@@ -390,15 +390,27 @@ pub fn source(
 /// Returns what happened; as an error, where that is not what was expected.
 fn run_one(plugin: &dyn Plugin, vector: &Vector, presets: &Presets) -> Result<String, String> {
     let mut notes = Vec::new();
-    let setup = setup(plugin.manifest(), vector, presets.find(vector), &mut notes)?;
-    let delivery = delivery(vector);
-    let handled = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
+    let setup = any_setup(plugin.manifest(), vector, presets, &mut notes)?;
+    let handled = plugin.handle(&Arc::new(delivery(vector)), &setup);
     let verdict = handled.map_err(|fault| fault.to_string())?.verdict;
     let verdict = hold_to_tolerance(vector, verdict);
     let what = [vec![describe(&verdict)], notes].concat().join("; ");
     match objection(vector, &verdict, plugin.manifest().batch) {
         None => Ok(what),
         Some(objection) => Err(format!("{what}; {objection}")),
+    }
+}
+
+/// Returns the setup of the source that a vector was recorded for, or one that is made of the vector.
+fn any_setup(
+    manifest: &Manifest,
+    vector: &Vector,
+    presets: &Presets,
+    notes: &mut Vec<String>,
+) -> Result<Arc<Setup>, String> {
+    match vector.configured() {
+        Some(source) => Ok(Arc::clone(&source.setup)),
+        None => setup(manifest, vector, presets.find(vector), notes).map(Arc::new),
     }
 }
 
@@ -541,12 +553,15 @@ fn options(
 fn delivery(vector: &Vector) -> Delivery {
     let (_, path, query) = address(vector);
     let query = query.map(|query| format!("?{query}")).unwrap_or_default();
+    let recorded = vector.recorded.as_ref().map(|it| it.target.as_str());
     Delivery {
         id: uuid::Uuid::now_v7(),
-        received_at: vector.timestamp_now.map_or(SOME_TIME_MS, |s| s * 1000),
+        received_at: vector
+            .timestamp_now
+            .map_or(SOME_TIME_MS, |s| s.saturating_mul(1000)),
         method: vector.method.clone(),
-        target: format!("{path}{query}"),
-        rest: String::new(),
+        target: recorded.map_or_else(|| format!("{path}{query}"), String::from),
+        rest: recorded.and_then(route).map_or("", |(_, rest)| rest).into(),
         headers: vector.headers.clone(),
         body: vector.body.clone(),
     }
@@ -566,23 +581,22 @@ fn address(vector: &Vector) -> (&str, &str, Option<&str>) {
 
 /// Returns the verdict after the signed time was held against the vector's clock, as the pipeline does.
 fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
-    match (&verdict, vector.timestamp_now) {
-        (
-            Verdict::Accept(Event {
-                signed_at: Some(signed),
-                ..
-            }),
-            Some(now),
-        ) if signed.abs_diff(now * 1000) > TOLERANCE_MS => {
-            let away = signed.abs_diff(now * 1000) / 1000;
-            let direction = if *signed > now * 1000 { "ahead" } else { "ago" };
-            Verdict::Reject(Rejection::new(
-                RejectKind::Stale,
-                format!("signed {away} s {direction}"),
-            ))
-        }
-        _ => verdict,
+    let (Verdict::Accept(event), Some(now)) = (&verdict, vector.timestamp_now) else {
+        return verdict;
+    };
+    let now = now.saturating_mul(1000);
+    let signed = event.signed_at.unwrap_or(now);
+    let source = vector.configured();
+    let (most, direction) = match signed > now {
+        true => (source.map(|it| it.max_future), "ahead"),
+        false => (source.map(|it| it.max_age), "ago"),
+    };
+    let away = Duration::from_millis(signed.abs_diff(now));
+    if away <= most.unwrap_or(TOLERANCE) {
+        return verdict;
     }
+    let reason = format!("signed {} s {direction}", away.as_secs());
+    Verdict::Reject(Rejection::new(RejectKind::Stale, reason))
 }
 
 fn describe(verdict: &Verdict) -> String {

@@ -98,19 +98,52 @@ pub fn sign(
     setup: &Arc<Setup>,
     draft: &Draft,
 ) -> Result<Request, SampleError> {
+    let filling = Filling::of(plugin.manifest(), setup, draft)?;
+    signed(plugin, setup, draft, |signature| filling.request(signature))
+}
+
+/// Signs a request to the source at `path` anew: the headers in which the sample has a signature or a time are
+/// replaced, and all else stays.
+pub fn sign_again(
+    plugin: &WasmPlugin,
+    setup: &Arc<Setup>,
+    old: &Request,
+    path: String,
+    now_ms: u64,
+) -> Result<Request, SampleError> {
     let manifest = plugin.manifest();
-    let none = || SampleError::None(manifest.name.clone());
-    let filling = Filling {
-        sample: manifest.sample.as_ref().ok_or_else(none)?,
-        options: options(manifest, setup),
-        draft,
+    let sample = manifest.sample.iter().flat_map(|it| it.headers.clone());
+    let mut headers: Vec<_> = sample.chain(named_headers(manifest, setup)).collect();
+    headers.retain(|(_, value)| value.contains("{signature") || value.contains("{timestamp"));
+    let draft = Draft {
+        path,
+        id: String::new(),
+        now_ms,
+        headers,
+        body: None,
     };
-    let unsigned = filling.request(&Dummy)?;
+    let filling = Filling::of(manifest, setup, &draft)?;
+    signed(plugin, setup, &draft, |signature| {
+        let mut request = old.clone();
+        let fill = |text: &str| filling.fill(text, signature);
+        request.headers.extend(filled(&draft.headers, &[], fill)?);
+        Ok(request)
+    })
+}
+
+/// Returns the request with the signature that the plugin asks for.
+fn signed(
+    plugin: &WasmPlugin,
+    setup: &Arc<Setup>,
+    draft: &Draft,
+    request: impl Fn(&dyn Signature) -> Result<Request, SampleError>,
+) -> Result<Request, SampleError> {
+    let unsigned = request(&Dummy)?;
     let (handled, asked) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
     let Some(signature) = signature(asked)? else {
         return accepted(unsigned, &handled.verdict, UNSIGNED);
     };
-    let signed = filling.request(&signature)?;
+    let signed = request(&signature)?;
     let handled = plugin.handle(&signed.delivery(draft), setup)?;
     let signed = accepted(signed, &handled.verdict, "its own sample, signed")?;
     Ok(Request {
@@ -337,20 +370,29 @@ struct Filling<'a> {
     draft: &'a Draft,
 }
 
-impl Filling<'_> {
-    fn request(&self, signature: &impl Signature) -> Result<Request, SampleError> {
+impl<'a> Filling<'a> {
+    fn of(manifest: &'a Manifest, setup: &Setup, draft: &'a Draft) -> Result<Self, SampleError> {
+        let none = || SampleError::None(manifest.name.clone());
+        Ok(Self {
+            sample: manifest.sample.as_ref().ok_or_else(none)?,
+            options: options(manifest, setup),
+            draft,
+        })
+    }
+
+    fn request(&self, signature: &dyn Signature) -> Result<Request, SampleError> {
         let fill = |text: &str| self.fill(text, signature);
         let body = self.draft.body.clone();
         Ok(Request {
             method: not_http("method", &self.sample.method, Method::try_from)?,
             target: format!("{}{}", self.draft.path, fill(&self.sample.target)),
-            headers: self.headers(fill)?,
+            headers: filled(&self.draft.headers, &self.sample.headers, fill)?,
             body: body.unwrap_or_else(|| fill(&self.sample.body).into()),
             tokens: Vec::new(),
         })
     }
 
-    fn fill(&self, text: &str, signature: &impl Signature) -> String {
+    fn fill(&self, text: &str, signature: &dyn Signature) -> String {
         let seconds = (self.draft.now_ms / 1000).to_string();
         let mut text = text
             .replace("{id}", &self.draft.id)
@@ -369,20 +411,25 @@ impl Filling<'_> {
         }
         text
     }
+}
 
-    fn headers(&self, fill: impl Fn(&str) -> String) -> Result<HeaderMap, SampleError> {
-        let filled = |(name, value): &(String, String)| (fill(name), fill(value));
-        let own: Vec<_> = self.draft.headers.iter().map(filled).collect();
-        let mut all: Vec<_> = self.sample.headers.iter().map(filled).collect();
-        all.retain(|(name, _)| !own.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)));
-        let mut headers = HeaderMap::new();
-        for (name, value) in all.iter().chain(&own) {
-            let name = not_http("header", name, HeaderName::try_from)?;
-            let value = not_http("header's value", value, HeaderValue::try_from)?;
-            headers.append(name, value);
-        }
-        Ok(headers)
+/// Returns headers with their placeholders filled in: `own`, and those of `others` that have another name.
+fn filled(
+    own: &[(String, String)],
+    others: &[(String, String)],
+    fill: impl Fn(&str) -> String,
+) -> Result<HeaderMap, SampleError> {
+    let filled = |(name, value): &(String, String)| (fill(name), fill(value));
+    let own: Vec<_> = own.iter().map(filled).collect();
+    let mut all: Vec<_> = others.iter().map(filled).collect();
+    all.retain(|(name, _)| !own.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)));
+    let mut headers = HeaderMap::new();
+    for (name, value) in all.iter().chain(&own) {
+        let name = not_http("header", name, HeaderName::try_from)?;
+        let value = not_http("header's value", value, HeaderValue::try_from)?;
+        headers.append(name, value);
     }
+    Ok(headers)
 }
 
 fn http_date(ms: u64) -> String {

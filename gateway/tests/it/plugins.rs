@@ -259,6 +259,7 @@ fn replayed(later_s: u64) -> Vector {
         expect: vectors::Expect::Valid,
         event_id: Some("evt_1".into()),
         expected_response: None,
+        recorded: None,
     }
 }
 

@@ -13,6 +13,7 @@ use hookgate::plugin::sample::{self, Draft, SampleError};
 use hookgate::plugin::{Plugin, Setup, WasmPlugin};
 
 use crate::plugins::{plugin, plugins_with_vectors};
+use crate::presets::{self, SHIPPED};
 
 const NOW_MS: u64 = 1_760_000_000_000;
 /// Reads as raw, hexadecimal and base64 alike.
@@ -111,6 +112,34 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
     refused.retain(|(name, _)| !UNSIGNED.iter().any(|(known, _)| known == name));
     assert!(refused.is_empty(), "{refused:#?}");
     assert!(signed >= 28, "{signed}");
+}
+
+#[test]
+fn every_signature_in_a_header_is_made_anew_a_day_later_for_the_same_event() {
+    let (later, mut signed) = (NOW_MS + 86_400_000, 0);
+    for name in SHIPPED.names() {
+        let plugin = presets::shipped(name);
+        let setup = presets::setup(plugin);
+        let Ok(old) = sample::sign(plugin, &setup, &draft()) else {
+            continue;
+        };
+        let sample = plugin.manifest().sample.as_ref().unwrap();
+        let elsewhere = format!("{} {}", sample.target, sample.body);
+        if elsewhere.contains("{signature") {
+            continue;
+        }
+        let new = sample::sign_again(plugin, &setup, &old, draft().path, later);
+        let new = new.unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert_eq!((&new.target, &new.body), (&old.target, &old.body), "{name}");
+        let [old, new] =
+            [old, new].map(|it| crate::plugins::accepted(presets::verdict(plugin, &setup, it)));
+        assert_eq!(new.id, old.id, "{name}");
+        if !elsewhere.contains("{timestamp") {
+            assert_eq!(new.signed_at, old.signed_at.map(|_| later), "{name}");
+        }
+        signed += 1;
+    }
+    assert!(signed > 200, "{signed}");
 }
 
 #[test]

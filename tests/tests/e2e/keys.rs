@@ -27,7 +27,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::world;
+use crate::{develop, world};
 
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 /// Certificates as SNS names them.
@@ -203,6 +203,21 @@ async fn gateway(sns: &Arc<Site>) -> (Gateway, tempfile::TempDir) {
         Gateway::start(directory.path(), &[]).await.unwrap(),
         directory,
     )
+}
+
+#[tokio::test]
+async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
+    let sns = Arc::new(Site::default());
+    sns.has(GOOD, 200, CERTIFICATE);
+    let (gateway, directory) = gateway(&sns).await;
+    let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
+    let (_recorder, recorder) = develop::record(here, &to).await;
+    let signed = notification("n-1", &at(GOOD));
+    let answer = Connection::to(recorder).deliver(&signed).await.unwrap();
+    assert_eq!(answer.status, 202);
+    let (code, said) = develop::said(here, "plugin test aws-sns --vectors deliveries").await;
+    assert!(code == 0 && said.contains("accepted n-1"), "{said}");
+    assert_eq!(sns.asked(GOOD), 2);
 }
 
 #[tokio::test]

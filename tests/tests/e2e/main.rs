@@ -8,6 +8,7 @@ mod compatibility;
 mod consume;
 mod content;
 mod crash;
+mod develop;
 mod drain;
 mod forged;
 mod guide;

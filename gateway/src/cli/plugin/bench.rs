@@ -98,7 +98,9 @@ fn subject(
     presets: &Presets,
 ) -> Result<Subject, PluginCommandError> {
     let own = |vector: &&Vector| {
-        vector.expect == Expect::Valid && plugin.manifest().schemes.contains(&vector.scheme)
+        vector.expect == Expect::Valid
+            && vector.recorded.is_none()
+            && plugin.manifest().schemes.contains(&vector.scheme)
     };
     if let Some(vector) = vectors.iter().find(own) {
         let (delivery, setup) =

@@ -233,5 +233,6 @@ fn vector(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<Vector, St
         expect: Expect::Valid,
         event_id: None,
         expected_response: None,
+        recorded: None,
     })
 }

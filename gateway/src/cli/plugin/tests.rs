@@ -36,6 +36,9 @@ fn directory(vectors: &str) -> tempfile::TempDir {
 fn test_with(vectors: &str) -> (Result<Finding, String>, String) {
     let directory = directory(vectors);
     let (finding, out, _) = carry_out(PluginCommand::Test {
+        config: ConfigFile {
+            config: "hookgate.toml".into(),
+        },
         file: directory.path().join("acme.wasm"),
         upon: Upon::default(),
         vectors: directory.path().join("vectors.json"),
@@ -180,6 +183,9 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     assert!(out.contains("header (default \"X-Light\")"), "{out}");
     let test = |file, plugins| {
         carry_out(PluginCommand::Test {
+            config: ConfigFile {
+                config: "hookgate.toml".into(),
+            },
             file,
             upon: Upon { plugins },
             vectors: directory.path().join("vectors.json"),
@@ -190,7 +196,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     };
     let (finding, out, _) = test(file.clone(), None);
     assert_eq!(finding, Ok(Finding::Good), "{out}");
-    let end = "1 skipped, of other providers than the preset's\n0 skipped\n1 passed, 0 failed\n";
+    let end = "1 skipped, of other providers than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
     assert!(out.ends_with(end), "{out}");
     // Away from its plugin it has to be told where that is.
     let elsewhere = tempfile::tempdir().unwrap();

@@ -7,7 +7,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::{Presets, Vector, delivery, setup};
+use super::{Presets, Vector, any_setup, delivery};
+use crate::config::secret::SecretValue;
 use crate::crypto::{self, Key, KeyForm};
 use crate::kit::SECRET_FORMS;
 use crate::plugin::otherwise::{BODIES, Tried, Way, pieces};
@@ -20,11 +21,11 @@ const MOST: usize = 3;
 pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &Presets) -> Vec<String> {
     let mut notes = Vec::new();
     let manifest = crate::plugin::Plugin::manifest(plugin);
-    let setup = setup(manifest, vector, presets.find(vector), &mut notes);
+    let setup = any_setup(manifest, vector, presets, &mut notes);
     let Ok(setup) = setup else {
         return Vec::new();
     };
-    let (delivery, setup) = (Arc::new(delivery(vector)), Arc::new(setup));
+    let delivery = Arc::new(delivery(vector));
     let asked = plugin.rehearse(&delivery, &setup);
     let asked = asked.map(|(_, asked)| asked).unwrap_or_default();
     let macs: Vec<_> = asked.iter().filter_map(Tried::of).collect();
@@ -63,7 +64,10 @@ fn fitting(
 ) -> Vec<Vec<String>> {
     let mut found = Vec::new();
     let (signatures, macs, bodies) = (tried.signatures(), tried.macs(), bodies(vector));
-    for (key_changed, key) in vector.secrets.iter().flat_map(|value| keys(value, form)) {
+    let configured = vector.configured().into_iter().flat_map(|it| &it.secrets);
+    let secrets = vector.secrets.iter().map(String::as_bytes);
+    let secrets = secrets.chain(configured.map(SecretValue::expose));
+    for (key_changed, key) in secrets.flat_map(|value| keys(value, form)) {
         for (mac_changed, mac) in &macs {
             for (body_changed, body) in &bodies {
                 for (message_changed, message) in messages {
@@ -88,9 +92,9 @@ fn fitting(
     found
 }
 
-fn keys(value: &str, own: KeyForm) -> Vec<Way<Key>> {
+fn keys(value: &[u8], own: KeyForm) -> Vec<Way<Key>> {
     let way = |(form, name): (KeyForm, &str)| {
-        let key = Key::decode(form, value.as_bytes(), true).ok()?;
+        let key = Key::decode(form, value, true).ok()?;
         let changed = (form != own).then(|| format!("with the key's form \"{name}\""));
         Some((changed, key))
     };

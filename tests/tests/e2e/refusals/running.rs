@@ -122,7 +122,7 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_refused() {
 #[tokio::test]
 async fn every_command_has_its_help() {
     let directory = world::directory();
-    let commands: [&[&str]; 31] = [
+    let commands: [&[&str]; 34] = [
         &[],
         &["init"],
         &["serve"],
@@ -144,6 +144,9 @@ async fn every_command_has_its_help() {
         &["dev"],
         &["dev", "create-tables"],
         &["send"],
+        &["listen"],
+        &["record"],
+        &["replay"],
         &["providers"],
         &["plugin"],
         &["plugin", "new"],

@@ -1,0 +1,78 @@
+//! What `plugin test` needs for recorded deliveries, which hold no secrets: the sources that they came to.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::runtime::Runtime;
+
+use crate::cli::source::{SourceError, Sources};
+use crate::config::secret::Process;
+use crate::config::{self, Loaded};
+use crate::delivery::Delivery;
+use crate::http::route;
+use crate::kit::vectors::{Configured, Vector};
+use crate::plugin::{Fault, Handled, Manifest, Plugin, Setup, WasmPlugin};
+
+/// The most keys by URL that are fetched for one delivery.
+const MOST_FETCHES: usize = 3;
+
+/// Gives each of the plugin's recorded deliveries its source. The configuration is read only if there is one.
+pub(super) fn configure(
+    vectors: &mut [Vector],
+    of: &Manifest,
+    config: &Path,
+) -> Result<(), SourceError> {
+    let own = vectors
+        .iter_mut()
+        .filter(|vector| vector.provider == of.name);
+    let mut own = own.filter_map(|vector| vector.recorded.as_mut()).peekable();
+    if own.peek().is_none() {
+        return Ok(());
+    }
+    let loaded = config::load(config, &Process).map_err(SourceError::Config)?;
+    let sources = Sources::of(&loaded)?;
+    for recorded in own {
+        let name = route(&recorded.target).map_or("", |(name, _)| name);
+        let source = sources.get(name)?;
+        recorded.source = Some(Arc::new(Configured {
+            setup: Arc::clone(source.setup),
+            max_age: source.policy.max_age,
+            max_future: source.policy.max_future,
+            secrets: secrets(&loaded, name, of),
+        }));
+    }
+    Ok(())
+}
+
+/// Returns the values of a source's first secret.
+fn secrets(loaded: &Loaded, name: &str, of: &Manifest) -> Vec<config::secret::SecretValue> {
+    let mut all = loaded.settings.sources.iter();
+    let source = all.find(|it| format!("{}/{}", it.tenant, it.name) == name);
+    let places = source.zip(of.secrets.first());
+    let places = places.and_then(|(source, first)| source.secrets.get(&first.name));
+    let places = places.into_iter().flatten();
+    places
+        .filter_map(|place| place.read(&Process).ok())
+        .collect()
+}
+
+/// A plugin for which keys by URL are fetched, as the gateway does.
+pub(super) struct Fetching<'a>(pub &'a WasmPlugin, pub Runtime);
+
+impl Plugin for Fetching<'_> {
+    fn manifest(&self) -> &Manifest {
+        self.0.manifest()
+    }
+
+    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault> {
+        for _ in 0..MOST_FETCHES {
+            match (self.0.handle(delivery, setup), &setup.remote) {
+                (Err(Fault::KeyNeeded(wanted)), Some(remote)) => {
+                    self.1.block_on(remote.fetch(wanted));
+                }
+                (handled, _) => return handled,
+            }
+        }
+        self.0.handle(delivery, setup)
+    }
+}

@@ -1,0 +1,170 @@
+//! `hookgate record`: stands in front of a running gateway, and keeps each delivery as a file.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use hookgate_config::problem::io_reason;
+use hookgate_message::harmless;
+
+use super::operator::runtime;
+use super::source::{self, SourceError};
+use super::{CONFIG, ConfigFile, FAILED, here};
+use crate::config::secret::Process;
+use crate::config::{self, Settings};
+use crate::http::recorder::{Exchange, Recorder, Seen};
+use crate::http::{self, ListenError, route};
+use crate::kit::recordings::Recordings;
+
+/// What to record, and where.
+#[derive(Debug, clap::Args)]
+pub struct RecordCommand {
+    /// The source whose deliveries are kept; those of others only go on [default: all]
+    #[arg(value_name = "TENANT/SOURCE")]
+    source: Option<String>,
+    /// The directory of the files
+    #[arg(long, value_name = "DIR", default_value = "deliveries")]
+    out: PathBuf,
+    /// Where deliveries are taken: point the provider, or its tunnel, here
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8082")]
+    listen: SocketAddr,
+    /// Write at most this many files; later deliveries only go on
+    #[arg(long, default_value_t = 1000)]
+    limit: usize,
+    /// The configuration that names the sources
+    #[command(flatten)]
+    config: ConfigFile,
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    #[arg(long, value_name = "URL")]
+    to: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum RecordError {
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(
+        "deliveries would go round: the gateway is said to be at {0} too\nhint: name another address in `--listen` or `--to`"
+    )]
+    Round(SocketAddr),
+    #[error("cannot write to {}: {}; name another folder with `--out`", .0.display(), io_reason(.1))]
+    Folder(PathBuf, io::Error),
+    #[error("cannot write: {0}")]
+    Output(#[from] io::Error),
+}
+
+/// Records until the process is ended; returns only where it cannot start.
+pub(super) fn run(record: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let settings = match config::load(&record.config.config, &Process) {
+        Ok(loaded) => loaded.settings,
+        Err(problems) => {
+            let _ = writeln!(err, "{problems}");
+            return CONFIG;
+        }
+    };
+    let runtime = runtime().map_err(RecordError::from);
+    if let Err(error) = runtime.and_then(|it| it.block_on(record.run(&settings, out))) {
+        let _ = writeln!(err, "error: {error}");
+    }
+    FAILED
+}
+
+impl RecordCommand {
+    async fn run(&self, settings: &Settings, out: &mut dyn Write) -> Result<(), RecordError> {
+        let providers = self.providers(settings)?;
+        let to = source::gateway(self.to.as_deref(), settings)?;
+        if to.addresses.contains(&here(self.listen)) {
+            return Err(RecordError::Round(self.listen));
+        }
+        let listener = http::listen(self.listen, "--listen").await?;
+        let files = Recordings::open(&self.out);
+        let mut keeper = Keeper {
+            files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,
+            providers,
+            left: self.limit,
+        };
+        let (at, folder) = (listener.local_addr()?, self.out.display());
+        writeln!(
+            out,
+            "ready: deliveries to http://{at} go on to {to}, and into {folder}"
+        )?;
+        let limits = settings.http.clone();
+        let (recorder, mut seen) = Recorder::new(to, limits.clone());
+        let (recorder, never) = (Arc::new(recorder), std::future::pending());
+        tokio::spawn(http::serve(
+            listener,
+            None,
+            recorder,
+            limits,
+            Arc::default(),
+            never,
+        ));
+        while let Some(seen) = seen.recv().await {
+            let line = match &seen {
+                Seen::Passed(exchange, _) => keeper.keep(exchange),
+                Seen::Unread(path, status) => format!(
+                    "{}  {status}  not kept: its body is beyond `server.max_body` or `server.body_timeout`",
+                    shown(path)
+                ),
+            };
+            writeln!(out, "{}", harmless::line(&line))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the providers of the sources that are recorded, by TENANT/SOURCE.
+    fn providers(&self, settings: &Settings) -> Result<BTreeMap<String, String>, SourceError> {
+        let named = self.source.as_deref();
+        let only = named.map(|named| source::meant(Some(named), settings));
+        let only = only.transpose()?;
+        let all = settings.sources.iter();
+        let all = all.map(|it| (format!("{}/{}", it.tenant, it.name), it.plugin.clone()));
+        let is_wanted = |name: &String| only.as_ref().is_none_or(|only| only == name);
+        Ok(all.filter(|(name, _)| is_wanted(name)).collect())
+    }
+}
+
+struct Keeper {
+    files: Recordings,
+    providers: BTreeMap<String, String>,
+    /// How many files may still be written.
+    left: usize,
+}
+
+impl Keeper {
+    /// Writes a delivery's file, and returns a line that says what became of it.
+    fn keep(&mut self, exchange: &Exchange) -> String {
+        let answer = match &exchange.reply {
+            Ok(reply) => reply.status.to_string(),
+            Err(error) => format!("503 ({})", error.to_string().replace("\nhint: ", "; ")),
+        };
+        let kept = self.write(exchange);
+        let kept = kept.unwrap_or_else(|why| format!("not kept: {why}"));
+        let (method, path) = (&exchange.method, shown(&exchange.target));
+        format!("{method} {path}  {answer}  {kept}")
+    }
+
+    fn write(&mut self, exchange: &Exchange) -> Result<String, String> {
+        let source = route(&exchange.target).map(|(source, _)| source);
+        let found = source.and_then(|source| self.providers.get_key_value(source));
+        let (source, provider) = found.ok_or("it is for no source that is recorded")?;
+        let left = self.left.checked_sub(1).ok_or("`--limit` is reached")?;
+        let written = self.files.write(source, provider, exchange);
+        let path =
+            written.map_err(|error| format!("cannot write its file: {}", io_reason(&error)))?;
+        self.left = left;
+        let mut headers = exchange.headers.iter();
+        let changed = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
+        let note = changed.map(|(name, _)| format!(", with `{name}` changed: it is no UTF-8"));
+        Ok(format!("{}{}", path.display(), note.unwrap_or_default()))
+    }
+}
+
+/// Returns a path as far as it names a source: its rest and its query may hold a token.
+fn shown(target: &str) -> String {
+    route(target).map_or("(no source)".into(), |(source, _)| format!("/in/{source}"))
+}

@@ -1,0 +1,162 @@
+//! `hookgate replay`: recorded deliveries to a running gateway, as they came or signed anew.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use hookgate_message::harmless;
+
+use super::operator::runtime;
+use super::send::{post, show};
+use super::source::{self, SourceError, Sources};
+use super::{CONFIG, ConfigFile, FAILED, OK};
+use crate::clock::{Clock as _, SystemClock};
+use crate::config::secret::Process;
+use crate::config::{self, Loaded};
+use crate::delivery::RejectKind;
+use crate::http::client::{ClientError, Reply};
+use crate::http::route;
+use crate::kit::vectors::{self, Expect, Vector, VectorsError};
+use crate::outcome::Outcome;
+use crate::plugin::sample::{self, Request, SampleError};
+
+/// What to send again, and where to.
+#[derive(Debug, clap::Args)]
+pub struct ReplayCommand {
+    /// Files of `hookgate record`, or directories of them
+    #[arg(value_name = "PATH", required = true)]
+    files: Vec<PathBuf>,
+    /// Sign each that its file calls valid anew, for this moment and with the source's secret
+    #[arg(long)]
+    sign: bool,
+    /// The configuration that says where the gateway is, and how the sources are verified
+    #[command(flatten)]
+    config: ConfigFile,
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    #[arg(long, value_name = "URL")]
+    to: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReplayError {
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error(transparent)]
+    Vectors(#[from] VectorsError),
+    #[error("{} holds no recorded delivery\nhint: `hookgate record` writes them; each has `hookgate_target`", .0.display())]
+    NotRecorded(PathBuf),
+    #[error("{} cannot be signed anew: {reason}\nhint: only signatures in headers can be; leave `--sign` out", path.display())]
+    Sign { path: PathBuf, reason: String },
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("cannot write: {0}")]
+    Output(#[from] io::Error),
+}
+
+/// Sends; 0 where each was answered as its file expects.
+pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let loaded = config::load(&replay.config.config, &Process);
+    let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
+        Ok(Ok(0)) => return OK,
+        Ok(Ok(odd)) => (
+            FAILED,
+            format!("error: {odd} not answered as `expect` in the file says"),
+        ),
+        Ok(Err(error)) => (FAILED, format!("error: {error}")),
+        Err(problems) => (CONFIG, problems.to_string()),
+    };
+    let _ = writeln!(err, "{message}");
+    code
+}
+
+impl ReplayCommand {
+    /// Returns how many were answered otherwise than expected.
+    fn run(&self, loaded: &Loaded, out: &mut dyn Write) -> Result<usize, ReplayError> {
+        let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
+        let mut files = Vec::new();
+        for path in &self.files {
+            files.extend(vectors::files(path)?);
+        }
+        // Nothing is sent where a file is bad, and one file at a time is in memory.
+        files.iter().try_for_each(|file| read(file).map(drop))?;
+        let sources = self.sign.then(|| Sources::of(loaded)).transpose()?;
+        let (runtime, mut odd) = (runtime()?, 0);
+        for file in &files {
+            for (mut request, expect) in read(file)? {
+                if let (Some(sources), Expect::Valid) = (&sources, expect) {
+                    request = signed(sources, &request, file)?;
+                }
+                let name = harmless::line(&file.display().to_string());
+                writeln!(
+                    out,
+                    "{name}: {} {to}/in/{}",
+                    request.method,
+                    harmless::line(source_of(&request))
+                )?;
+                let reply = runtime.block_on(post(&to, request))?;
+                show(&reply, out)?;
+                if let Some(hint) = self.hint(&reply, expect) {
+                    writeln!(out, "hint: {hint}")?;
+                }
+                odd += usize::from(match expect {
+                    Expect::Valid => !reply.status.is_success(),
+                    Expect::Invalid => !reply.status.is_client_error(),
+                });
+            }
+        }
+        Ok(odd)
+    }
+
+    fn hint(&self, reply: &Reply, expect: Expect) -> Option<&'static str> {
+        let is = |kind| reply.body == Outcome::Rejected(kind).answer(None).body;
+        let is_outdated = is(RejectKind::Stale) || is(RejectKind::BadSignature);
+        if reply.headers.contains_key("hookgate-duplicate") {
+            Some(
+                "the gateway knows this event; after `hookgate claims forget` it is queued once more",
+            )
+        } else if is_outdated && expect == Expect::Valid && !self.sign {
+            Some("`--sign` signs it anew, for this moment and with the source's secret")
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns the requests of a file, and what is expected of each.
+fn read(file: &Path) -> Result<Vec<(Request, Expect)>, ReplayError> {
+    let request = |vector: Vector| {
+        let request = Request {
+            method: vector.method,
+            target: vector.recorded?.target,
+            headers: vector.headers,
+            body: vector.body,
+            tokens: Vec::new(),
+        };
+        Some((request, vector.expect))
+    };
+    let all: Option<Vec<_>> = vectors::read(file)?.into_iter().map(request).collect();
+    let all = all.filter(|all| !all.is_empty());
+    all.ok_or_else(|| ReplayError::NotRecorded(file.into()))
+}
+
+fn source_of(request: &Request) -> &str {
+    route(&request.target).map_or("", |(source, _)| source)
+}
+
+fn signed(sources: &Sources<'_>, old: &Request, file: &Path) -> Result<Request, ReplayError> {
+    let name = source_of(old);
+    let (source, path) = (sources.get(name)?, format!("/in/{name}"));
+    let signed = sample::sign_again(
+        source.plugin,
+        source.setup,
+        old,
+        path,
+        SystemClock.wall_ms(),
+    );
+    signed.map_err(|error| ReplayError::Sign {
+        path: file.into(),
+        reason: harmless::line(&match error {
+            SampleError::Refused { reason, .. } => format!("the plugin refuses it: {reason}"),
+            other => other.to_string(),
+        }),
+    })
+}

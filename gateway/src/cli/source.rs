@@ -1,0 +1,130 @@
+//! What the commands share that act for a source: which one is meant, how it is verified, and where its gateway is.
+
+use std::sync::Arc;
+
+use crate::clock::{SharedClock, SystemClock};
+use crate::config::problem::nearest;
+use crate::config::secret::Process;
+use crate::config::{Loaded, Problems, Settings};
+use crate::http::client::{Destination, UrlError};
+use crate::http::tls;
+use crate::plugin::registry::Registry;
+use crate::plugin::{Sandbox, SandboxError, Setup, WasmPlugin};
+use crate::tenants::{Policy, Tenants};
+
+/// The most sources that are named to somebody who named one that is none.
+const MOST_NAMED: usize = 20;
+
+/// Why nothing can be done for a source.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceError {
+    #[error("{0}")]
+    Config(Problems),
+    #[error(transparent)]
+    Sandbox(#[from] SandboxError),
+    #[error("there is no source `{source}`\nhint: {hint}", source = .0, hint = .1)]
+    Unknown(String, String),
+    #[error("name the source to send to, as TENANT/SOURCE\nhint: {0}")]
+    Which(String),
+    #[error("the source cannot work: {0}")]
+    Unavailable(String),
+    #[error("TLS: {0}")]
+    Tls(String),
+    #[error("`--to {0}` is no address\nhint: write it as http://HOST:PORT or https://HOST:PORT")]
+    Address(String),
+}
+
+/// Returns the source that is meant, as TENANT/SOURCE: the one that is named, or the only one.
+pub(super) fn meant(named: Option<&str>, settings: &Settings) -> Result<String, SourceError> {
+    let all = settings.sources.iter();
+    let mut all: Vec<_> = all.map(|s| format!("{}/{}", s.tenant, s.name)).collect();
+    match named {
+        Some(named) if all.iter().any(|one| one == named) => Ok(named.into()),
+        Some(named) => Err(SourceError::Unknown(named.into(), known(named, all))),
+        None if all.len() == 1 => Ok(all.remove(0)),
+        None => Err(SourceError::Which(known("", all))),
+    }
+}
+
+/// Says which source was meant or, where none is near, which there are.
+fn known(named: &str, mut all: Vec<String>) -> String {
+    all.sort_unstable();
+    let hint = nearest(named, "sources", all.iter().map(String::as_str));
+    if all.len() <= MOST_NAMED || !hint.starts_with("sources: ") {
+        return hint;
+    }
+    let more = all.len() - MOST_NAMED;
+    format!("sources: {}, and {more} more", all[..MOST_NAMED].join(", "))
+}
+
+/// Returns where the gateway takes deliveries: at `to`, or where its configuration says.
+pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Destination, SourceError> {
+    let own = settings.tls.as_ref().map(tls::own_certificate).transpose();
+    let (url, own) = if let Some(to) = to {
+        // A certificate that cannot be read is no matter where another gateway is spoken to.
+        (to.to_owned(), own.ok().flatten())
+    } else {
+        let own = own.map_err(|error| SourceError::Tls(error.to_string()))?;
+        let scheme = if own.is_some() { "https" } else { "http" };
+        (format!("{scheme}://{}", super::here(settings.listen)), own)
+    };
+    match Destination::of_url(&url, own) {
+        Ok((destination, target)) if target == "/" => Ok(destination),
+        Err(UrlError::Tls(error)) => Err(SourceError::Tls(error.to_string())),
+        _ => Err(SourceError::Address(url)),
+    }
+}
+
+/// The sources of a configuration, with their plugins and secrets, as the gateway has them.
+pub(super) struct Sources<'a> {
+    loaded: &'a Loaded,
+    registry: Registry,
+    tenants: Tenants,
+    /// Ends the sandboxes' clock when it is dropped.
+    _sandbox: Sandbox,
+}
+
+/// A source that can work.
+pub(super) struct Prepared<'a> {
+    pub plugin: &'a WasmPlugin,
+    pub setup: &'a Arc<Setup>,
+    pub policy: &'a Policy,
+}
+
+impl<'a> Sources<'a> {
+    /// Compiles the plugins and reads the secrets.
+    pub(super) fn of(loaded: &'a Loaded) -> Result<Self, SourceError> {
+        let sandbox = Sandbox::new(loaded.settings.plugin.clone())?;
+        let (registry, _) = loaded.plugins(&sandbox);
+        let (clock, telemetry): (SharedClock, _) = (Arc::new(SystemClock), Arc::default());
+        let (keys, _) = loaded.keys(&clock, &telemetry);
+        let (tenants, _) = loaded.tenants(&registry, &Process, &telemetry, keys.as_ref());
+        Ok(Self {
+            loaded,
+            registry,
+            tenants,
+            _sandbox: sandbox,
+        })
+    }
+
+    /// Returns a source by its name, TENANT/SOURCE.
+    pub(super) fn get(&self, name: &str) -> Result<Prepared<'_>, SourceError> {
+        let found = name.split_once('/');
+        let Some(source) = found.and_then(|(tenant, name)| self.tenants.find(tenant, name)) else {
+            meant(Some(name), &self.loaded.settings)?;
+            return Err(unexplained());
+        };
+        let ready = source.state.as_ref();
+        let ready = ready.map_err(|state| SourceError::Unavailable(state.reason.clone()))?;
+        let plugin = self.registry.get(&ready.plugin.manifest().name);
+        Ok(Prepared {
+            plugin: plugin.ok_or_else(unexplained)?,
+            setup: &ready.setup,
+            policy: &source.policy,
+        })
+    }
+}
+
+fn unexplained() -> SourceError {
+    SourceError::Unavailable("`hookgate check` says why".into())
+}

@@ -1,0 +1,526 @@
+//! A developer's commands beside a running gateway: `listen`, `record`, `replay`, and `plugin test` of what was recorded.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "what helps a test fails as loudly as the test"
+)]
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Stdio;
+
+use hookgate_tests::gateway::{self, Gateway};
+use hookgate_tests::provider::{Connection, Signed};
+use hookgate_tests::worker::{Destination, Worker};
+use hookgate_tests::{raw, sign};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, ChildStdout};
+use tokio::time::timeout;
+
+use crate::world::{self, DEADLINE, port};
+
+const SECRET: &str = "a secret that no recording holds";
+
+const SOURCES: &str = r#"
+[tenants.acme.sources.github]
+plugin = "github"
+secrets.secret = ["file:secret.key"]
+
+[tenants.acme.sources.stripe]
+plugin = "stripe"
+secrets.secret = ["file:secret.key"]
+max_age = "1h"
+
+[tenants.acme.sources.token]
+plugin = "token"
+secrets.secret = ["file:secret.key"]
+options.token = "query:key"
+"#;
+
+/// A command that runs until it is dropped.
+pub struct Running {
+    child: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Running {
+    /// Starts a command, and returns it with its first line, which says that it is ready.
+    async fn start(directory: &Path, line: &str) -> (Self, String) {
+        let mut command = gateway::command(directory);
+        let command = command.args(line.split(' ')).stdout(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut running = Self { child, lines };
+        let ready = running.line().await;
+        assert!(ready.starts_with("ready: "), "{ready}");
+        (running, ready)
+    }
+
+    async fn line(&mut self) -> String {
+        let line = timeout(DEADLINE, self.lines.next_line()).await;
+        line.expect("a line in time").unwrap().expect("it runs on")
+    }
+}
+
+/// Starts `hookgate record` with these further arguments, and returns where it listens.
+pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
+    let line = format!("record --listen 127.0.0.1:0 {more}");
+    let (running, ready) = Running::start(directory, line.trim_end()).await;
+    let url = ready.split(' ').nth(3).unwrap();
+    (running, url.trim_start_matches("http://").parse().unwrap())
+}
+
+/// Returns a command's exit code, and what it said on both outputs.
+pub async fn said(directory: &Path, line: &str) -> (i32, String) {
+    let mut command = gateway::command(directory);
+    let output = timeout(DEADLINE, command.args(line.split(' ')).output()).await;
+    let output = output.expect("it ends").unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!said.contains(SECRET), "{said}");
+    (output.status.code().unwrap(), said)
+}
+
+/// Returns a folder whose gateway has the same ports at each start.
+fn folder() -> TempDir {
+    let directory = world::directory();
+    let mut head = world::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
+    for _ in 0..2 {
+        head = head.replacen(":0\"", &format!(":{}\"", port()), 1);
+    }
+    let queue = format!(
+        "[queue.listen]\naddress = \"127.0.0.1:{}\"\naccess_keys.worker = \"file:secret.key\"\n",
+        port()
+    );
+    world::configure(directory.path(), &(head + &queue + SOURCES)).unwrap();
+    fs::write(directory.path().join("secret.key"), SECRET).unwrap();
+    directory
+}
+
+async fn serve(directory: &Path) -> Gateway {
+    Gateway::start(directory, &[]).await.unwrap()
+}
+
+fn push(id: &str) -> Signed {
+    sign::github("acme/github", SECRET, id, &format!(r#"{{"note":"{id}"}}"#))
+}
+
+fn charge(id: &str, seconds_ago: u64) -> Signed {
+    let body = format!(r#"{{"id":"{id}","type":"charge.succeeded"}}"#);
+    sign::stripe("acme/stripe", SECRET, sign::now() - seconds_ago, &body)
+}
+
+/// Returns a delivery whose body is no text.
+fn binary() -> Signed {
+    let body = b"\xff\x00\r\n\x1b[2J";
+    let signature = format!("sha256={}", sign::hmac_sha256_hex(SECRET, &[body]));
+    let headers = [
+        ("x-hub-signature-256", signature.as_str()),
+        ("x-github-delivery", "binary"),
+        ("x-github-event", "push"),
+        ("content-type", "application/octet-stream"),
+        ("x-twice", "first"),
+        ("x-twice", "second"),
+    ];
+    Signed::post("acme/github", &headers, &body[..])
+}
+
+async fn status(to: SocketAddr, signed: &Signed) -> u16 {
+    Connection::to(to).deliver(signed).await.unwrap().status
+}
+
+fn names(directory: &Path) -> Vec<String> {
+    let entries = directory.read_dir().unwrap();
+    let names = entries.map(|it| it.unwrap().file_name().display().to_string());
+    let mut names: Vec<_> = names.collect();
+    names.sort();
+    names
+}
+
+#[tokio::test]
+async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
+    let (directory, application) = (folder(), Destination::default());
+    let (here, at) = (directory.path(), application.listen().await.unwrap());
+    let gateway = serve(here).await;
+    assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
+    let to = format!("http://localhost:{}/hooks", at.port());
+    let (mut listen, _) =
+        Running::start(here, &format!("listen acme/github --body --to {to}")).await;
+    assert!(
+        listen
+            .line()
+            .await
+            .starts_with("the queue holds 1 from before")
+    );
+    assert_eq!(status(gateway.ingress, &charge("evt_1", 0)).await, 202);
+    assert_eq!(status(gateway.ingress, &binary()).await, 202);
+    let line = listen.line().await;
+    assert!(
+        line.starts_with("3  acme/github  github.push  binary") && line.ends_with("  8 bytes"),
+        "{line}"
+    );
+    assert_eq!(listen.line().await, "\u{fffd}\\u0000\\u000d");
+    assert_eq!(listen.line().await, "\\u001b[2J");
+    assert_eq!(listen.line().await, "  -> 200 OK");
+    let by_listen = application.latest().unwrap();
+    assert_eq!((application.calls(), &by_listen.1), (1, &binary().body));
+    assert_eq!(gateway.events().await.unwrap().len(), 3);
+    drop(listen);
+
+    let other = Destination::default();
+    let route = format!(
+        "[queue]\nurl = \"http://{}/000000000000/events.fifo\"\naccess_key = \"worker\"\nsecret = \"file:secret.key\"\n\
+         [admin]\nlisten = \"127.0.0.1:0\"\n[destinations.app]\nurl = \"http://{}\"\nallow_private = true\n\
+         [[routes]]\nsource = \"stripe\"\nto = []\n[[routes]]\nsource = \"github\"\nto = [\"app\"]\n",
+        gateway.queue.unwrap(),
+        other.listen().await.unwrap()
+    );
+    fs::write(here.join("worker.toml"), route).unwrap();
+    let _worker = Worker::start(here, &[]).await.unwrap();
+    world::until("the worker has posted it", || async { other.calls() == 1 }).await;
+    let (mut by_worker, mut by_listen) = (other.latest().unwrap().0, by_listen.0);
+    for own in ["host", "user-agent"] {
+        by_worker.remove(own);
+        by_listen.remove(own);
+    }
+    assert!(by_listen.contains_key("idempotency-key"));
+    assert_eq!(by_listen, by_worker);
+}
+
+#[tokio::test]
+async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
+    let (directory, application, later) = (folder(), Destination::default(), port());
+    let gateway = serve(directory.path()).await;
+    for id in ["evt_1", "evt_2"] {
+        assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
+    }
+    let line = format!("listen --after 0 --to http://127.0.0.1:{later}");
+    let (mut listen, _) = Running::start(directory.path(), &line).await;
+    assert!(listen.line().await.starts_with("1  acme/stripe  "));
+    let waits = format!("  nothing listens at http://127.0.0.1:{later}: waiting for it");
+    assert_eq!(listen.line().await, waits);
+
+    application.object(|body| {
+        body.starts_with(br#"{"id":"evt_1""#)
+            .then_some("no\nsuch charge")
+    });
+    let at = application.listen().await.unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", later)).await.unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut from, _)) = listener.accept().await {
+            let mut to = TcpStream::connect(at).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut from, &mut to).await });
+        }
+    });
+    let refused = "  -> 422 Unprocessable Entity no\\u000asuch charge; `--after 0` sends it again";
+    assert_eq!(listen.line().await, refused);
+    assert!(listen.line().await.starts_with("2  acme/stripe  "));
+    assert_eq!(listen.line().await, "  -> 200 OK");
+    assert_eq!(application.effects(), ["/acme/stripe evt_2"]);
+}
+
+#[tokio::test]
+async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
+    let directory = folder();
+    let here = directory.path();
+    let mut gateway = serve(here).await;
+    let (mut listen, _) = Running::start(here, "listen").await;
+    for (id, sequence, is_wiped) in [
+        ("a", 1, false),
+        ("b", 2, true),
+        ("c", 1, false),
+        ("d", 2, false),
+    ] {
+        assert_eq!(status(gateway.ingress, &charge(id, 0)).await, 202);
+        let line = listen.line().await;
+        assert!(
+            line.starts_with(&format!(
+                "{sequence}  acme/stripe  stripe.charge.succeeded  {id}  "
+            )),
+            "{line}"
+        );
+        gateway.terminate().await.unwrap();
+        assert_eq!(listen.line().await, "the gateway is away: waiting for it");
+        if is_wiped {
+            fs::remove_dir_all(here.join("data")).unwrap();
+        }
+        gateway = serve(here).await;
+        assert_eq!(listen.line().await, "the gateway is back");
+    }
+    let Running { mut child, lines } = listen;
+    drop(lines);
+    assert_eq!(status(gateway.ingress, &charge("e", 0)).await, 202);
+    let ended = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
+    assert!(ended.success(), "it ends once nobody reads");
+}
+
+#[tokio::test]
+async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
+    let directory = folder();
+    let here = directory.path();
+    let gateway = serve(here).await;
+    let (mut recorder, at) = record(here, "").await;
+    let mut by_token = Signed::post("acme/token", &[], "{}");
+    by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
+    let forged = sign::github("acme/github", "another secret", "forged", "{}");
+    for (signed, answer, file) in [
+        (binary(), 202, "000001-acme.github.json"),
+        (forged, 401, "000002-acme.github.json"),
+        (charge("evt_1", 1800), 202, "000003-acme.stripe.json"),
+        (by_token, 202, "000004-acme.token.json"),
+    ] {
+        assert_eq!(status(at, &signed).await, answer);
+        let (line, path) = (recorder.line().await, here.join("deliveries").join(file));
+        assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(!fs::read_to_string(path).unwrap().contains(SECRET));
+    }
+    let test = |provider: &str| format!("plugin test {provider} --vectors deliveries --explain");
+    for (provider, passed) in [("github", 2), ("stripe", 1), ("token", 1)] {
+        let (code, text) = said(here, &test(provider)).await;
+        assert!(
+            code == 0 && text.ends_with(&format!("\n{passed} passed, 0 failed\n")),
+            "{text}"
+        );
+    }
+    let (code, text) = said(here, "replay deliveries").await;
+    assert_eq!(
+        (code, text.matches("hookgate claims forget").count()),
+        (0, 3),
+        "{text}"
+    );
+
+    let first = gateway.events().await.unwrap();
+    gateway.terminate().await.unwrap();
+    fs::remove_dir_all(here.join("data")).unwrap();
+    let gateway = serve(here).await;
+    let (code, text) = said(here, "replay deliveries").await;
+    assert_eq!(
+        (code, text.matches("202 Accepted").count()),
+        (0, 3),
+        "{text}"
+    );
+    let delivered = |event: &serde_json::Value| {
+        let context = event["attributes"]["hookgate"].as_str().unwrap();
+        let context: serde_json::Value = serde_json::from_str(context).unwrap();
+        let id = &event["attributes"]["ce-id"];
+        [id, &event["body"], &context["headers"], &context["path"]].map(Clone::clone)
+    };
+    let again: Vec<_> = gateway
+        .events()
+        .await
+        .unwrap()
+        .iter()
+        .map(delivered)
+        .collect();
+    assert_eq!(again, first.iter().map(delivered).collect::<Vec<_>>());
+    assert!(
+        again[0][2]
+            .to_string()
+            .contains(r#"["x-twice","first"],["x-twice","second"]"#)
+    );
+
+    let in_hex = data_encoding::HEXLOWER.encode(SECRET.as_bytes());
+    fs::write(here.join("secret.key"), in_hex).unwrap();
+    let (code, text) = said(here, &test("github")).await;
+    assert!(
+        code == 1 && text.contains("it would fit with the key's form \"hex\""),
+        "{text}"
+    );
+}
+
+#[tokio::test]
+async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
+    let directory = folder();
+    let here = directory.path();
+    let (mut recorder, at) = record(here, "").await;
+    let answer = Connection::to(at)
+        .deliver(&charge("old", 86_400))
+        .await
+        .unwrap();
+    assert!(
+        answer.status == 503 && answer.retry_after.is_some(),
+        "no promise without a gateway"
+    );
+    assert!(
+        recorder
+            .line()
+            .await
+            .contains("503 (cannot reach the gateway at")
+    );
+    let gateway = serve(here).await;
+    let forged = sign::github("acme/github", "another secret", "forged", "{}");
+    assert_eq!(status(at, &forged).await, 401);
+    assert_eq!(status(at, &push("edited")).await, 202);
+    let edited = here.join("deliveries/000003-acme.github.json");
+    let text = fs::read_to_string(&edited)
+        .unwrap()
+        .replace("note", "another field");
+    fs::write(edited, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+
+    let (code, text) = said(here, "replay deliveries").await;
+    assert_eq!(
+        (code, text.matches("hint: `--sign` signs it anew").count()),
+        (1, 2),
+        "{text}"
+    );
+    let (code, text) = said(here, "replay deliveries --sign").await;
+    assert_eq!(
+        (code, text.matches("401 Unauthorized").count()),
+        (0, 1),
+        "{text}"
+    );
+    let events = gateway.events().await.unwrap();
+    assert_eq!(events[1]["attributes"]["ce-id"], "old");
+    assert_eq!(events[2]["attributes"]["ce-type"], "github.issues");
+    assert_eq!(events[2]["body"], r#"{"another field":"edited"}"#);
+    assert_eq!(events.len(), 3);
+}
+
+#[tokio::test]
+async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
+    let directory = folder();
+    let here = directory.path();
+    let gateway = serve(here).await;
+    fs::create_dir(here.join("kept")).unwrap();
+    fs::write(here.join("kept/000041-acme.stripe.json"), "").unwrap();
+    let (mut recorder, at) = record(here, "acme/github --out kept --limit 2").await;
+    let large = sign::github("acme/github", SECRET, "large", &"x".repeat(4097));
+    for (signed, answer, end) in [
+        (
+            charge("evt_1", 0),
+            202,
+            "not kept: it is for no source that is recorded",
+        ),
+        (
+            Signed::post("../../etc", &[], ""),
+            404,
+            "not kept: it is for no source that is recorded",
+        ),
+        (
+            large,
+            413,
+            "beyond `server.max_body` or `server.body_timeout`",
+        ),
+        (
+            push("first"),
+            202,
+            "202 Accepted  kept/000042-acme.github.json",
+        ),
+    ] {
+        assert_eq!(status(at, &signed).await, answer);
+        let line = recorder.line().await;
+        assert!(line.ends_with(end), "{line}");
+    }
+    let chunked =
+        b"POST /in/acme/github HTTP/1.1\r\nHost: h\r\nConnection: close\r\nX-Name: \xe9\r\n\
+        Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1\r\n}\r\n0\r\n\r\n";
+    assert_eq!(raw::exchange(at, chunked).await.unwrap().status, 401);
+    assert!(
+        recorder
+            .line()
+            .await
+            .ends_with("with `x-name` changed: it is no UTF-8")
+    );
+    let text = fs::read_to_string(here.join("kept/000043-acme.github.json")).unwrap();
+    assert!(
+        text.contains(r#""body": "{}""#) && !text.contains("chunked"),
+        "{text}"
+    );
+    assert_eq!(status(at, &push("beyond")).await, 202);
+    assert!(
+        recorder
+            .line()
+            .await
+            .ends_with("not kept: `--limit` is reached")
+    );
+    assert_eq!(
+        (
+            names(&here.join("kept")).len(),
+            gateway.events().await.unwrap().len()
+        ),
+        (3, 3)
+    );
+}
+
+/// Runs a command that must fail with these words, and send nothing.
+async fn refused(directory: &Path, line: &str, words: &str) {
+    let (code, text) = said(directory, line).await;
+    let is_told = code == 1 && text.contains(words);
+    assert!(
+        is_told && !text.contains("hookgate-delivery"),
+        "{line}: {text}"
+    );
+}
+
+#[tokio::test]
+async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
+    let directory = folder();
+    let gateway = serve(directory.path()).await;
+    let (round, taken) = (gateway.ingress, gateway.admin);
+    for (line, words) in [
+        ("listen acme/githb", "hint: did you mean `acme/github`?"),
+        (
+            "listen --to localhost:3000",
+            "as http://localhost:3000/hooks",
+        ),
+        ("listen --to http://localhost:99999", "it is no URL"),
+        ("listen --admin 127.0.0.1:1", "is the gateway running?"),
+        ("record acme/githb", "hint: did you mean `acme/github`?"),
+        (&format!("record --listen {round}"), "would go round"),
+        (&format!("record --listen {taken}"), "another `--listen`"),
+        (
+            "record --listen 127.0.0.1:0 --out secret.key/a",
+            "name another folder with `--out`",
+        ),
+    ] {
+        refused(directory.path(), line, words).await;
+    }
+    assert!(!directory.path().join("deliveries").exists());
+}
+
+#[tokio::test]
+async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent() {
+    let directory = folder();
+    let here = directory.path();
+    let _gateway = serve(here).await;
+    fs::create_dir(here.join("empty")).unwrap();
+    for (name, target) in [
+        ("published.json", None),
+        ("elsewhere.json", Some("http://example.test/in/acme/github")),
+        ("gone.json", Some("/in/acme/gitlab")),
+        ("token.json", Some("/in/acme/token")),
+    ] {
+        let vectors = serde_json::json!([
+            {"provider": "github", "scheme": "github", "expect": "valid", "hookgate_target": target}
+        ]);
+        fs::write(here.join(name), vectors.to_string()).unwrap();
+    }
+    for (line, words) in [
+        ("replay empty", "empty holds no .json file"),
+        (
+            "replay token.json published.json",
+            "published.json holds no recorded delivery",
+        ),
+        ("replay elsewhere.json", "no path like /in/TENANT/SOURCE"),
+        ("replay secret.key", "it is not an array of vectors"),
+        ("replay token.json --sign", "only signatures in headers"),
+        (
+            "replay gone.json --sign",
+            "there is no source `acme/gitlab`",
+        ),
+        (
+            "plugin test github --vectors gone.json",
+            "there is no source `acme/gitlab`",
+        ),
+        (
+            "plugin test github --vectors gone.json --config no.toml",
+            "secrets of their source in `--config`",
+        ),
+    ] {
+        refused(here, line, words).await;
+    }
+}
