@@ -8,12 +8,13 @@
 #   docker build --tag hookgate-worker:dev --target worker .
 #   docker buildx build --platform linux/amd64,linux/arm64 --tag … --push .    # on a builder with both
 #
-# What the last stages hold is put together by infra/image/root.sh, which `make infra-image` tries without Docker.
+# What the last stages hold is put together of the packages' files by infra/image/root.sh, which `make infra-image`
+# tries without Docker.
 
 ARG RUST_VERSION=1.95.0
 
 FROM rust:${RUST_VERSION}-slim-bookworm AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates \
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates python3 \
     && rm -rf /var/lib/apt/lists/* \
     && rustup target add wasm32-unknown-unknown
 WORKDIR /src
@@ -23,8 +24,9 @@ ARG TARGETARCH
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
     cargo build --locked --release --package hookgate --package hookgate-consumer --bins \
-    && infra/image/root.sh target/release/hookgate /image \
-    && infra/image/root.sh target/release/hookgate-worker /worker \
+    && infra/package/tree.sh target/release /tree \
+    && infra/image/root.sh /tree hookgate /image \
+    && infra/image/root.sh /tree hookgate-worker /worker \
     && mkdir /parking
 
 FROM scratch AS worker

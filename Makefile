@@ -7,10 +7,10 @@ CARGO_FLAGS := $(if $(CI),--locked)
 DEMO := github hmac shopify slack standard-webhooks stripe
 
 .PHONY: help setup backends build plugins languages demo story shop test install-check chaos model fuzz bench lint \
-	infra-check infra-docs infra-image infra-e2e clean
+	infra-check infra-docs infra-image infra-e2e package package-check package-machine clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
 	@plugins/setup.sh
@@ -47,6 +47,18 @@ test: backends plugins ## Run all everyday tests
 
 install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder
 	@tests/installed.sh
+
+package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (release build)
+	@infra/package/version.sh
+	@tests/timed.sh "the release" "25 minutes" cargo build --locked --release -p hookgate -p hookgate-consumer --bins
+	@rm -rf $(TARGET)/package
+	@infra/package/build.sh $(TARGET)/release $(TARGET)/package
+
+package-check: build ## Pack the development build, check what is in it, and take a delivery in a home folder
+	@infra/package/test.sh
+
+package-machine: package ## Install, upgrade and purge the packages in an empty Debian with systemd (needs root)
+	@infra/package/machine.sh $(TARGET)/package/*.deb $(TARGET)/package/*.tar.gz
 
 chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
 	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
@@ -87,6 +99,7 @@ lint: setup ## Check format, lints, licences, bans and sources
 	@tests/budget.sh
 	@tests/words.sh
 	@tests/messages.sh
+	@infra/package/version.sh
 	@python3 infra/tests/names.py
 	@. tests/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
 	cargo deny --workspace check licenses bans sources

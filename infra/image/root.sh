@@ -1,27 +1,26 @@
 #!/bin/sh
-# root.sh BINARY DESTINATION
+# root.sh TREE PROGRAM DESTINATION
 #
-# Puts together an image's root filesystem: the program, the shared libraries that it names, the certificate
-# authorities, and the user. The Dockerfile's last stages are this, and the place of the worker's volume.
+# Puts together an image's root filesystem: a program of infra/package/tree.sh with its licences and SBOM, the shared
+# libraries that it names, the certificate authorities, and the user. The Dockerfile's last stages are this, and the place
+# of the worker's volume.
 set -eu
 
 fail() { printf 'root.sh: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 2 ] || fail "usage: root.sh BINARY DESTINATION"
-binary=$1 image=$2
+[ $# = 3 ] || fail "usage: root.sh TREE PROGRAM DESTINATION"
+binary=$1/bin/$2 about=$1/share/doc/hookgate name=$2 image=$3
 [ -x "$binary" ] || fail "there is no program $binary
-hint: cargo build --release --package hookgate --package hookgate-consumer"
+hint: infra/package/tree.sh target/release $1"
 [ -e "$image" ] && fail "$image is there already
 hint: name a directory that is not, or remove it"
 authorities=/etc/ssl/certs/ca-certificates.crt
 [ -f "$authorities" ] || fail "$authorities is missing
 hint: install the package ca-certificates"
 
-name=$(basename "$binary")
 mkdir -p "$image/etc/ssl/certs"
-# Names of functions stay, for backtraces; what a debugger wants is three quarters of the file.
-strip --strip-debug -o "$image/$name" "$binary"
-chmod 0555 "$image/$name"
+install -m 0555 "$binary" "$image/$name"
+install -D -m 0444 -t "$image/usr/share/doc/hookgate" "$about/LICENSE" "$about/$name.licenses.txt" "$about/$name.cdx.json"
 
 # The loader and the libraries, at the paths by which the program names them.
 ldd "$binary" | sed -n 's/^[^/]*\(\/[^ ]*\) (0x.*$/\1/p' | while read -r library; do

@@ -23,8 +23,9 @@ ok() { passed=$((passed + 1)); say "ok: $*"; }
 wrong() { say "failed: $1" >&2; shift; [ $# = 0 ] || cat "$@" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
 
 image=$work/image worker=$work/worker
-infra/image/root.sh "$binary" "$image"
-infra/image/root.sh "$(dirname "$binary")/hookgate-worker" "$worker"
+infra/package/tree.sh "$(dirname "$binary")" "$work/tree"
+infra/image/root.sh "$work/tree" hookgate "$image"
+infra/image/root.sh "$work/tree" hookgate-worker "$worker"
 chmod 0755 "$work"
 
 # As user 65532 outside, too, where this runs as root.
@@ -63,6 +64,15 @@ ok "the root has one program with its providers, and its libraries; nothing is w
 [ "$(find "$worker" -type f -perm /0111 -not -path '*/lib*')" = "$worker/hookgate-worker" ] || wrong "the worker's root has another program"
 [ ! -e "$worker/plugins" ] || wrong "the worker's root has plugins"
 ok "the worker's root has its program and libraries; $(du -sh --apparent-size "$worker" | cut -f1)"
+
+for program in "$image/hookgate" "$worker/hookgate-worker"; do
+    name=${program##*/}
+    cmp "$program" "$work/tree/bin/$name" || wrong "$name is not the packages'"
+    for file in LICENSE "$name.licenses.txt" "$name.cdx.json"; do
+        cmp "${program%/*}/usr/share/doc/hookgate/$file" "$work/tree/share/doc/hookgate/$file" || wrong "$file is not the packages'"
+    done
+done
+ok "programs, licences and SBOMs are those of the packages"
 
 for root in image worker; do
     grep -q "^COPY --from=build /$root /\$" Dockerfile && grep -q "infra/image/root.sh .* /$root\( .*\)\?$" Dockerfile ||

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# machine.sh PACKAGE.deb ARCHIVE.tar.gz
+#
+# Boots an empty Debian, with a network of its own that leads nowhere, and tries the packages there by inside.sh. Needs root.
+set -euo pipefail
+here=$(dirname "$(realpath "$0")")
+. "$here/../../tests/install.sh"
+
+[ $# = 2 ] && [ -f "$1" ] && [ -f "$2" ] || fail "usage: machine.sh PACKAGE.deb ARCHIVE.tar.gz; \`make package\` writes them"
+[ "$(id -u)" = 0 ] || fail "this boots a container: run it as root"
+command -v debootstrap >/dev/null 2>&1 || apt_install "which makes an empty Debian" debootstrap
+command -v systemd-nspawn >/dev/null 2>&1 || apt_install "which boots it" systemd-container
+
+machine=$(mktemp -d /var/tmp/hookgate-machine.XXXXXX)
+trap 'rm -rf --one-file-system "$machine"' EXIT
+chmod 0755 "$machine"
+echo "machine: installing Debian 12 with systemd, certificates and nothing else, which takes a minute"
+try "Debian (debootstrap)" debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,ca-certificates bookworm "$machine"
+
+# An installer's job.
+echo '127.0.0.1 localhost' >"$machine/etc/hosts"
+install -m 0644 "$1" "$machine/opt/hookgate.deb"
+install -m 0644 "$2" "$machine/opt/hookgate.tar.gz"
+install -m 0755 "$here/inside.sh" "$machine/opt"
+cat >"$machine/etc/systemd/system/inside.service" <<'UNIT'
+[Unit]
+Requires=multi-user.target
+After=multi-user.target
+SuccessAction=poweroff
+FailureAction=poweroff
+
+[Service]
+Type=oneshot
+TimeoutStartSec=5min
+ExecStart=/opt/inside.sh
+StandardOutput=append:/opt/said
+UNIT
+echo "machine: booting it"
+systemd-nspawn --quiet --register=no --keep-unit --private-network --console=pipe --directory "$machine" \
+    --boot systemd.unit=inside.service </dev/null >"$machine/opt/console" 2>&1 || true
+cat "$machine/opt/said" || fail "it did not boot: $(tail -n 5 "$machine/opt/console")"
+grep -q ' passed, 0 failed$' "$machine/opt/said"
