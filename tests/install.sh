@@ -82,9 +82,9 @@ npm_ci() {
         --fetch-retry-mintimeout 1000 --fetch-retry-maxtimeout 2000
 }
 
-# cargo_install PROGRAM VERSION WHY
+# cargo_install PROGRAM VERSION WHY: not optimised, which would take longer than all its runs
 cargo_install() {
     if cargo install --list | grep "^$1 v$2:" >/dev/null; then return; fi
     say "installing $1 $2, $3: it is built, which takes minutes"
-    try "$1 $2 (cargo)" cargo install --locked --version "$2" "$1"
+    try "$1 $2 (cargo)" cargo install --locked --debug --version "$2" "$1"
 }
