@@ -44,7 +44,8 @@ export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
 ln -s "$(command -v env)" "$work/env"
 export RUSTC_WORKSPACE_WRAPPER=$work/env
 rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
-install=(cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
+# It yields to tests that run beside it. What it installs does not: that has deadlines.
+install=(nice -n 19 cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
     --git "file://$repository")
 
 # A toolchain without the WebAssembly target: its compiler finds no library for it, and its cargo builds nothing.
