@@ -130,8 +130,15 @@ does systemctl enable --now hookgate hookgate-worker
 does gateway send acme/github --id from-the-archive
 says '^202'
 does worker health
+mkdir /etc/systemd/system/hookgate.service.d
+printf '[Service]\n%s=CAP_NET_BIND_SERVICE\n' AmbientCapabilities CapabilityBoundingSet >/etc/systemd/system/hookgate.service.d/port.conf
+sed -i 's/:8080"/:443"/' /etc/hookgate/hookgate.toml
+does systemctl daemon-reload
+does systemctl restart hookgate
+does gateway send
+says '^POST http://127.0.0.1:443/'
 does systemctl disable --now hookgate hookgate-worker
-ok "the archive in /usr/local serves by the same units, on the data that was kept"
+ok "the archive in /usr/local serves by the same units, on the data that was kept; on port 443 once that is granted"
 
 # --- The archive, for one user.
 useradd --create-home someone
