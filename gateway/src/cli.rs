@@ -4,6 +4,7 @@
 
 mod check;
 mod claims;
+mod cursor;
 mod dev;
 mod events;
 mod health;

@@ -9,9 +9,12 @@ use hookgate_message::{attribute, harmless};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use uuid::Uuid;
 
+use super::cursor::Cursor;
 use super::operator::{AdminAddress, AskError, Operator, exit_code, runtime};
 use super::{help, table};
+use crate::clock::{Clock as _, SystemClock};
 use crate::queue::{Limits, Summary};
 
 /// Events that are asked for at once: as many as the admin listener tells.
@@ -150,6 +153,7 @@ struct Page {
     #[serde(default)]
     total: u64,
     queue: Option<Summary>,
+    run: Option<Uuid>,
 }
 
 async fn page(
@@ -252,15 +256,23 @@ fn summary(queue: &Summary) -> String {
 /// Ends only with an error, such as a reader of its output that is gone.
 fn tail(
     admin: &AdminAddress,
-    mut after: u64,
+    after: u64,
     filter: &Filter,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AskError> {
     let from = admin.resolve()?;
+    let mut cursor = Cursor::new(after, None, SystemClock.wall_ms());
     runtime()?.block_on(async {
         loop {
-            let (events, told) = page(&from, after, PAGE, filter).await?;
+            let (mut events, told) = page(&from, cursor.after, PAGE, filter).await?;
+            if !cursor.advance(told.run, told.next) {
+                continue;
+            }
+            events.retain(|event| {
+                let number = |name: &str| event[name].as_u64().unwrap_or(0);
+                cursor.take(number("sequence"), number("sent_at"))
+            });
             for event in &events {
                 if json {
                     writeln!(out, "{}", harmless::line(&event.to_string()))?;
@@ -269,7 +281,6 @@ fn tail(
                 }
             }
             out.flush()?;
-            after = told.next.max(after);
             if !told.more {
                 tokio::time::sleep(POLL).await;
             }

@@ -10,7 +10,9 @@ use hookgate_message::{Message, Received, harmless};
 use http::{HeaderMap, HeaderValue, Method};
 use serde::Deserialize;
 use tokio::time::sleep;
+use uuid::Uuid;
 
+use super::cursor::Cursor;
 use super::operator::{AdminAddress, AskError, Operator, exit_code, runtime};
 use super::source;
 use crate::clock::{Clock as _, SystemClock};
@@ -49,6 +51,7 @@ struct Page {
     next: u64,
     more: bool,
     total: u64,
+    run: Option<Uuid>,
 }
 
 #[derive(Deserialize)]
@@ -103,16 +106,17 @@ struct Listening<'a> {
 
 impl Listening<'_> {
     async fn follow(&mut self, after: Option<u64>) -> Result<(), AskError> {
-        let mut done = self.begin(after).await?;
+        let mut cursor = self.begin(after).await?;
         let filter = super::events::Filter::of_source(self.command.source.clone()).query();
-        let (mut place, mut is_away, mut away_at) = (done, false, u64::MAX);
+        let mut is_away = false;
         loop {
-            let page = match self.page(place, &filter).await {
+            let page = match self.page(cursor.after, &filter).await {
                 Err(AskError::Client(_)) => {
                     if !is_away {
                         writeln!(self.out, "the gateway is away: waiting for it")?;
-                        // It may come back with new data, whose sequences begin anew.
-                        (place, is_away, away_at) = (0, true, SystemClock.wall_ms());
+                        // For a gateway that is too old to name its runs.
+                        cursor.after = 0;
+                        is_away = true;
                     }
                     sleep(POLL).await;
                     continue;
@@ -122,13 +126,14 @@ impl Listening<'_> {
             if std::mem::take(&mut is_away) {
                 writeln!(self.out, "the gateway is back")?;
             }
+            if !cursor.advance(page.run, page.next) {
+                continue;
+            }
             for event in page.events {
-                if event.sequence > done || event.sent_at >= away_at {
-                    done = event.sequence;
+                if cursor.take(event.sequence, event.sent_at) {
                     self.take(event).await?;
                 }
             }
-            place = page.next;
             if !page.more {
                 sleep(POLL).await;
             }
@@ -141,13 +146,14 @@ impl Listening<'_> {
             .await
     }
 
-    /// Says what will happen, and returns the sequence after which it does.
-    async fn begin(&mut self, after: Option<u64>) -> Result<u64, AskError> {
+    /// Says what will happen, and returns the place from which it does.
+    async fn begin(&mut self, after: Option<u64>) -> Result<Cursor, AskError> {
         // No event has an empty id, so only places come back.
         let mut page = self.page(0, "&id=").await?;
         while page.more && after.is_none() {
             page = self.page(page.next, "&id=").await?;
         }
+        let cursor = Cursor::new(after.unwrap_or(page.next), page.run, SystemClock.wall_ms());
         let of = self.command.source.as_deref().unwrap_or("all sources");
         let to = self
             .to
@@ -161,7 +167,7 @@ impl Listening<'_> {
                 page.total
             )?;
         }
-        Ok(after.unwrap_or(page.next))
+        Ok(cursor)
     }
 
     async fn take(&mut self, event: Event) -> Result<(), AskError> {

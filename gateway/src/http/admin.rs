@@ -20,6 +20,7 @@ use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::{Handle, Part, closing};
 use crate::backend::Backend;
@@ -103,6 +104,8 @@ pub struct Admin<B> {
     gateway: Arc<Gateway<B>>,
     readiness: Arc<Readiness>,
     access: Access,
+    /// New at each start: whoever follows the queue learns by it that sequences may have begun anew.
+    run: Uuid,
 }
 
 impl<B: Backend> Admin<B> {
@@ -112,6 +115,7 @@ impl<B: Backend> Admin<B> {
             gateway,
             readiness,
             access,
+            run: Uuid::new_v4(),
         }
     }
 
@@ -177,7 +181,7 @@ impl<B: Backend> Admin<B> {
             let why = "this queue cannot be looked into without receiving from it";
             return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
         };
-        match events::page(queue, &Asked::of(query)) {
+        match events::page(queue, &Asked::of(query), self.run) {
             Ok(page) => reply(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });

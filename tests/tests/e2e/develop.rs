@@ -48,13 +48,17 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts a command, and returns it with its first line, which says that it is ready.
-    async fn start(directory: &Path, line: &str) -> (Self, String) {
+    fn spawn(directory: &Path, line: &str) -> Self {
         let mut command = gateway::command(directory);
         let command = command.args(line.split(' ')).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut running = Self { child, lines };
+        Self { child, lines }
+    }
+
+    /// Starts a command, and returns it with its first line, which says that it is ready.
+    async fn start(directory: &Path, line: &str) -> (Self, String) {
+        let mut running = Self::spawn(directory, line);
         let ready = running.line().await;
         assert!(ready.starts_with("ready: "), "{ready}");
         (running, ready)
@@ -255,6 +259,52 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     assert_eq!(status(gateway.ingress, &charge("e", 0)).await, 202);
     let ended = timeout(DEADLINE, child.wait()).await.unwrap().unwrap();
     assert!(ended.success(), "it ends once nobody reads");
+}
+
+/// Replaces a gateway by one with new data, which holds the event `anew`.
+async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
+    gateway.terminate().await.unwrap();
+    fs::remove_dir_all(directory.join("data")).unwrap();
+    let gateway = serve(directory).await;
+    assert_eq!(status(gateway.ingress, &charge("anew", 0)).await, 202);
+    gateway
+}
+
+#[tokio::test]
+async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
+    let directory = folder();
+    let gateway = serve(directory.path()).await;
+    let application = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let line = format!("listen --to http://{}", application.local_addr().unwrap());
+    let (mut listen, _) = Running::start(directory.path(), &line).await;
+    assert_eq!(status(gateway.ingress, &charge("before", 0)).await, 202);
+    assert!(listen.line().await.contains("  before  "));
+    let unanswered = application.accept().await.unwrap();
+    let _gateway = wiped(gateway, directory.path()).await;
+    drop(unanswered);
+    assert!(listen.line().await.starts_with("  -> no answer"));
+    let line = listen.line().await;
+    assert!(line.starts_with("1  ") && line.contains("anew"), "{line}");
+}
+
+#[tokio::test]
+async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
+    // One page, and more than a pipe holds.
+    const EVENTS: usize = 40;
+    let directory = folder();
+    let gateway = serve(directory.path()).await;
+    for number in 0..EVENTS {
+        let body = format!(r#"{{"note":"{number:04000}"}}"#);
+        let large = sign::github("acme/github", SECRET, &number.to_string(), &body);
+        assert_eq!(status(gateway.ingress, &large).await, 202);
+    }
+    let mut tail = Running::spawn(directory.path(), "events tail --json");
+    tail.line().await;
+    let _gateway = wiped(gateway, directory.path()).await;
+    for _ in 1..EVENTS {
+        assert!(tail.line().await.contains("/acme/github"));
+    }
+    assert!(tail.line().await.contains(r#""ce-id":"anew""#));
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 
 use hookgate_message::attribute;
 use serde_json::{Map, Value, json};
+use uuid::Uuid;
 
 use super::query::Query;
 use crate::queue::{Browse, Held, QueueError};
@@ -55,9 +56,9 @@ impl Asked {
     }
 }
 
-/// Returns the page that was asked for: its events, the place it ends at, whether more stand after that place, and how many
-/// stand in the whole queue.
-pub(super) fn page(queue: &dyn Browse, asked: &Asked) -> Result<Value, QueueError> {
+/// Returns the page that was asked for: its events, the place it ends at, whether more stand after that place, how many
+/// stand in the whole queue, and the run of the gateway that answers.
+pub(super) fn page(queue: &dyn Browse, asked: &Asked, run: Uuid) -> Result<Value, QueueError> {
     let mut found = Vec::new();
     let (mut after, mut read, mut more) = (asked.after, 0, true);
     while more && found.len() < asked.limit && read < MOST_READ {
@@ -88,6 +89,7 @@ pub(super) fn page(queue: &dyn Browse, asked: &Asked) -> Result<Value, QueueErro
         "more": more,
         "total": queue.count()?,
         "queue": queue.summary(),
+        "run": run,
     }))
 }
 
