@@ -58,6 +58,25 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     }
 }
 
+/// A file of JSON in another encoding, such as the UTF-16 that PowerShell writes.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line} is not UTF-8, which JSON is written in; save the file as UTF-8")]
+pub struct NotUtf8 {
+    line: usize,
+}
+
+/// Returns the text of a file of JSON, without a byte order mark.
+pub fn json_text(bytes: &[u8]) -> Result<&str, NotUtf8> {
+    let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    // UTF-16 without a mark is valid UTF-8 with zeros, which no JSON has.
+    let text = valid.split_once('\0').map_or(valid, |(before, _)| before);
+    if text.len() < bytes.len() {
+        let line = text.matches('\n').count() + 1;
+        return Err(NotUtf8 { line });
+    }
+    Ok(text.trim_start_matches('\u{feff}'))
+}
+
 fn not_regular() -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidInput, "it is no regular file")
 }
@@ -94,6 +113,19 @@ mod tests {
         fs::write(path("a.wasm"), "a").unwrap();
         symlink("a.wasm", path("b.wasm")).unwrap();
         assert_eq!(read(&path("b.wasm")).unwrap(), b"a");
+    }
+
+    #[test]
+    fn json_in_another_encoding_is_told_by_line() {
+        for (bytes, line) in [
+            (&b"\xff\xfe{\0}\0"[..], 1),
+            (b"{\0}\0", 1),
+            (b"\0{\0}", 1),
+            (b"[\r\n\"caf\xe9\"]", 2),
+        ] {
+            assert_eq!(json_text(bytes).unwrap_err().line, line, "{bytes:?}");
+        }
+        assert_eq!(json_text("\u{feff}\"é\"".as_bytes()).unwrap(), "\"é\"");
     }
 
     #[test]

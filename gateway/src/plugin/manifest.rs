@@ -293,6 +293,8 @@ pub enum ManifestError {
 impl Manifest {
     /// Reads a manifest.
     pub fn parse(json: &str) -> Result<Self, ManifestError> {
+        // A plugin holds its `manifest.json` as the editor saved it.
+        let json = json.trim_start_matches('\u{feff}');
         let mut manifest: Self = serde_json::from_str(json)?;
         manifest.json = serde_json::from_str(json)?;
         if manifest.v != 1 {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::file::{NotUtf8, json_text};
 use super::manifest::{Manifest, ManifestError};
 
 /// A preset's file.
@@ -31,6 +32,9 @@ pub(super) struct Preset {
 /// Why a file is no preset.
 #[derive(Debug, thiserror::Error)]
 pub enum PresetError {
+    /// Not text.
+    #[error(transparent)]
+    Encoding(#[from] NotUtf8),
     /// Not the JSON of a preset.
     #[error("it is not a preset: {0}\nhint: it needs `v`, `name`, `version`, `of` and `options`")]
     Json(#[from] serde_json::Error),
@@ -52,8 +56,7 @@ pub enum PresetError {
 
 impl Preset {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, PresetError> {
-        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        Ok(serde_json::from_slice(text)?)
+        Ok(serde_json::from_str(json_text(bytes)?)?)
     }
 
     /// Returns the provider's name: its plugin's, where it gives none.

@@ -538,6 +538,7 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
     let here = directory.path();
     let _gateway = serve(here).await;
     fs::create_dir(here.join("empty")).unwrap();
+    fs::write(here.join("wide.json"), b"\xff\xfe[\0]\0").unwrap();
     for (name, target) in [
         ("published.json", None),
         ("elsewhere.json", Some("http://example.test/in/acme/github")),
@@ -555,6 +556,7 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
             "replay token.json published.json",
             "published.json holds no recorded delivery",
         ),
+        ("replay wide.json", "wide.json: line 1 is not UTF-8"),
         ("replay elsewhere.json", "no path like /in/TENANT/SOURCE"),
         ("replay secret.key", "it is not an array of vectors"),
         ("replay token.json --sign", "only signatures in headers"),

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{Presets, Vector};
+use crate::plugin::file::{NotUtf8, json_text};
 
 /// Why a file of vectors or presets cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +20,9 @@ pub enum VectorsError {
     /// It is a directory without such files.
     #[error("{} holds no .json file\nhint: `hookgate record --out DIR` writes them", .0.display())]
     Empty(PathBuf),
+    /// It is not text.
+    #[error("reading {}: {}", .0.display(), .1)]
+    Encoding(PathBuf, NotUtf8),
     /// It is not what it should be.
     #[error("reading {}: it is not {what}: {source}\nhint: docs/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
     Malformed {
@@ -81,9 +85,13 @@ fn read_json<T: serde::de::DeserializeOwned>(
         source,
     })?;
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
-    serde_json::from_slice(text).map_err(|source| VectorsError::Malformed {
-        path: path.into(),
-        what,
-        source,
+    // The encoding is looked at last: odd bytes in a field that nobody reads do no harm.
+    serde_json::from_slice(text).map_err(|source| match json_text(text) {
+        Err(encoding) => VectorsError::Encoding(path.into(), encoding),
+        Ok(_) => VectorsError::Malformed {
+            path: path.into(),
+            what,
+            source,
+        },
     })
 }

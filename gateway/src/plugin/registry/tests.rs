@@ -105,6 +105,20 @@ fn a_preset_stands_on_a_shipped_provider_also_on_that_of_its_own_name() {
 }
 
 #[test]
+fn a_manifest_may_have_a_byte_order_mark_and_a_preset_in_utf16_is_told_so() {
+    let manifest = concat!("\u{feff}", r#"{"v":1,"name":"marked","version":"own"}"#);
+    let marked = Guest::new(ACCEPT).manifest(manifest).wasm();
+    let wide: Vec<_> = preset("wide", "meta")
+        .iter()
+        .flat_map(|byte| [*byte, 0])
+        .collect();
+    let registry = load(&[("marked.wasm", &marked), ("wide.json", &wide)], &[]);
+    assert_eq!(version(&registry, "marked"), Some("own"));
+    let reason = registry.refused[0].reason.to_string();
+    assert!(reason.ends_with("save the file as UTF-8"), "{reason}");
+}
+
+#[test]
 fn a_preset_never_stands_on_a_shipped_provider_that_a_later_file_replaces() {
     let files = [
         ("a.json", &preset("acme", "whatsapp")[..]),
