@@ -43,10 +43,10 @@ pub enum ParkingError {
         _0.display()
     )]
     InUse(PathBuf),
-    /// The file's directory cannot be made.
-    #[error("cannot use {}: {reason}\nhint: check `parking.path`", path.display())]
-    Directory {
-        /// The directory.
+    /// The directory cannot be made, or the file may not be written.
+    #[error("cannot use {}: {reason}\nhint: check `parking.path`, and that this user may write there", path.display())]
+    Unusable {
+        /// The directory or the file.
         path: PathBuf,
         /// The system's word for it.
         reason: std::io::Error,

@@ -25,7 +25,10 @@ pub struct FileParking(Arc<Database>);
 impl FileParking {
     /// Opens the database of this directory, or makes it.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
-        let database = Database::open(directory)?;
+        Self::with_tables(Database::open(directory)?)
+    }
+
+    fn with_tables(database: Database) -> Result<Self, ParkingError> {
         #[allow(
             clippy::redundant_closure_for_method_calls,
             reason = "the method itself is of one lifetime, not of any"
@@ -34,8 +37,15 @@ impl FileParking {
         Ok(Self(Arc::new(database)))
     }
 
-    /// Opens it for reading alone. That is quick at any size, unless its worker was killed.
-    pub(crate) fn open_to_read(directory: &Path) -> Result<Self, ParkingError> {
+    /// Opens it for a command, and makes no file: the worker could not write one that root made. Reading alone is quick at
+    /// any size, unless its worker was killed.
+    pub(crate) fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
+        if let Some(empty) = Database::in_place_of_missing(directory)? {
+            return Self::with_tables(empty);
+        }
+        if writes {
+            return Self::open(directory);
+        }
         match Database::open_read_only(directory) {
             Some(database) => Ok(Self(Arc::new(database))),
             None => Self::open(directory),

@@ -42,10 +42,11 @@ impl Store {
             ParkingSettings::Database(database) => {
                 return Ok(Self::Database(PostgresParking::new(database.clone())));
             }
-            ParkingSettings::File(directory) if writes => FileParking::open(directory),
             ParkingSettings::File(directory) => {
-                hide_panics_of_redb();
-                FileParking::open_to_read(directory)
+                if !writes {
+                    hide_panics_of_redb();
+                }
+                FileParking::open_for_command(directory, writes)
             }
         };
         match opened {

@@ -1,11 +1,13 @@
 //! The open file. After an I/O error redb refuses every call until the file is opened anew, so the next call does that.
 
 use std::fs;
+use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use redb::backends::InMemoryBackend;
 use redb::{Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase};
 
 use super::tables::Tables;
@@ -29,6 +31,7 @@ macro_rules! from_redb {
     )*};
 }
 from_redb!(
+    DatabaseError,
     redb::TransactionError,
     redb::TableError,
     redb::StorageError,
@@ -52,7 +55,7 @@ struct Opening {
 /// The database. Every call but [`Self::read_now`] may block.
 pub(super) struct Database {
     path: PathBuf,
-    inode: u64,
+    inode: Option<u64>,
     opening: RwLock<Opening>,
 }
 
@@ -89,7 +92,7 @@ impl Opening {
 impl Database {
     /// Opens the file and checks all of it, or makes it.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
-        let unusable = |reason| ParkingError::Directory {
+        let unusable = |reason| ParkingError::Unusable {
             path: directory.to_owned(),
             reason,
         };
@@ -100,6 +103,12 @@ impl Database {
             DatabaseError::Storage(redb::StorageError::Corrupted(reason)) => {
                 ParkingError::Damaged(reason)
             }
+            DatabaseError::Storage(redb::StorageError::Io(reason))
+                if matches!(reason.kind(), PermissionDenied | ReadOnlyFilesystem) =>
+            {
+                let path = path.clone();
+                ParkingError::Unusable { path, reason }
+            }
             other => ParkingError::Database(other.to_string()),
         })?;
         // A new file outlives a power cut only with its name.
@@ -107,6 +116,21 @@ impl Database {
         synced
             .and_then(|()| Self::with(path, Handle::Writable(database)))
             .map_err(unusable)
+    }
+
+    /// Returns an empty database in memory if the file is missing, else `None`. It never has the file's name, so no event
+    /// can be parked in it.
+    pub fn in_place_of_missing(directory: &Path) -> Result<Option<Self>, ParkingError> {
+        let path = directory.join(FILE);
+        if path.try_exists().unwrap_or(true) {
+            return Ok(None);
+        }
+        let database = builder().create_with_backend(InMemoryBackend::new())?;
+        Ok(Some(Self {
+            path,
+            inode: None,
+            opening: RwLock::new(Opening::new(Handle::Writable(database))),
+        }))
     }
 
     /// Opens the file for reading without checking it. Returns `None` if it is missing, in use or needs a repair.
@@ -121,7 +145,7 @@ impl Database {
 
     fn with(path: PathBuf, handle: Handle) -> std::io::Result<Self> {
         Ok(Self {
-            inode: path.metadata()?.ino(),
+            inode: Some(path.metadata()?.ino()),
             path,
             opening: RwLock::new(Opening::new(handle)),
         })
@@ -130,7 +154,7 @@ impl Database {
     /// Fails if the file has lost its name: what is written to it then ends with this process.
     pub fn expect_named(&self) -> Result<(), ParkingError> {
         match self.path.metadata() {
-            Ok(file) if file.ino() == self.inode => Ok(()),
+            Ok(file) if Some(file.ino()) == self.inode => Ok(()),
             _ => Err(ParkingError::Gone(self.path.clone())),
         }
     }

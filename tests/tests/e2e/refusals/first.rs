@@ -21,6 +21,18 @@ async fn worker_said(directory: &Path, arguments: &[&str]) -> String {
     line + &output_of(command, directory).await
 }
 
+/// Returns what a program says whose user is held to the modes of files.
+async fn unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
+    // By a descriptor, since another user may not reach the build's directory.
+    let binary = fs::File::open(gateway::built(program)).expect("it is built");
+    let mut command = std::process::Command::new("/proc/self/fd/0");
+    command.args(arguments).current_dir(at).stdin(binary);
+    if rustix::process::geteuid().is_root() {
+        command.uid(65534).gid(65534);
+    }
+    output_of(Command::from(command), at).await
+}
+
 fn read(directory: &Path, name: &str) -> String {
     fs::read_to_string(directory.join(name)).expect("a file")
 }
@@ -76,17 +88,47 @@ async fn an_unwritable_folder_is_told_in_one_line() {
     fs::set_permissions(at, fs::Permissions::from_mode(0o555)).unwrap();
     let mut text = String::new();
     for program in ["hookgate", "hookgate-worker"] {
-        // By a descriptor, since another user may not reach the build's directory.
-        let binary = fs::File::open(gateway::built(program)).unwrap();
-        let mut command = std::process::Command::new("/proc/self/fd/0");
-        command.arg("init").current_dir(at).stdin(binary);
-        if rustix::process::geteuid().is_root() {
-            command.uid(65534).gid(65534);
-        }
-        text += &output_of(Command::from(command), at).await;
+        text += &unprivileged(at, program, &["init"]).await;
     }
     assert_eq!(names(at), [""; 0]);
     assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
+    let directory = world::directory();
+    let at = directory.path();
+    worker_said(at, &["init"]).await;
+    let before = names(at);
+    for (line, words) in [
+        ("parked list", "0 keys"),
+        ("parked audit", "0 records"),
+        ("parked drop --all", "0 keys"),
+        ("replay --all", "no worker runs here"),
+    ] {
+        let text = worker_said(at, &line.split(' ').collect::<Vec<_>>()).await;
+        assert!(text.contains(words), "{text}");
+        assert_eq!(names(at), before, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_parking_that_may_not_be_written_is_not_blamed_on_the_disk() {
+    let directory = world::directory();
+    let at = directory.path();
+    fs::create_dir(at.join("parking")).unwrap();
+    fs::write(at.join("parking/parking.redb"), "").unwrap();
+    for (path, mode) in [
+        ("", 0o755),
+        ("parking", 0o755),
+        ("parking/parking.redb", 0o444),
+    ] {
+        fs::set_permissions(at.join(path), fs::Permissions::from_mode(mode)).unwrap();
+    }
+    let text = unprivileged(at, "hookgate-worker", &["parked", "drop", "--all"]).await;
+    let words = "cannot use parking/parking.redb: Permission denied (os error 13)\n\
+        hint: check `parking.path`, and that this user may write there";
+    assert!(text.contains(words), "{text}");
 }
 
 #[tokio::test]
