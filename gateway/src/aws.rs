@@ -4,6 +4,10 @@
 //! connection is closed must not arrive later than the timeout, so unacknowledged bytes are given up by then
 //! (TCP_USER_TIMEOUT); the SDK's own connections offer no such bound, which is why there are others here.
 
+pub mod s3;
+pub mod secrets;
+pub mod signed;
+
 use std::collections::HashMap;
 use std::error::Error;
 use std::fmt;
@@ -65,6 +69,15 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Returns what an error's status and code say of its request.
+    fn answered(status: u16, code: &str, text: String) -> Self {
+        match status {
+            _ if status == 429 || is_throttle(code) => Self::Busy(text),
+            500..600 => Self::Ambiguous(text),
+            _ => Self::Refused(text),
+        }
+    }
+
     /// Returns what an operator does about it.
     fn hint(&self) -> &'static str {
         let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
@@ -75,10 +88,15 @@ impl Failure {
             "InvalidSignature",
             "UnrecognizedClient",
             "InvalidClientTokenId",
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+            "RequestTimeTooSkewed",
         ]) {
             "AWS does not know these credentials: check them, and that this machine's clock is right"
         } else if says(&["AccessDenied", "NotAuthorized"]) {
             "allow it to the gateway's role"
+        } else if says(&["DecryptionFailure", "InvalidKeyId"]) {
+            "check that its KMS key is enabled, and allow kms:Decrypt to the gateway's role"
         } else if says(&["redentials", "identity"]) {
             "give the gateway credentials: a role where it runs, or AWS_ACCESS_KEY_ID and \
              AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
@@ -148,14 +166,7 @@ where
             let meta = refusal.err().meta();
             let code = meta.code().unwrap_or("an unknown error");
             let text = format!("{code}: {}", meta.message().unwrap_or("no message"));
-            let status = refusal.raw().status();
-            if is_throttle(code) || status.as_u16() == 429 {
-                Failure::Busy(text)
-            } else if status.is_server_error() {
-                Failure::Ambiguous(text)
-            } else {
-                Failure::Refused(text)
-            }
+            Failure::answered(refusal.raw().status().as_u16(), code, text)
         }
         SdkError::ConstructionFailure(_) => Failure::Refused(shown(error)),
         SdkError::DispatchFailure(failure) => {
@@ -248,6 +259,10 @@ impl fmt::Debug for Connections {
 impl Connections {
     /// Connections that give unacknowledged bytes up after `timeout`.
     pub fn client(timeout: Duration, compared: Option<Compared>) -> SharedHttpClient {
+        SharedHttpClient::new(Self::new(timeout, compared))
+    }
+
+    fn new(timeout: Duration, compared: Option<Compared>) -> Self {
         let tls = match client_config().with_native_roots() {
             Ok(builder) => builder.with_no_client_auth(),
             // Every connection with TLS fails then, and says why.
@@ -258,12 +273,12 @@ impl Connections {
                     .with_no_client_auth()
             }
         };
-        SharedHttpClient::new(Self {
+        Self {
             timeout,
             compared,
             tls,
             made: Mutex::default(),
-        })
+        }
     }
 
     fn connector(&self, connect: Option<Duration>, read: Option<Duration>) -> Connector {

@@ -125,7 +125,7 @@ pub enum Command {
 /// The configuration to use.
 #[derive(Debug, clap::Args)]
 pub struct ConfigFile {
-    /// The configuration file; env:NAME is an environment variable that holds its text
+    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for a variable that holds its text
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     pub config: PathBuf,
 }

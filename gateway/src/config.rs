@@ -1,4 +1,4 @@
-//! What the operator wrote: one TOML file, or the same text in an environment variable, read strictly.
+//! What the operator wrote: one TOML file, or the same text in an environment variable or in S3, read strictly.
 //!
 //! The fields' documentation is the reference (`docs/configuration.md` is made of it). Unknown keys are
 //! refused, quantities carry their unit, and a secret's value never stands here: only where it is. Nothing in
@@ -10,8 +10,10 @@
 pub mod admin;
 mod aws;
 mod fetch;
+pub mod fetched;
 pub mod listen;
 mod machine;
+pub mod object;
 mod policy;
 mod queue;
 #[cfg(test)]
@@ -29,7 +31,7 @@ mod validate;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use hookgate_config::document::{Document, Shape};
+use hookgate_config::document::{Document, Shape, in_s3};
 pub use hookgate_config::problem;
 use hookgate_config::units;
 use serde::Deserialize;
@@ -40,6 +42,7 @@ use crate::plugin::SignedBody;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
 
 use aws::Aws;
+use fetched::Fetched;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
 use queue::Queue;
@@ -62,7 +65,7 @@ pub(crate) struct Config {
     pub store: Store,
     /// The queue that accepted events go to.
     pub queue: Queue,
-    /// Where AWS is, for `"dynamodb"` and `"sqs"`. Credentials are never written here: they come from the
+    /// Where AWS is, for `"dynamodb"`, `"sqs"` and secrets. Credentials are never written here: they come from the
     /// environment, a profile, the container or the instance, as for every program that uses AWS.
     pub aws: Aws,
     /// How keys and certificates are fetched from providers, by HTTPS. Only for sources with `key_hosts`.
@@ -209,7 +212,7 @@ pub(crate) struct Plugins {
     /// The SHA-256 that a plugin's file, or a preset's, must have, by the plugin's name, in hexadecimal as
     /// `sha256sum` and `hookgate plugin inspect` print it. Anything else of that name is refused, a shipped provider too.
     pub pinned: BTreeMap<String, String>,
-    /// How often the directory, this file and the files of secrets are looked at for changes, which then take
+    /// How often the directory, this file (in S3 too) and the files of secrets are looked at for changes, which then take
     /// effect: all of them or, where there is any mistake, none. Default `"2s"`; `"0s"` never looks. SIGHUP has
     /// them looked at at once.
     pub watch: Time,
@@ -267,8 +270,8 @@ pub(crate) struct Source {
     /// The plugin's name, as in its manifest. Required.
     pub plugin: Option<String>,
     /// The secrets by the plugin's names for them: for each a list of where its active values are, as
-    /// `"env:NAME"` or `"file:PATH"`. All of them verify, which is how a secret is rotated. One newline at a
-    /// file's end is dropped.
+    /// `"env:NAME"`, `"file:PATH"`, `"secretsmanager:NAME"` or `"ssm:NAME"`. All of them verify, which is how a
+    /// secret is rotated. One newline at a file's end is dropped.
     pub secrets: BTreeMap<String, SecretRefs>,
     /// How the values of a secret become keys, by the secret's name: `"raw"` (its bytes), `"named"` (its bytes
     /// after the first colon, before which is the key's name), `"hex"`, `"base64"`,
@@ -376,6 +379,11 @@ impl Loaded {
     }
 }
 
+/// Loads the configuration that a command names, wherever it is. Blocks while S3 is asked.
+pub fn open(file: &Path) -> Result<Loaded, Problems> {
+    load(file, &Fetched::text_of(file))
+}
+
 /// Reads a file and checks all that it says by itself, without plugins or secrets. Fails with every problem
 /// that was found: such a file is malformed, and nothing can be started from it.
 pub fn load(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Problems> {
@@ -396,7 +404,7 @@ pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
     let Some((document, config)) = Document::read(file, surroundings, &mut problems) else {
         return Err(problems);
     };
-    let directory = file.parent().unwrap_or(Path::new(""));
+    let directory = directory_of(file);
     let settings = validate::validate(&config, directory, &mut problems);
     document.locate(&mut problems);
     Ok(Loaded {
@@ -404,6 +412,12 @@ pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
         problems,
         document,
     })
+}
+
+/// Returns where a configuration's relative paths start: at its file, else at the working directory.
+pub fn directory_of(file: &Path) -> &Path {
+    let beside = file.parent().filter(|_| in_s3(file).is_none());
+    beside.unwrap_or(Path::new(""))
 }
 
 /// Returns the directory of an embedded database: the written one, else `data`, from the configuration's `directory`.

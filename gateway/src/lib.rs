@@ -27,7 +27,7 @@
 //! | [`inspect`] | the seam by which live stores and queues are looked at, and what is found |
 //! | [`store`], [`queue`], [`backend`] | the seams: claim store, event queue, and the pair of them |
 //! | [`embedded`] | store and queue as one database file on this machine |
-//! | [`aws`] | what the clients of DynamoDB and SQS share |
+//! | [`aws`] | what the clients of DynamoDB and SQS share; reading objects and secrets |
 //! | [`pressure`] | whether a queue takes new events, and whose; what this process has taken on |
 //! | [`readiness`] | whether this gateway is of use, and what its operator should know |
 //! | [`keys`] | keys and certificates by URL: fetched, checked and kept |

@@ -11,6 +11,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 pub struct Readiness {
     wanted: AtomicBool,
     troubles: ArcSwap<Troubles>,
+    refresh: ArcSwap<Troubles>,
     refused: ArcSwapOption<String>,
 }
 
@@ -39,6 +40,16 @@ impl Readiness {
         self.troubles.load_full()
     }
 
+    /// Sets what cannot be renewed from AWS.
+    pub fn refresh_trouble(&self, troubles: Troubles) {
+        self.refresh.store(Arc::new(troubles));
+    }
+
+    /// Returns what cannot be renewed from AWS.
+    pub fn refresh_troubles(&self) -> Arc<Troubles> {
+        self.refresh.load_full()
+    }
+
     /// Sets what is wrong with the files as they are now, while what was before them holds.
     pub fn refuse(&self, why: Option<String>) {
         self.refused.store(why.map(Arc::new));
@@ -51,6 +62,7 @@ impl Readiness {
 
     /// Returns whether deliveries are wanted.
     pub fn get(&self) -> bool {
-        self.wanted.load(Ordering::SeqCst) && !self.troubles.load().is_grave
+        let is_grave = self.troubles.load().is_grave || self.refresh.load().is_grave;
+        self.wanted.load(Ordering::SeqCst) && !is_grave
     }
 }

@@ -4,6 +4,7 @@
 //! command line, or another program that runs a gateway by [`Service`] or tries a configuration by [`check()`].
 
 pub(crate) mod backends;
+mod change;
 mod check;
 mod consumers;
 mod monitor;
@@ -24,6 +25,8 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::clock::{SharedClock, SystemClock};
+use crate::config::fetched::Fetched;
+use crate::config::object::LastGood;
 use crate::config::{Loaded, Problems, Severity};
 use crate::http::admin::{Access, Admin};
 use crate::http::{self, Ingress};
@@ -33,11 +36,12 @@ use crate::plugin::SandboxError;
 use crate::plugin::registry::Registry;
 use crate::readiness::Readiness;
 use crate::telemetry::{SharedTelemetry, Telemetry, target};
+use crate::tenants::Tenants;
 use backends::{Backends, Look};
 use consumers::Consumers;
 use monitor::Monitor;
 use reload::Reload;
-use start::{Given, Policy, Stage};
+use start::{Given, Parts, Policy, Stage};
 
 pub use check::{Reach, check};
 
@@ -159,6 +163,45 @@ fn log(problems: &Problems) {
     }
 }
 
+/// Returns the parts to start on, and why an object in S3 was refused, if it was.
+///
+/// A restart takes no object that a running gateway would refuse: the last good copy goes before one that cannot be
+/// read, has errors, or breaks sources.
+fn first_parts(
+    file: &Path,
+    given: &Given<'_>,
+    fetched: &mut Fetched,
+) -> Result<(Parts, Option<String>), Refusal> {
+    let new = start::assemble(file, given, fetched, &mut Serve);
+    let text = fetched.text().map(<[u8]>::to_vec);
+    let objection = |before: &Tenants| match &new {
+        Ok(new) => change::judge_sources(&new.tenants, before, text.as_deref()).err(),
+        Err(refusal) => Some(refusal.to_string()),
+    };
+    let is_sound = new
+        .as_ref()
+        .is_ok_and(|new| new.tenants.unavailable() == 0 && new.tenants.sources().next().is_some());
+    if !is_sound
+        && let Some(copy) = LastGood::of(file)
+        && let Some(kept) = copy.read().filter(|kept| Some(kept) != text.as_ref())
+    {
+        fetched.hold(kept);
+        if let Ok(old) = start::assemble(file, given, fetched, &mut Serve)
+            && let Some(why) = objection(&old.tenants)
+        {
+            let copy = copy.path.display();
+            tracing::error!(target: target::SERVE, "starting on the last good copy, {copy}\n{why}");
+            return Ok((old, text.and(Some(why))));
+        }
+        if let (Ok(_), Some(text)) = (&new, text) {
+            // Once more, since the copy's turn may have fetched newer secrets.
+            fetched.hold(text);
+            return Ok((start::assemble(file, given, fetched, &mut Serve)?, None));
+        }
+    }
+    Ok((new?, None))
+}
+
 impl Service {
     /// Takes all stages of a start but the listeners.
     pub fn start(file: &Path) -> Result<Self, Refusal> {
@@ -171,7 +214,9 @@ impl Service {
             telemetry: &telemetry,
             running: None,
         };
-        let parts = start::assemble(file, &given, &mut Serve)?;
+        let mut fetched = Fetched::text_of(file);
+        let (parts, refused) = first_parts(file, &given, &mut fetched)?;
+        fetched.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         let settings = &parts.loaded.settings;
@@ -184,7 +229,8 @@ impl Service {
             .build();
         let runtime = runtime.map_err(|error| Refusal::because(&error))?;
         let (backends, look) = runtime.block_on(async {
-            let opened = Backends::open(&settings.backend, &clock, &settings.timing).await;
+            let opened =
+                Backends::open(&settings.backend, &fetched, &clock, &settings.timing).await;
             let opened = opened.map_err(|error| Refusal::because(&error))?;
             let look = opened.look().await;
             Ok((opened, look))
@@ -205,8 +251,10 @@ impl Service {
             keys: parts.keys,
         }));
         let readiness = Arc::new(Readiness::default());
+        readiness.refuse(refused);
         let reload = Reload::new(
             file,
+            fetched,
             parts.sandbox,
             Arc::clone(&live),
             Arc::clone(&gateway),

@@ -194,6 +194,7 @@ pub struct Telemetry {
     fetches: Family<ResultLabels, Counter>,
     reloads: Family<ResultLabels, Counter>,
     reload_refused: Gauge,
+    refresh_troubles: Gauge,
     slow_answers: Counter,
     same_id: Family<SourceLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
@@ -242,6 +243,7 @@ impl Default for Telemetry {
             fetches: Family::default(),
             reloads: Family::default(),
             reload_refused: Gauge::default(),
+            refresh_troubles: Gauge::default(),
             slow_answers: Counter::default(),
             same_id: Family::default(),
             unclaimed: Family::default(),
@@ -292,6 +294,7 @@ impl Default for Telemetry {
             of_sources.seconds,
         );
         all.register();
+        all.register_changes();
         all.register_listeners();
         all.register_backends();
         all.consumers.clone().register(&mut all.registry);
@@ -300,6 +303,25 @@ impl Default for Telemetry {
 }
 
 impl Telemetry {
+    fn register_changes(&mut self) {
+        let to = &mut self.registry;
+        to.register(
+            "reloads",
+            "Changes of the configuration and the plugins, by what became of them",
+            self.reloads.clone(),
+        );
+        to.register(
+            "reload_refused",
+            "1 while the files have a mistake, and what was before them holds",
+            self.reload_refused.clone(),
+        );
+        to.register(
+            "refresh_troubles",
+            "Troubles with the configuration in S3 and with secrets at AWS; `/readyz` names them",
+            self.refresh_troubles.clone(),
+        );
+    }
+
     fn register(&mut self) {
         let to = &mut self.registry;
         to.register(
@@ -331,16 +353,6 @@ impl Telemetry {
             "slow_answers",
             "Answers to deliveries that took longer than a second, from the head of the request on",
             self.slow_answers.clone(),
-        );
-        to.register(
-            "reloads",
-            "Changes of the configuration and the plugins, by what became of them",
-            self.reloads.clone(),
-        );
-        to.register(
-            "reload_refused",
-            "1 while the files have a mistake, and what was before them holds",
-            self.reload_refused.clone(),
         );
         to.register(
             "same_id_other_body",
@@ -581,6 +593,12 @@ impl Telemetry {
         let result = if taken { "taken" } else { "refused" };
         self.reloads.get_or_create(&ResultLabels { result }).inc();
         self.reload_refused.set(i64::from(!taken));
+    }
+
+    /// Sets how much cannot be renewed from AWS.
+    pub fn refresh_troubles(&self, count: usize) {
+        self.refresh_troubles
+            .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     /// A secret's value matched.

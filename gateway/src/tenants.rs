@@ -67,12 +67,12 @@ impl Source {
     }
 }
 
-impl FromIterator<Source> for Tenants {
-    fn from_iter<I: IntoIterator<Item = Source>>(sources: I) -> Self {
+impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
+    fn from_iter<I: IntoIterator<Item = S>>(sources: I) -> Self {
         let mut tenants = Self::default();
-        for source in sources {
+        for source in sources.into_iter().map(S::into) {
             let of_tenant = tenants.by_tenant.entry(source.tenant.clone()).or_default();
-            of_tenant.insert(source.name.clone(), Arc::new(source));
+            of_tenant.insert(source.name.clone(), source);
         }
         tenants
     }

@@ -28,6 +28,12 @@ pub trait Shape: DeserializeOwned + Default {
     fn is_table(keys: &[&str]) -> bool;
 }
 
+/// Returns `BUCKET/KEY` of a configuration that is named `s3://BUCKET/KEY`.
+pub fn in_s3(file: &Path) -> Option<&str> {
+    let (scheme, path) = file.to_str()?.split_once("://")?;
+    scheme.eq_ignore_ascii_case("s3").then_some(path)
+}
+
 /// Where everything stands.
 pub struct Document {
     /// The line of every key.
@@ -35,7 +41,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Reads a file, or the environment variable that `env:NAME` names; `None` where there is no TOML at all.
+    /// Reads a file, the environment variable that `env:NAME` names, or an object in S3; `None` where there is no TOML at all.
     pub fn read<T: Shape>(
         file: &Path,
         surroundings: &impl Surroundings,
@@ -43,6 +49,7 @@ impl Document {
     ) -> Option<(Self, T)> {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
             Some(name) => problem::set(name, surroundings.variable(name), problems),
+            None if in_s3(file).is_some() => problem::fetched(surroundings.object(), problems),
             None => problem::readable(surroundings.file(file), T::WRITTEN_BY, problems),
         }?;
         match text.contains('\n') {

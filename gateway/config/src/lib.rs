@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`document`] | TOML, read past its mistakes, and the line of each key |
 //! | [`problem`] | the report |
-//! | [`secret`] | `env:NAME` and `file:PATH` |
+//! | [`secret`] | `env:NAME`, `file:PATH`, and references to AWS |
 //! | [`starter`] | writing a first configuration and its secrets |
 //! | [`units`] | durations, sizes and rates |
 

@@ -325,6 +325,12 @@ pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -
     None
 }
 
+/// Returns the text of the object that stands in the file's place, or a problem with it as a whole.
+pub(crate) fn fetched(read: Result<Vec<u8>, String>, problems: &mut Problems) -> Option<String> {
+    let read = read.map_err(|why| problems.add(Problem::error(KeyPath::default(), why)));
+    readable(Ok(read.ok()?), None, problems)
+}
+
 /// Returns the file's text, or a problem with the file as a whole.
 pub(crate) fn readable(
     read: io::Result<Vec<u8>>,

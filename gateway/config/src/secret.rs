@@ -3,6 +3,7 @@
 //! A value is read, made into a key and forgotten; it never stands in the configuration, in a message or in
 //! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Surroundings`], so that tests own it.
 
+mod aws;
 mod oddity;
 
 use std::fmt;
@@ -14,6 +15,12 @@ use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use zeroize::Zeroizing;
 
 use crate::problem::{file_hint, io_reason};
+pub use aws::{AwsSecret, Keeper};
+
+/// The end of what is said of a text that is no reference. The text may be the secret itself: it is not repeated.
+const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
+    hint: a secret itself never stands here, only where it is\n\
+    the gateway also takes `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
 
 /// The environment and the files around the process.
 pub trait Surroundings {
@@ -22,6 +29,20 @@ pub trait Surroundings {
 
     /// Returns the file's bytes.
     fn file(&self, path: &Path) -> io::Result<Vec<u8>>;
+
+    /// Returns the bytes of the configuration, where that is an object in S3.
+    fn object(&self) -> Result<Vec<u8>, String> {
+        Err("only the gateway reads S3\nhint: name a file, or `env:NAME`".into())
+    }
+
+    /// Returns the value of a secret that AWS keeps.
+    fn aws_secret(&self, _secret: &AwsSecret) -> Result<SecretValue, String> {
+        Err(
+            "only the gateway reads secrets from AWS, those of its configuration\n\
+             hint: hand it over as `env:NAME` or `file:PATH`"
+                .into(),
+        )
+    }
 }
 
 /// The process's own surroundings.
@@ -71,16 +92,29 @@ pub enum SecretRef {
     Env(String),
     /// In this file, whose one trailing newline is no part of it.
     File(PathBuf),
+    /// At AWS.
+    Aws(Box<AwsSecret>),
 }
 
 impl SecretRef {
-    /// Reads `env:NAME` or `file:PATH`.
+    /// Reads `env:NAME`, `file:PATH`, `secretsmanager:NAME` or `ssm:NAME`.
     pub fn parse(text: &str) -> Option<Self> {
+        let aws = |keeper, name| Some(Self::Aws(Box::new(AwsSecret::parse(keeper, name)?)));
         match text.split_once(':')? {
             (_, "") => None,
             ("env", name) => Some(Self::Env(name.to_owned())),
             ("file", path) => Some(Self::File(path.into())),
+            ("secretsmanager", name) => aws(Keeper::SecretsManager, name),
+            ("ssm", name) => aws(Keeper::Ssm, name),
             _ => None,
+        }
+    }
+
+    /// Returns the secret, where AWS keeps it.
+    pub fn at_aws(&self) -> Option<&AwsSecret> {
+        match self {
+            Self::Aws(secret) => Some(secret),
+            Self::Env(_) | Self::File(_) => None,
         }
     }
 
@@ -88,7 +122,7 @@ impl SecretRef {
     #[must_use]
     pub fn below(&self, directory: &Path) -> Self {
         match self {
-            Self::Env(name) => Self::Env(name.clone()),
+            Self::Env(_) | Self::Aws(_) => self.clone(),
             Self::File(path) => Self::File(directory.join(path)),
         }
     }
@@ -107,6 +141,10 @@ hint: {}", file_hint(&error))
                 })?;
                 Ok(SecretValue::new(without_newline(read)))
             }
+            Self::Aws(secret) => {
+                let value = from.aws_secret(secret);
+                value.map_err(|why| format!("cannot read {secret}: {why}"))
+            }
         }
     }
 }
@@ -116,6 +154,7 @@ impl fmt::Display for SecretRef {
         match self {
             Self::Env(name) => write!(f, "env:{name}"),
             Self::File(path) => write!(f, "file:{}", path.display()),
+            Self::Aws(secret) => secret.fmt(f),
         }
     }
 }
@@ -133,13 +172,7 @@ fn without_newline(mut value: Vec<u8>) -> Vec<u8> {
 impl<'de> Deserialize<'de> for SecretRef {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        // The text may be the secret itself: it is not repeated.
-        Self::parse(&text).ok_or_else(|| {
-            D::Error::custom(
-                "it is neither `env:NAME` nor `file:PATH`\n\
-                 hint: a secret itself never stands here, only where it is",
-            )
-        })
+        Self::parse(&text).ok_or_else(|| D::Error::custom(format!("it is {NO_REFERENCE}")))
     }
 }
 
@@ -165,13 +198,8 @@ impl<'de> Visitor<'de> for References {
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SecretRefs, A::Error> {
         let mut refs = Vec::new();
         while let Some(text) = list.next_element::<String>()? {
-            // The text may be the secret itself: it is not repeated.
-            refs.push(SecretRef::parse(&text).ok_or_else(|| {
-                A::Error::custom(
-                    "one of its values is neither `env:NAME` nor `file:PATH`\n\
-                     hint: a secret itself never stands here, only where it is",
-                )
-            })?);
+            let wrong = || A::Error::custom(format!("one of its values is {NO_REFERENCE}"));
+            refs.push(SecretRef::parse(&text).ok_or_else(wrong)?);
         }
         if refs.is_empty() {
             return Err(A::Error::custom(

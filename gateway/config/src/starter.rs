@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::document::in_s3;
 use crate::problem::io_reason;
 
 /// What became of a file.
@@ -33,6 +34,9 @@ impl fmt::Display for Made {
 pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<Made>, String> {
     if config.to_string_lossy().starts_with("env:") {
         return Err("a configuration is written to a file, not to `env:`: name one".into());
+    }
+    if in_s3(config).is_some() {
+        return Err("a configuration is written to a file, not to S3: name one".into());
     }
     if config.symlink_metadata().is_ok() {
         let config = config.display();

@@ -9,10 +9,10 @@ use crate::service::{self, Reach};
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckCommand {
-    /// The configuration file; env:NAME is an environment variable that holds its text
+    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for a variable that holds its text
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
-    /// Leave the store and the queue alone: check only what can be told without them
+    /// Leave store, queue and secrets at AWS alone: check only what can be told without them
     #[arg(long)]
     offline: bool,
     /// Print one JSON object: `ok`, and `problems` with `severity`, `path`, `line`, `what` and `hint`

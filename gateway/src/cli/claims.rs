@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::{CONFIG, FAILED, OK, help};
 use crate::backend::Backend as _;
 use crate::clock::{Clock as _, SystemClock};
-use crate::config::secret::Process;
+use crate::config::fetched::Fetched;
 use crate::config::{self, Problems, Settings};
 use crate::crypto::Key;
 use crate::delivery::identity::identity_of;
@@ -106,21 +106,22 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
 }
 
 fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
-    let loaded = config::load(&which.config, &Process).map_err(ClaimsError::Config)?;
+    let loaded = config::open(&which.config).map_err(ClaimsError::Config)?;
     let key = key_of(&which.event).ok_or_else(|| ClaimsError::Event(which.event.clone()))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(ClaimsError::Output)?;
-    let (token, problems) = loaded.admin_token(&Process);
+    let settings = &loaded.settings;
+    let secrets = Fetched::secrets_of(settings, settings.fixed_secrets());
+    let (token, problems) = loaded.admin_token(&secrets);
     if problems.has_errors() {
         return Err(ClaimsError::Config(problems));
     }
-    let settings = &loaded.settings;
     runtime.block_on(async {
         let looked = async {
             if settings.backend.store.is_remote() {
-                directly(settings, &key, forgets).await
+                directly(settings, &secrets, &key, forgets).await
             } else {
                 through_gateway(settings.admin_listen, token.as_ref(), &key, forgets).await
             }
@@ -130,8 +131,13 @@ fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
     })
 }
 
-async fn directly(settings: &Settings, key: &str, forgets: bool) -> Result<Looked, ClaimsError> {
-    let opened = Backends::open_remote(settings).await;
+async fn directly(
+    settings: &Settings,
+    secrets: &Fetched,
+    key: &str,
+    forgets: bool,
+) -> Result<Looked, ClaimsError> {
+    let opened = Backends::open_remote(settings, secrets).await;
     let opened = opened.map_err(|error| ClaimsError::Open(error.to_string()))?;
     let looked = claims::look(opened.store(), key, forgets).await;
     looked.map_err(|error| ClaimsError::Store(error.to_string()))

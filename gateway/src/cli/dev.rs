@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use super::{CONFIG, FAILED, OK, help};
-use crate::config::secret::Process;
+use crate::config::fetched::Fetched;
 use crate::config::{self, Settings};
 use crate::service::backends::{Backends, Created};
 
@@ -25,7 +25,7 @@ pub enum DevCommand {
 /// Runs a command.
 pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let DevCommand::CreateTables { config } = command;
-    let settings = match config::load(config, &Process) {
+    let settings = match config::open(config) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");
@@ -51,7 +51,8 @@ fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    runtime.block_on(Backends::create(settings, |created| {
+    let secrets = Fetched::secrets_of(settings, settings.fixed_secrets());
+    runtime.block_on(Backends::create(settings, &secrets, |created| {
         let _ = match created {
             Created::Table => writeln!(out, "the table is there"),
             Created::Queues => writeln!(out, "the queue and its dead-letter queue are there"),

@@ -1,7 +1,7 @@
 //! `hookgate health`: whether a running gateway wants deliveries, for health checks in images without a shell.
 //!
-//! Asks `/readyz` of the admin listener. Reads the configuration for its address alone: no plugin is loaded, no
-//! secret is read and no backend is asked, so it may be called every few seconds.
+//! Asks `/readyz` of the admin listener. Reads the configuration for its address and token alone: no plugin is loaded,
+//! no other secret is read and no backend is asked, so it may be called every few seconds.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -71,7 +71,7 @@ struct Answer {
 }
 
 fn ask(admin: &AdminAddress) -> Result<Answer, HealthError> {
-    let Operator { address, token } = admin.resolve()?;
+    let Operator { address, token } = admin.resolve_for_health()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

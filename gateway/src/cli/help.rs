@@ -27,6 +27,7 @@ pub(super) const SERVE: &str = "\
 Examples:
   hookgate serve
   hookgate serve --config /etc/hookgate/hookgate.toml
+  AWS_REGION=eu-central-1 hookgate serve --config s3://acme-hookgate/hookgate.toml
   RUST_LOG=info,hookgate=debug hookgate --log-format json serve --config env:HOOKGATE_CONFIG
 
 Exit codes:

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -10,9 +11,14 @@ use serde_json::Value;
 use super::{CONFIG, FAILED, OK, here};
 use crate::config;
 use crate::config::admin::token;
+use crate::config::fetched::Fetched;
+use crate::config::object::LastGood;
 use crate::config::secret::{Process, SecretRef};
 use crate::crypto::Key;
 use crate::http::client::{self, ClientError};
+
+/// The time that a health check gives AWS for the admin token.
+const HEALTH_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Where the admin listener is.
 #[derive(Debug, clap::Args)]
@@ -59,7 +65,7 @@ pub(super) enum AskError {
 impl AdminAddress {
     pub(super) fn resolve(&self) -> Result<Operator, AskError> {
         let Some(address) = self.admin else {
-            return self.configured();
+            return self.configured(&self.load()?, Fetched::default());
         };
         // The text may be the token itself: it is not repeated.
         let neither = || "`--admin-token` is neither env:NAME nor file:PATH".to_owned();
@@ -72,18 +78,42 @@ impl AdminAddress {
         Ok(Operator { address, token })
     }
 
+    /// Returns the same, but goes without a token that AWS does not hand out at once: `/readyz` says yes or no to
+    /// anybody, and an outage there must not have healthy gateways replaced.
+    pub(super) fn resolve_for_health(&self) -> Result<Operator, AskError> {
+        let Some(mut loaded) = self.configuration()? else {
+            return self.resolve();
+        };
+        let with_token = self.configured(&loaded, Fetched::within(HEALTH_PATIENCE));
+        let token = &mut loaded.settings.admin_token;
+        match (with_token, token.take_if(|at| at.at_aws().is_some())) {
+            (Err(_), Some(_)) => self.configured(&loaded, Fetched::default()),
+            (operator, _) => operator,
+        }
+    }
+
     /// Returns the gateway's configuration; `None` where only its address is named.
     pub(super) fn configuration(&self) -> Result<Option<config::Loaded>, AskError> {
         self.admin.is_none().then(|| self.load()).transpose()
     }
 
+    /// Loads the configuration. Of one in S3 a gateway runs on the last good copy, whatever the object holds now.
     fn load(&self) -> Result<config::Loaded, AskError> {
-        config::load(&self.config, &Process).map_err(AskError::Config)
+        let mut fetched = Fetched::default();
+        match LastGood::of(&self.config).and_then(|copy| copy.read()) {
+            Some(text) => fetched.hold(text),
+            None => fetched.fetch_text(&self.config),
+        }
+        config::load(&self.config, &fetched).map_err(AskError::Config)
     }
 
-    fn configured(&self) -> Result<Operator, AskError> {
-        let loaded = self.load()?;
-        let (token, problems) = loaded.admin_token(&Process);
+    fn configured(
+        &self,
+        loaded: &config::Loaded,
+        mut fetched: Fetched,
+    ) -> Result<Operator, AskError> {
+        fetched.fetch_secrets(&loaded.settings, &loaded.settings.admin_token);
+        let (token, problems) = loaded.admin_token(&fetched);
         if problems.has_errors() {
             return Err(AskError::Config(problems));
         }

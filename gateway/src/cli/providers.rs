@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use super::{CONFIG, FAILED, OK};
 use crate::config;
-use crate::config::secret::Process;
 use crate::config::settings::PluginDirectory;
 use crate::plugin::manifest::Evidence;
 use crate::plugin::registry::{Loader, Pins, Registry};
@@ -37,7 +36,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
             let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
             (directory, Limits::default())
         }
-        Some(file) => match config::load(file, &Process) {
+        Some(file) => match config::open(file) {
             Ok(loaded) => {
                 let settings = loaded.settings;
                 (settings.plugin_directory, settings.plugin)

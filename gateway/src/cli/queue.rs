@@ -10,7 +10,8 @@ use clap::Subcommand;
 use hookgate_config::starter::store_secret;
 
 use super::{CONFIG, ConfigFile, FAILED, OK, help, here};
-use crate::config::secret::{Process, SecretRef, Surroundings as _};
+use crate::config::fetched::Fetched;
+use crate::config::secret::SecretRef;
 use crate::config::settings::QUEUE_LISTEN;
 use crate::config::{self, Settings};
 use crate::crypto::sigv4::new_secret;
@@ -58,7 +59,7 @@ enum KeysError {
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
     // Read in spite of its errors: the lack of a key is one.
-    let settings = match config::read(&file.config, &Process) {
+    let settings = match config::read(&file.config, &Fetched::text_of(&file.config)) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");
@@ -91,17 +92,18 @@ fn new_key(
     let (listener, none) = (settings.consumers.as_ref(), BTreeMap::new());
     let configured = listener.map_or(&none, |listener| &listener.access_keys);
     let place_of = |id: &str| {
-        let beside = || SecretRef::File(config.with_file_name(format!("{id}.key")));
+        let beside = || SecretRef::File(config::directory_of(config).join(format!("{id}.key")));
         configured.get(id).cloned().unwrap_or_else(beside)
     };
+    let fetched = Fetched::secrets_of(settings, settings.access_keys());
     let id = id.map(str::to_owned).or_else(|| {
         let known = configured.keys().filter_map(|id| key_id(id).ok());
         let mut ids = known.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
-        ids.find(|id| !exists(&place_of(id)))
+        ids.find(|id| !exists(&place_of(id), &fetched))
     });
     let id = id.unwrap_or_default();
     let place = place_of(&id);
-    if exists(&place) {
+    if exists(&place, &fetched) {
         return Err(KeysError::Exists(id, place));
     }
     let secret = new_secret().ok_or(KeysError::Random)?;
@@ -113,6 +115,10 @@ fn new_key(
         SecretRef::Env(name) => writeln!(
             err,
             "# The secret is stored nowhere. Start the gateway with {name}=$AWS_SECRET_ACCESS_KEY."
+        )?,
+        SecretRef::Aws(_) => writeln!(
+            err,
+            "# The secret is stored nowhere. Make $AWS_SECRET_ACCESS_KEY the value of {place}."
         )?,
     }
     if !configured.contains_key(&id) {
@@ -136,10 +142,10 @@ fn new_key(
     Ok(exports(&id, &secret, settings, out)?)
 }
 
-fn exists(place: &SecretRef) -> bool {
+fn exists(place: &SecretRef, fetched: &Fetched) -> bool {
     match place {
         SecretRef::File(path) => path.exists(),
-        SecretRef::Env(name) => Process.variable(name).is_some(),
+        SecretRef::Env(_) | SecretRef::Aws(_) => place.read(fetched).is_ok(),
     }
 }
 

@@ -12,7 +12,6 @@ use hookgate_message::harmless;
 use super::operator::runtime;
 use super::source::{self, SourceError};
 use super::{CONFIG, ConfigFile, FAILED, here};
-use crate::config::secret::Process;
 use crate::config::{self, Settings};
 use crate::http::recorder::{Exchange, Recorder, Seen};
 use crate::http::{self, ListenError, route};
@@ -59,7 +58,7 @@ enum RecordError {
 
 /// Records until the process is ended; returns only where it cannot start.
 pub(super) fn run(record: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let settings = match config::load(&record.config.config, &Process) {
+    let settings = match config::open(&record.config.config) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");

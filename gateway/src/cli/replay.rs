@@ -10,7 +10,6 @@ use super::send::{post, show};
 use super::source::{self, SourceError, Sources};
 use super::{CONFIG, ConfigFile, FAILED, OK};
 use crate::clock::{Clock as _, SystemClock};
-use crate::config::secret::Process;
 use crate::config::{self, Loaded};
 use crate::delivery::RejectKind;
 use crate::http::client::{ClientError, Reply};
@@ -54,7 +53,7 @@ enum ReplayError {
 
 /// Sends; 0 where each was answered as its file expects.
 pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let loaded = config::load(&replay.config.config, &Process);
+    let loaded = config::open(&replay.config.config);
     let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
         Ok(Ok(0)) => return OK,
         Ok(Ok(odd)) => (

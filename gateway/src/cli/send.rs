@@ -14,7 +14,6 @@ use super::source::{self, SourceError, Sources};
 use super::{ConfigFile, FAILED, OK};
 use crate::clock::{Clock, SystemClock};
 use crate::config;
-use crate::config::secret::Process;
 use crate::http::client::{self, ClientError, Destination, Reply};
 use crate::plugin::sample::{self, Draft, Request, SampleError};
 
@@ -78,8 +77,11 @@ pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) 
 
 impl SendCommand {
     fn run(&self, out: &mut dyn Write) -> Result<bool, SendError> {
-        let loaded = config::load(&self.config.config, &Process).map_err(SourceError::Config)?;
+        let mut loaded = config::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::meant(self.source.as_deref(), &loaded.settings)?;
+        // No other source's secret is fetched.
+        let all = &mut loaded.settings.sources;
+        all.retain(|source| format!("{}/{}", source.tenant, source.name) == name);
         let sources = Sources::of(&loaded)?;
         let source = sources.get(&name)?;
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::clock::{SharedClock, SystemClock};
+use crate::config::fetched::Fetched;
 use crate::config::problem::nearest;
-use crate::config::secret::Process;
 use crate::config::{Loaded, Problems, Settings};
 use crate::http::client::{Destination, UrlError};
 use crate::http::tls;
@@ -80,6 +80,8 @@ pub(super) struct Sources<'a> {
     loaded: &'a Loaded,
     registry: Registry,
     tenants: Tenants,
+    /// Where the values of their secrets are.
+    pub secrets: Fetched,
     /// Ends the sandboxes' clock when it is dropped.
     _sandbox: Sandbox,
 }
@@ -98,11 +100,13 @@ impl<'a> Sources<'a> {
         let (registry, _) = loaded.plugins(&sandbox);
         let (clock, telemetry): (SharedClock, _) = (Arc::new(SystemClock), Arc::default());
         let (keys, _) = loaded.keys(&clock, &telemetry);
-        let (tenants, _) = loaded.tenants(&registry, &Process, &telemetry, keys.as_ref());
+        let secrets = Fetched::secrets_of(&loaded.settings, loaded.settings.source_secrets());
+        let (tenants, _) = loaded.tenants(&registry, &secrets, &telemetry, keys.as_ref());
         Ok(Self {
             loaded,
             registry,
             tenants,
+            secrets,
             _sandbox: sandbox,
         })
     }

@@ -332,7 +332,7 @@ fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
 }
 
 /// Returns the region in a queue's URL at AWS.
-fn region_of(url: &str) -> Option<&str> {
+pub(super) fn region_of(url: &str) -> Option<&str> {
     let host = url.strip_prefix("https://sqs.")?.split('/').next()?;
     host.split_once(".amazonaws.com").map(|(region, _)| region)
 }

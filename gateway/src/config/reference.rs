@@ -25,7 +25,8 @@ One TOML file. Unknown keys are refused. Durations and sizes are text with a uni
 file's directory. `hookgate check` tells every mistake at once.
 
 Where a file is unhandy, as in a container, `--config env:NAME` reads the same text from the environment variable
-`NAME`; paths then start at the working directory.
+`NAME`; paths then start at the working directory. So they do with `--config s3://BUCKET/KEY`. Wherever `\"file:PATH\"` names
+a secret, one in Secrets Manager or the Parameter Store can stand: [configuration and secrets from AWS](from-aws.md).
 
 ```toml
 [tenants.acme.sources.github]

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 use super::secret::SecretRef;
+use crate::aws::AwsSettings;
 use crate::crypto::KeyForm;
 use crate::delivery::{Name, Ordering};
 use crate::http::tls::TlsFiles;
@@ -62,6 +63,10 @@ pub struct Settings {
     pub fetch: FetchSettings,
     /// Where a stand-in for AWS is.
     pub aws_endpoint: Option<String>,
+    /// Where the secrets are that AWS keeps.
+    pub secrets_at: AwsSettings,
+    /// The time between two readings of those; `None` for never.
+    pub secret_refresh: Option<Duration>,
     /// The lifetime of claims; `None` follows the queue.
     pub claim_ttl: Option<Duration>,
     /// The bounds on time, the window among them.
@@ -99,6 +104,32 @@ impl PluginDirectory {
 }
 
 impl Settings {
+    /// Returns where all secrets are.
+    pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        let changing = self.source_secrets().chain(self.access_keys());
+        changing.chain(self.fixed_secrets())
+    }
+
+    /// Returns where the sources' secrets are.
+    pub fn source_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        let sources = self.sources.iter();
+        sources.flat_map(|source| source.secrets.values().flatten())
+    }
+
+    /// Returns where the secrets of consumers are.
+    pub fn access_keys(&self) -> impl Iterator<Item = &SecretRef> {
+        self.consumers.iter().flat_map(|of| of.access_keys.values())
+    }
+
+    /// Returns where the secrets are that keep their value from the start: the admin token, and the passwords of Redis.
+    pub fn fixed_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        let passwords = match &self.backend.store {
+            StoreSettings::Redis(servers) => [&servers.password, &servers.sentinel_password],
+            _ => [&None, &None],
+        };
+        passwords.into_iter().flatten().chain(&self.admin_token)
+    }
+
     /// Puts what a running gateway cannot change back to what it was, and tells the sections that this is in.
     pub fn keep_fixed(&mut self, before: &Self) -> Vec<&'static str> {
         // Access keys change while the listener stays.

@@ -15,7 +15,7 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::{FetchSettings, PluginDirectory, Settings};
 use super::units::Ttl;
-use super::{Config, listen, sizes};
+use super::{Config, listen, queue, sizes};
 use crate::http::tls::{self, TlsFiles};
 use crate::plugin::registry::Pins;
 use crate::{http, plugin};
@@ -23,6 +23,7 @@ use crate::{http, plugin};
 /// Returns the settings that the file asks for. Where problems were added they are not to be used.
 pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problems) -> Settings {
     positive(config, problems);
+    let queue_region = config.queue.sqs.url.as_deref().and_then(queue::region_of);
     let settings = Settings {
         listen: address(&config.server.listen, "server", problems),
         admin_listen: address(&config.admin.listen, "admin", problems),
@@ -40,6 +41,8 @@ pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problem
         consumers: listen::consumers(config, directory, problems),
         fetch: fetch(config, directory, problems),
         aws_endpoint: config.aws.endpoint.clone(),
+        secrets_at: config.aws.unchecked(queue_region),
+        secret_refresh: config.aws.secret_refresh(),
         claim_ttl: fixed(config.store.claim_ttl),
         timing: backends::timing(config, problems),
         max_message: config.queue.max_message.0,

@@ -156,11 +156,13 @@ impl<B: Backend> Admin<B> {
         if !tells {
             return reply(status, &json!({ "ready": ready }));
         }
+        let troubles = [self.readiness.troubles(), self.readiness.refresh_troubles()];
+        let troubles: Vec<_> = troubles.iter().flat_map(|of| &of.all).collect();
         reply(
             status,
             &json!({
                 "ready": ready,
-                "troubles": self.readiness.troubles().all,
+                "troubles": troubles,
                 "pressure": self.gateway.pressure.level().name(),
                 "queue": self.gateway.backend.browse().and_then(Browse::summary),
                 "unavailable_sources": unavailable,

@@ -10,7 +10,7 @@ use crate::aws;
 use crate::backend::Backend;
 use crate::clock::skew::Skew;
 use crate::clock::{SharedClock, Span, SystemClock};
-use crate::config::secret::{Process, SecretRef, password};
+use crate::config::secret::{SecretRef, Surroundings, password};
 use crate::config::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
 use crate::delivery::Message;
 use crate::embedded::{self, Embedded};
@@ -97,6 +97,7 @@ impl Backends {
     /// Opens both. Remote ones are not called yet.
     pub(crate) async fn open(
         settings: &BackendSettings,
+        secrets: &impl Surroundings,
         clock: &SharedClock,
         timing: &Timing,
     ) -> Result<Self, OpenError> {
@@ -122,7 +123,7 @@ impl Backends {
             }
             StoreSettings::Redis(servers) => {
                 let read = |at: &Option<SecretRef>| {
-                    let password = at.as_ref().map(|at| password(at, &Process));
+                    let password = at.as_ref().map(|at| password(at, secrets));
                     password.transpose().map_err(OpenError::Secret)
                 };
                 let redis = RedisSettings {
@@ -160,18 +161,28 @@ impl Backends {
     }
 
     /// Opens the remote ones alone, for a command beside a running gateway: an embedded database is that gateway's.
-    pub(crate) async fn open_remote(settings: &Settings) -> Result<Self, OpenError> {
+    pub(crate) async fn open_remote(
+        settings: &Settings,
+        secrets: &impl Surroundings,
+    ) -> Result<Self, OpenError> {
         let clock: SharedClock = Arc::new(SystemClock);
-        Self::open(&settings.backend.remote_only(), &clock, &settings.timing).await
+        Self::open(
+            &settings.backend.remote_only(),
+            secrets,
+            &clock,
+            &settings.timing,
+        )
+        .await
     }
 
     /// Creates the table and the queues that a stand-in for AWS lacks, and reports each as soon as it exists.
     pub(crate) async fn create(
         settings: &Settings,
+        secrets: &impl Surroundings,
         mut report: impl FnMut(Created),
     ) -> Result<(), String> {
         let clock: SharedClock = Arc::new(SystemClock);
-        let opened = Self::open(&settings.backend, &clock, &settings.timing).await;
+        let opened = Self::open(&settings.backend, secrets, &clock, &settings.timing).await;
         let opened = opened.map_err(|error| error.to_string())?;
         match &opened.store {
             Stores::DynamoDb(store) => {
@@ -355,6 +366,7 @@ impl EventQueue for Queues {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::secret::Process;
     use crate::queue::consume::Policy;
 
     #[tokio::test]
@@ -365,7 +377,7 @@ mod tests {
             policy: Policy::default(),
         };
         let clock: SharedClock = Arc::new(SystemClock);
-        let opened = Backends::open(&settings, &clock, &Timing::default()).await;
+        let opened = Backends::open(&settings, &Process, &clock, &Timing::default()).await;
         assert!(matches!(opened, Err(OpenError::NoQueue)));
     }
 }

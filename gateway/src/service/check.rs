@@ -12,9 +12,9 @@ use super::backends::Backends;
 use super::monitor;
 use super::start::{self, Given, Policy, Stage};
 use crate::clock::{SharedClock, SystemClock};
+use crate::config::fetched::{Fetched, OFFLINE};
 use crate::config::problem::KeyPath;
-use crate::config::secret::Process;
-use crate::config::{self, Loaded, Problem, Problems};
+use crate::config::{self, Loaded, Problem, Problems, Severity};
 use crate::http::client;
 use crate::plugin::SandboxError;
 use crate::plugin::registry::Registry;
@@ -30,9 +30,9 @@ const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
 /// The extent of a [`check`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// The configuration, its plugins and its secrets.
+    /// The configuration, its plugins and the secrets on this machine.
     Offline,
-    /// The store, the queue and a running gateway too.
+    /// The store, the queue, secrets at AWS and a running gateway too.
     Live,
 }
 
@@ -58,6 +58,14 @@ impl Policy for Collect {
                     || !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin")
             });
         }
+        let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
+        for unasked in found.iter().filter(|problem| is_unasked(problem)) {
+            self.problems.add(Problem {
+                severity: Severity::Note,
+                ..unasked.clone()
+            });
+        }
+        found.retain(|problem| !is_unasked(problem));
         self.problems.extend_new(found);
         Ok(())
     }
@@ -85,7 +93,7 @@ impl Policy for Collect {
 ///
 /// # Panics
 ///
-/// With [`Reach::Live`], if it is called from an asynchronous task: it blocks on a runtime of its own.
+/// With [`Reach::Live`] or a configuration in S3, if it is called from an asynchronous task: it blocks on a runtime of its own.
 pub fn check(file: &Path, reach: Reach) -> Problems {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
@@ -98,7 +106,11 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
         problems: Problems::of(file),
         lacks_plugins: false,
     };
-    let parts = match start::assemble(file, &given, &mut collect) {
+    let mut fetched = Fetched::text_of(file);
+    if reach == Reach::Offline {
+        fetched.go_offline();
+    }
+    let parts = match start::assemble(file, &given, &mut fetched, &mut collect) {
         Ok(parts) => parts,
         Err(problems) => return problems,
     };
@@ -111,9 +123,9 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
         if knows_backends && loaded.settings.backend.is_remote() {
-            problems.extend(backends(loaded));
+            problems.extend(backends(loaded, &fetched));
         }
-        problems.extend(unstable_ids(loaded));
+        problems.extend(unstable_ids(loaded, &fetched));
     }
     problems
 }
@@ -131,7 +143,7 @@ fn rules(loaded: &Loaded, tenants: &Tenants) -> Problems {
 }
 
 /// Returns what a running gateway noticed of its providers' ids. That none runs is no problem.
-fn unstable_ids(loaded: &Loaded) -> Problems {
+fn unstable_ids(loaded: &Loaded, fetched: &Fetched) -> Problems {
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -139,7 +151,7 @@ fn unstable_ids(loaded: &Loaded) -> Problems {
     let Ok(runtime) = runtime else {
         return problems;
     };
-    let (token, _) = loaded.admin_token(&Process);
+    let (token, _) = loaded.admin_token(fetched);
     let metrics = runtime.block_on(async {
         let asked = client::get_as(token.as_ref(), loaded.settings.admin_listen, "/metrics");
         timeout(GATEWAY_AT_MOST, asked).await.ok()?.ok()
@@ -169,7 +181,7 @@ fn unstable_ids(loaded: &Loaded) -> Problems {
 }
 
 /// Returns what the live backends have against the configuration.
-fn backends(loaded: &Loaded) -> Problems {
+fn backends(loaded: &Loaded, fetched: &Fetched) -> Problems {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -183,7 +195,7 @@ fn backends(loaded: &Loaded) -> Problems {
         }
     };
     let look = runtime.block_on(async {
-        let opened = Backends::open_remote(settings).await;
+        let opened = Backends::open_remote(settings, fetched).await;
         let opened = opened.map_err(|error| error.to_string())?;
         let look = timeout(AT_MOST, opened.look()).await;
         look.map_err(|_| "the backends did not answer in time".to_owned())

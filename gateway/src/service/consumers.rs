@@ -14,7 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::SharedClock;
-use crate::config::secret::Process;
+use crate::config::fetched::Fetched;
 use crate::config::{Loaded, Problems};
 use crate::embedded::Embedded;
 use crate::http::sqs::{AccessKeys, Sqs};
@@ -45,8 +45,8 @@ pub(super) struct Serving {
 
 impl Consumers {
     /// Reads keys and certificate.
-    pub(super) fn read(loaded: &Loaded) -> (Self, Problems) {
-        let (keys, tls, problems) = loaded.consumers(&Process);
+    pub(super) fn read(loaded: &Loaded, fetched: &Fetched) -> (Self, Problems) {
+        let (keys, tls, problems) = loaded.consumers(fetched);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
         let keys = Arc::new(ArcSwap::from_pointee(keys));

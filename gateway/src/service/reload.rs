@@ -5,34 +5,37 @@
 //! metrics and at `/readyz`. Listeners, backends and limits are what they were at the start.
 
 mod files;
+mod remote;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::signal::unix::Signal;
-use tokio::sync::Mutex;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::{Instant, sleep};
 
 use super::Live;
 use super::backends::Backends;
-use super::start::{self, Given, Policy, Stage};
-use crate::config::secret::Process;
-use crate::config::{self, Problems, Settings, Severity};
+use super::change::Change;
+use super::start::{self, Given};
+use crate::config::fetched::Fetched;
+use crate::config::{self, Settings};
 use crate::http::sqs::AccessKeys;
 use crate::pipeline::Gateway;
-use crate::plugin::registry::{Refused, Registry};
-use crate::plugin::{Sandbox, SandboxError};
+use crate::plugin::Sandbox;
 use crate::readiness::Readiness;
 use crate::telemetry::target;
-use crate::tenants::{Source, Tenants};
+use crate::tenants::Tenants;
 use files::Files;
+use remote::Remote;
 
 /// For how long files must not have changed before they are taken: long for who is still writing them.
 const SETTLED: Duration = Duration::from_millis(500);
 
-/// The pause of a watch that is switched off.
-const NEVER: Duration = Duration::from_hours(24);
+/// The pause between attempts at the secrets while the gateway is not ready for lack of them.
+const STARTING: Duration = Duration::from_secs(2);
 
 /// The watcher that swaps a running gateway's configuration.
 pub(super) struct Reload {
@@ -46,17 +49,18 @@ pub(super) struct Reload {
 }
 
 /// The last attempt, taken or refused.
-#[derive(Clone)]
 struct Tried {
     /// The files' contents at that attempt.
     files: Files,
     /// The settings that name those files.
-    settings: Arc<Settings>,
+    settings: Settings,
+    /// What is had from AWS.
+    remote: Remote,
 }
 
 impl Tried {
     fn look(&self, file: &Path) -> Files {
-        Files::look(file, &self.settings, &self.files)
+        Files::look(file, &self.settings, &self.files).with_object(file, self.remote.fetched.text())
     }
 }
 
@@ -64,37 +68,41 @@ impl Reload {
     /// Makes one of a gateway that was started on `live`.
     pub(super) fn new(
         file: &Path,
+        fetched: Fetched,
         sandbox: Arc<Sandbox>,
         live: Arc<ArcSwap<Live>>,
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
         access_keys: Arc<ArcSwap<AccessKeys>>,
     ) -> Arc<Self> {
-        let settings = Arc::new(live.load().loaded.settings.clone());
-        let files = Files::look(file, &settings, &Files::default());
-        let tried = Mutex::new(Tried { files, settings });
-        Arc::new(Self {
+        let mut tried = Tried {
+            files: Files::default(),
+            settings: live.load().loaded.settings.clone(),
+            remote: Remote::new(fetched, file),
+        };
+        // After a start on the last good copy the object is tried again, whatever it holds by then.
+        if readiness.refused().is_none() {
+            tried.files = tried.look(file);
+        }
+        let reload = Self {
             file: file.to_owned(),
             sandbox,
             live,
             gateway,
             readiness,
             access_keys,
-            tried,
-        })
+            tried: Mutex::new(tried),
+        };
+        reload.tried().remote.tell(&reload);
+        Arc::new(reload)
     }
 
-    /// Looks at the files for ever, and at once where `hangup` comes.
+    /// Looks at the files and at the secrets that AWS keeps for ever, and at once where `hangup` comes.
     pub(super) async fn watch(self: Arc<Self>, mut hangup: Signal) {
         let mut changed: Option<Files> = None;
+        let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
         loop {
-            let watch = self.live.load().loaded.settings.watch;
-            let every = watch.unwrap_or(NEVER);
-            let pause = if changed.is_some() {
-                every.min(SETTLED)
-            } else {
-                every
-            };
+            let (watch, refresh) = self.pauses(changed.is_some());
             tokio::select! {
                 _ = hangup.recv() => {
                     tracing::info!(
@@ -102,51 +110,80 @@ impl Reload {
                         "SIGHUP: reading the configuration and the plugins"
                     );
                     changed = None;
+                    let _ = self.blocking(|this, tried| tried.remote.fetched.fetch_text(&this.file)).await;
                     self.attempt().await;
                 }
-                () = tokio::time::sleep(pause) => {
-                    if watch.is_none() {
-                        continue;
-                    }
-                    let now = self.look().await;
-                    let is_tried = now == self.tried.lock().await.files;
+                () = after(watch, looked) => {
+                    let now = self.blocking(Self::untried).await.unwrap_or_default();
                     // Twice the same: nobody is still writing.
-                    let is_settled = changed.as_ref() == Some(&now);
-                    changed = Some(now).filter(|_| !is_tried && !is_settled);
-                    if !is_tried && is_settled {
+                    let is_settled = now.is_some() && now == changed;
+                    changed = now.filter(|_| !is_settled);
+                    if is_settled {
                         self.attempt().await;
                     }
+                    looked = Instant::now();
+                }
+                () = after(refresh, refreshed) => {
+                    let _ = self.blocking(Self::refresh).await;
+                    refreshed = Instant::now();
                 }
             }
         }
     }
 
-    async fn look(self: &Arc<Self>) -> Files {
-        let (tried, file) = (self.tried.lock().await.clone(), self.file.clone());
-        let look = move || tried.look(&file);
-        tokio::task::spawn_blocking(look).await.unwrap_or_default()
+    /// Returns the pause between looks at the files, and that between readings of the secrets.
+    fn pauses(&self, is_changing: bool) -> (Option<Duration>, Option<Duration>) {
+        let settings = &self.live.load().loaded.settings;
+        let most = if is_changing { SETTLED } else { Duration::MAX };
+        let sooner = self
+            .readiness
+            .refresh_troubles()
+            .is_grave
+            .then_some(STARTING);
+        (
+            settings.watch.map(|every| every.min(most)),
+            sooner.or(settings.secret_refresh),
+        )
+    }
+
+    fn tried(&self) -> MutexGuard<'_, Tried> {
+        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes a step that may wait for a disk or for AWS, and tells the troubles that there are after it.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        step: fn(&Self, &mut Tried) -> T,
+    ) -> Result<T, JoinError> {
+        let this = Arc::clone(self);
+        let work = move || {
+            let mut tried = this.tried();
+            let result = step(&this, &mut tried);
+            tried.remote.tell(&this);
+            result
+        };
+        spawn_blocking(work).await
+    }
+
+    /// Returns the files, unless they are as at the last attempt.
+    fn untried(&self, tried: &mut Tried) -> Option<Files> {
+        tried.remote.fetched.fetch_text(&self.file);
+        Some(tried.look(&self.file)).filter(|now| *now != tried.files)
+    }
+
+    /// Reads the secrets at AWS again: those in force, and those of a refused change, which may wait for one.
+    fn refresh(&self, tried: &mut Tried) {
+        let settings = &self.live.load_full().loaded.settings;
+        let all = settings.secrets().chain(tried.settings.secrets());
+        tried.remote.fetched.fetch_secrets(settings, all);
+        if tried.remote.rotate(self) && self.readiness.refused().is_some() {
+            tried.files = Files::default();
+        }
     }
 
     /// Tries the files as they are, and tells what came of it.
     async fn attempt(self: &Arc<Self>) {
-        // Before they are read: a change meanwhile is found by the next look.
-        let (mut tried, file) = (self.tried.lock().await.clone(), self.file.clone());
-        let look = move || {
-            if let Ok(loaded) = config::load(&file, &Process) {
-                tried.settings = Arc::new(loaded.settings);
-            }
-            tried.files = tried.look(&file);
-            tried
-        };
-        if let Ok(tried) = tokio::task::spawn_blocking(look).await {
-            *self.tried.lock().await = tried;
-        }
-        let this = Arc::clone(self);
-        let take = move || match compilers() {
-            Some(compilers) => compilers.install(|| this.take()),
-            None => this.take(),
-        };
-        let outcome = tokio::task::spawn_blocking(take).await;
+        let outcome = self.blocking(Self::try_files).await;
         let outcome = outcome.unwrap_or_else(|error| Err(format!("trying them failed: {error}")));
         let is_taken = outcome.is_ok();
         match &outcome {
@@ -164,8 +201,31 @@ impl Reload {
         self.gateway.telemetry.reloaded(is_taken);
     }
 
+    fn try_files(&self, tried: &mut Tried) -> Result<usize, String> {
+        // Before they are read: a change meanwhile is found by the next look.
+        if let Ok(loaded) = config::load(&self.file, &tried.remote.fetched) {
+            tried.settings = loaded.settings;
+        }
+        tried.files = tried.look(&self.file);
+        let remote = &mut tried.remote;
+        let outcome = match compilers() {
+            Some(compilers) => compilers.install(|| self.take(&mut remote.fetched)),
+            None => self.take(&mut remote.fetched),
+        };
+        if outcome.is_ok() {
+            remote.taken(&self.file);
+        } else {
+            remote.rotate(self);
+        }
+        let settings = &self.live.load_full().loaded.settings;
+        remote
+            .fetched
+            .keep(settings.secrets().chain(tried.settings.secrets()));
+        outcome
+    }
+
     /// Reads, checks and compiles everything, then swaps it. The error says why nothing was swapped.
-    fn take(&self) -> Result<usize, String> {
+    fn take(&self, fetched: &mut Fetched) -> Result<usize, String> {
         let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load_full());
         let telemetry = &self.gateway.telemetry;
         let given = Given {
@@ -176,9 +236,10 @@ impl Reload {
         let mut change = Change {
             before: &old.registry,
             sources_before: &tenants,
+            object: fetched.text().map(<[u8]>::to_vec),
             warnings: old.loaded.problems.none(),
         };
-        let parts = start::assemble(&self.file, &given, &mut change)?;
+        let parts = start::assemble(&self.file, &given, fetched, &mut change)?;
         if let Some(retention) = self.gateway.queue_limits.load().retention {
             let (short, _) = parts.loaded.outlives(retention);
             if short.has_errors() {
@@ -200,11 +261,13 @@ impl Reload {
             let sections = parts.fixed.join(", ");
             tracing::warn!(target: target::RELOAD, "changes in {sections} take effect at the next start");
         }
-        let tenants = parts.tenants;
-        let count = tenants.sources().count();
-        telemetry.sources(tenants.unavailable(), tenants.forgeable());
-        tenants.follow(&self.gateway.tenants.load());
-        self.gateway.tenants.store(Arc::new(tenants));
+        for (tenant, name) in tenants.sources().map(|source| source.names()) {
+            if parts.tenants.find(tenant, name).is_none() {
+                tracing::warn!(target: target::RELOAD, "/{tenant}/{name} is no source any more, and answers 404");
+            }
+        }
+        let count = parts.tenants.sources().count();
+        self.serve(parts.tenants);
         parts.consumers.hand_keys_to(&self.access_keys);
         self.live.store(Arc::new(Live {
             loaded: parts.loaded,
@@ -213,74 +276,24 @@ impl Reload {
         }));
         Ok(count)
     }
-}
 
-/// A change is refused for any new mistake: what was broken before holds nothing up.
-struct Change<'a> {
-    before: &'a Registry,
-    sources_before: &'a Tenants,
-    /// The warnings to log once the change is taken.
-    warnings: Problems,
-}
-
-impl Policy for Change<'_> {
-    type Refusal = String;
-
-    fn judge(&mut self, stage: Stage, found: Problems) -> Result<(), String> {
-        match stage {
-            Stage::Configuration
-            | Stage::Tls
-            | Stage::AdminToken
-            | Stage::Consumers
-            | Stage::Keys
-                if found.has_errors() =>
-            {
-                Err(found.to_string())
-            }
-            // The start has logged the file's warnings, and `check` prints them.
-            Stage::Configuration
-            | Stage::Tls
-            | Stage::AdminToken
-            | Stage::Consumers
-            | Stage::Keys => Ok(()),
-            Stage::Plugins => {
-                if let Some(problem) = found.iter().find(|p| p.severity == Severity::Error) {
-                    return Err(problem.to_string());
-                }
-                self.warnings.extend(found);
-                Ok(())
-            }
-            // `judge_sources` finds out which mistakes are new.
-            Stage::Sources => {
-                self.warnings.extend(found);
-                Ok(())
-            }
-        }
-    }
-
-    fn unreadable(&mut self, found: Problems) -> String {
-        found.to_string()
-    }
-
-    fn no_sandbox(&mut self, error: &SandboxError) -> String {
-        error.to_string()
-    }
-
-    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), String> {
-        none_of(&new_refusals(plugins, self.before))
-    }
-
-    fn judge_sources(&mut self, tenants: &Tenants) -> Result<(), String> {
-        none_of(&newly_broken(tenants, self.sources_before))
+    /// Puts these sources in force.
+    fn serve(&self, tenants: Tenants) {
+        let gateway = &self.gateway;
+        gateway
+            .telemetry
+            .sources(tenants.unavailable(), tenants.forgeable());
+        tenants.follow(&gateway.tenants.load());
+        gateway.tenants.store(Arc::new(tenants));
     }
 }
 
-/// Refuses with all reasons, if there are any.
-fn none_of(reasons: &[String]) -> Result<(), String> {
-    if reasons.is_empty() {
-        return Ok(());
+/// Resolves once the pause since `last` is over; never where there is none.
+async fn after(pause: Option<Duration>, last: Instant) {
+    match pause {
+        Some(pause) => sleep(pause.saturating_sub(last.elapsed())).await,
+        None => std::future::pending().await,
     }
-    Err(reasons.join("\n"))
 }
 
 /// Returns the threads that plugins are compiled on while deliveries are answered: all cores but one, and each gives way to
@@ -304,37 +317,6 @@ const GIVES_WAY: i32 = 10;
 
 fn of_cores(cores: usize) -> usize {
     cores.saturating_sub(1).max(1)
-}
-
-/// Files that are refused now and were not before, as they are.
-fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
-    let was = |file: &&Refused| {
-        let same = |old: &Refused| old.path == file.path && old.digest == file.digest;
-        // An entry that is no file only gets a warning: it cannot be half of a change that is being made.
-        !file.is_no_file() && !before.refused.iter().any(same)
-    };
-    now.refused
-        .iter()
-        .filter(was)
-        .map(ToString::to_string)
-        .collect()
-}
-
-/// Sources that would not work, and do now or are new.
-fn newly_broken(now: &Tenants, before: &Tenants) -> Vec<String> {
-    let was_broken = |source: &Source| {
-        let old = before.find(source.tenant.as_str(), source.name.as_str());
-        old.is_some_and(|old| old.state.is_err())
-    };
-    let broken = now.sources().filter(|source| !was_broken(source));
-    let mut reasons: Vec<_> = broken
-        .filter_map(|source| {
-            let reason = &source.state.as_ref().err()?.reason;
-            Some(format!("/{}/{}: {reason}", source.tenant, source.name))
-        })
-        .collect();
-    reasons.sort();
-    reasons
 }
 
 #[cfg(test)]

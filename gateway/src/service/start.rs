@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 use super::Live;
 use super::consumers::Consumers;
 use crate::clock::SharedClock;
-use crate::config::secret::Process;
+use crate::config::fetched::Fetched;
 use crate::config::{self, Loaded, Problems};
 use crate::crypto::Key;
 use crate::keys::Keys;
@@ -97,20 +97,22 @@ pub(super) struct Parts {
     pub fixed: Vec<&'static str>,
 }
 
-/// Takes the stages.
+/// Takes the stages. A configuration in S3 has been fetched; its secrets are fetched here.
 pub(super) fn assemble<P: Policy>(
     file: &Path,
     given: &Given<'_>,
+    fetched: &mut Fetched,
     policy: &mut P,
 ) -> Result<Parts, P::Refusal> {
-    let mut loaded = config::read(file, &Process).map_err(|found| policy.unreadable(found))?;
+    let mut loaded = config::read(file, fetched).map_err(|found| policy.unreadable(found))?;
     policy.judge(Stage::Configuration, loaded.problems.clone())?;
+    fetched.fetch_secrets(&loaded.settings, loaded.settings.secrets());
     // As the file has it, also where that is for the next start alone.
     let (tls, found) = loaded.tls();
     policy.judge(Stage::Tls, found)?;
-    let (admin_token, found) = loaded.admin_token(&Process);
+    let (admin_token, found) = loaded.admin_token(fetched);
     policy.judge(Stage::AdminToken, found)?;
-    let (consumers, found) = Consumers::read(&loaded);
+    let (consumers, found) = Consumers::read(&loaded, fetched);
     policy.judge(Stage::Consumers, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live)) = given.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
@@ -132,7 +134,7 @@ pub(super) fn assemble<P: Policy>(
         None => loaded.keys(given.clock, given.telemetry),
     };
     policy.judge(Stage::Keys, found)?;
-    let (tenants, found) = loaded.tenants(&registry, &Process, given.telemetry, keys.as_ref());
+    let (tenants, found) = loaded.tenants(&registry, fetched, given.telemetry, keys.as_ref());
     policy.judge(Stage::Sources, found)?;
     policy.judge_sources(&tenants)?;
     Ok(Parts {

@@ -1,4 +1,4 @@
-//! The stand-in for DynamoDB and SQS: one process on a free port. Accounts do not see each other, and an
+//! The stand-in for AWS: one process on a free port. Accounts do not see each other, and an
 //! access key of twelve digits is an account, so that tests share it without meeting.
 
 use crate::process::{Process, StartError, free_port};
@@ -28,7 +28,7 @@ impl Aws {
             format!("GATEWAY_PORT={port}"),
             "BIND_HOST=127.0.0.1".into(),
             "MINISTACK_HOST=127.0.0.1".into(),
-            "SERVICES=dynamodb,sqs,s3".into(),
+            "SERVICES=dynamodb,sqs,s3,secretsmanager,ssm".into(),
             program.display().to_string(),
         ];
         let process = Process::start("env", &arguments, BY_HAND)?;

@@ -11,6 +11,7 @@ mod crash;
 mod develop;
 mod drain;
 mod forged;
+mod from_aws;
 mod guide;
 mod hostile;
 mod jose;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tokio::runtime::Runtime;
 
 use crate::cli::source::{SourceError, Sources};
-use crate::config::secret::Process;
 use crate::config::{self, Loaded};
 use crate::delivery::Delivery;
 use crate::http::route;
@@ -29,7 +28,7 @@ pub(super) fn configure(
     if own.peek().is_none() {
         return Ok(());
     }
-    let loaded = config::load(config, &Process).map_err(SourceError::Config)?;
+    let loaded = config::open(config).map_err(SourceError::Config)?;
     let sources = Sources::of(&loaded)?;
     for recorded in own {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
@@ -38,21 +37,26 @@ pub(super) fn configure(
             setup: Arc::clone(source.setup),
             max_age: source.policy.max_age,
             max_future: source.policy.max_future,
-            secrets: secrets(&loaded, name, of),
+            secrets: secrets(&loaded, &sources, name, of),
         }));
     }
     Ok(())
 }
 
 /// Returns the values of a source's first secret.
-fn secrets(loaded: &Loaded, name: &str, of: &Manifest) -> Vec<config::secret::SecretValue> {
+fn secrets(
+    loaded: &Loaded,
+    sources: &Sources<'_>,
+    name: &str,
+    of: &Manifest,
+) -> Vec<config::secret::SecretValue> {
     let mut all = loaded.settings.sources.iter();
     let source = all.find(|it| format!("{}/{}", it.tenant, it.name) == name);
     let places = source.zip(of.secrets.first());
     let places = places.and_then(|(source, first)| source.secrets.get(&first.name));
     let places = places.into_iter().flatten();
     places
-        .filter_map(|place| place.read(&Process).ok())
+        .filter_map(|place| place.read(&sources.secrets).ok())
         .collect()
 }
 

@@ -54,7 +54,7 @@ pub(super) fn read(
                 }
             };
             let added = add(&mut keys, spec, form, &value, source.allow_weak_key);
-            match (added, oddity(&value, form)) {
+            match (added, lacks_key(at, &value, form).or(oddity(&value, form))) {
                 (Err(error), odd) => problems.push(Problem::error(path, no_key(at, error, odd))),
                 // A document that could be read has nothing in it that does harm.
                 (Ok(()), Some(odd)) if !is_document(form) => {
@@ -115,6 +115,16 @@ fn oddity(value: &SecretValue, form: KeyForm) -> Option<Oddity> {
             what: "it begins with the version `v1,`, which is taken as a part of it",
             hint: "the form \"whsec\" in `key_forms` takes it as the provider shows it",
         }))
+}
+
+/// Notices a secret of keys and values, as AWS's console makes by default, that is taken whole.
+fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<Oddity> {
+    let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
+    let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);
+    (is_whole && is_object).then_some(Oddity {
+        what: "it is a JSON object, all of which is taken as the secret",
+        hint: "name one of its keys, as NAME#key",
+    })
 }
 
 fn no_key(at: &SecretRef, error: KeyError, odd: Option<Oddity>) -> String {

@@ -27,7 +27,9 @@ async fn rig(text: &str) -> Rig {
     let clock: SharedClock = ManualClock::at(0);
     let timing = Timing::default();
     let backend = &loaded.settings.backend;
-    let mut backends = Backends::open(backend, &clock, &timing).await.unwrap();
+    let mut backends = Backends::open(backend, &Process, &clock, &timing)
+        .await
+        .unwrap();
     let skew = Arc::new(Skew::of("sqs"));
     backends.skews.push(Arc::clone(&skew));
     let gateway = Gateway::new(backends, clock, Arc::new(Telemetry::default()), timing);

@@ -63,20 +63,11 @@ impl PartialEq for Files {
 impl Files {
     /// Looks at the configuration, the plugins and the files of secrets, and reads what is new since `before`.
     pub(super) fn look(config: &Path, settings: &Settings, before: &Self) -> Self {
-        let secrets = settings
-            .sources
-            .iter()
-            .flat_map(|s| s.secrets.values().flatten());
-        let access_keys = settings
-            .consumers
-            .iter()
-            .flat_map(|of| of.access_keys.values());
-        let secrets = secrets
-            .chain(access_keys)
-            .filter_map(|secret| match secret {
-                SecretRef::File(path) => Some(path.clone()),
-                SecretRef::Env(_) => None,
-            });
+        let secrets = settings.source_secrets().chain(settings.access_keys());
+        let secrets = secrets.filter_map(|secret| match secret {
+            SecretRef::File(path) => Some(path.clone()),
+            SecretRef::Env(_) | SecretRef::Aws(_) => None,
+        });
         let own =
             Some(config.to_owned()).filter(|path| !path.to_string_lossy().starts_with("env:"));
         let plugins = plugin_files(&settings.plugin_directory.path);
@@ -94,6 +85,14 @@ impl Files {
             (path, Content { stamp, digest })
         };
         Self(all.into_iter().map(content).collect())
+    }
+
+    /// Returns the same with the text of a configuration that is in S3.
+    pub(super) fn with_object(mut self, config: &Path, text: Option<&[u8]>) -> Self {
+        if let Some((content, text)) = self.0.get_mut(config).zip(text) {
+            content.digest = Some(crypto::sha256(text));
+        }
+        self
     }
 }
 

@@ -1,0 +1,114 @@
+//! A secret that AWS keeps: its reference, and the part of its text that is the value. Fetching is the gateway's.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde_json::value::RawValue;
+
+use super::{SecretValue, without_newline};
+
+/// The service that keeps a secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Keeper {
+    /// Secrets Manager.
+    SecretsManager,
+    /// The Parameter Store of Systems Manager.
+    Ssm,
+}
+
+/// `secretsmanager:NAME` or `ssm:NAME`, with an optional `#key`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AwsSecret {
+    /// The service.
+    pub keeper: Keeper,
+    /// Its name there, or its ARN.
+    pub name: String,
+    /// The key of the value, where the secret is a JSON object.
+    pub key: Option<String>,
+}
+
+impl AwsSecret {
+    /// Reads what follows the colon. No name at AWS holds a `#` or a blank.
+    pub(super) fn parse(keeper: Keeper, text: &str) -> Option<Self> {
+        let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
+        let (name, key) = (parts.next()?, parts.next());
+        (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
+    }
+
+    /// Returns the value in the secret's text. The error repeats nothing of that text.
+    pub fn value_in(&self, text: &str) -> Result<SecretValue, &'static str> {
+        let Some(key) = &self.key else {
+            // `--secret-string file://…` keeps the file's last newline.
+            return Ok(SecretValue::new(without_newline(text.into())));
+        };
+        let object = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+        let object: BTreeMap<String, &RawValue> = object.or(Err(
+            "it is no JSON object\nhint: leave the `#` and the key out to take its whole text",
+        ))?;
+        let value = object.get(key).ok_or(
+            "its JSON has no such key\nhint: write the key as the secret has it; letter case counts",
+        )?;
+        let value: String = serde_json::from_str(value.get())
+            .or(Err("that key's value is not text\nhint: put it in quotes"))?;
+        Ok(SecretValue::new(value.into_bytes()))
+    }
+}
+
+impl fmt::Display for AwsSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.keeper {
+            Keeper::SecretsManager => write!(f, "secretsmanager:{}", self.name)?,
+            Keeper::Ssm => write!(f, "ssm:{}", self.name)?,
+        }
+        self.key.iter().try_for_each(|key| write!(f, "#{key}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::secret::{Process, SecretRef};
+
+    fn value(reference: &str, text: &str) -> Result<String, &'static str> {
+        let secret = AwsSecret::parse(Keeper::SecretsManager, reference).unwrap();
+        let value = secret.value_in(text)?;
+        Ok(String::from_utf8(value.expose().to_vec()).unwrap())
+    }
+
+    #[test]
+    fn a_reference_is_shown_as_it_was_meant_and_an_empty_part_makes_none() {
+        let shown = |text| SecretRef::parse(text).map(|at| at.to_string());
+        let arn = "secretsmanager:arn:aws:secretsmanager:eu-west-1:1:secret:a-AbCdEf#b#c";
+        assert_eq!(shown(arn).unwrap(), arn);
+        assert_eq!(shown("ssm: /a/b:3 # c").unwrap(), "ssm:/a/b:3#c");
+        for text in ["ssm:", "ssm: ", "secretsmanager:#a", "secretsmanager:a#"] {
+            assert_eq!(shown(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_value_that_was_stored_from_a_file_is_the_clean_one() {
+        for text in ["a/b", "a/b\n", "a/b\r\n"] {
+            assert_eq!(value("s", text).unwrap(), "a/b");
+        }
+        let object = "\u{feff}{\r\n\"n\": [1], \"k\": \"a\\/b\"\r\n}\r\n";
+        assert_eq!(value("s#k", object).unwrap(), "a/b");
+    }
+
+    #[test]
+    fn a_key_without_text_is_refused_with_the_cause() {
+        for (text, cause) in [
+            ("plain", "no JSON object"),
+            (r#"{"K": "a"}"#, "letter case counts"),
+            (r#"{"k": 12}"#, "put it in quotes"),
+        ] {
+            assert!(value("s#k", text).unwrap_err().contains(cause), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_program_that_fetches_nothing_says_what_to_write_instead() {
+        let said = SecretRef::parse("ssm:/a").unwrap().read(&Process);
+        assert!(said.unwrap_err().contains("`env:NAME` or `file:PATH`"));
+    }
+}

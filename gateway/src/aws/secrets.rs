@@ -1,0 +1,165 @@
+//! The texts of secrets in Secrets Manager and in the Parameter Store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aws_sigv4::http_request::SigningSettings;
+use futures_util::{StreamExt as _, stream};
+use hookgate_config::secret::Keeper;
+use http::Request;
+use http::header::CONTENT_TYPE;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::signed::{Answer, ReadError, Round, Service};
+
+/// The most requests at once.
+const AT_ONCE: usize = 8;
+
+/// The most names that `GetParameters` takes. An account has 40 requests a second by default, so they are filled.
+const BATCH: usize = 10;
+
+const SECRETS_MANAGER: Service = Service {
+    name: "secretsmanager",
+    id: "Secrets Manager",
+    signing: SigningSettings::default,
+};
+
+const SSM: Service = Service {
+    name: "ssm",
+    id: "SSM",
+    signing: SigningSettings::default,
+};
+
+/// A secret's service, and its name or ARN.
+pub type Name<'a> = (Keeper, &'a str);
+
+/// A secret's text, or why there is none.
+pub type Text = Result<Zeroizing<String>, ReadError>;
+
+/// Returns an entry for each of these secrets.
+pub async fn read<'a>(round: &Round<'_>, names: BTreeSet<Name<'a>>) -> BTreeMap<Name<'a>, Text> {
+    // An ARN has a region of its own, and is answered under another name, as is a name with a version.
+    let is_batched = |(keeper, name): &Name| *keeper == Keeper::Ssm && !name.contains(':');
+    let (batched, single): (Vec<_>, Vec<_>) = names.into_iter().partition(is_batched);
+    let requests = stream::iter(batched.chunks(BATCH).chain(single.chunks(1)));
+    let answers = requests.map(|names| async move {
+        let texts = match names {
+            [(Keeper::SecretsManager, name)] => vec![secret(round, name).await],
+            [(Keeper::Ssm, name)] => vec![parameter(round, name).await],
+            batch => parameters(round, batch).await,
+        };
+        stream::iter(names.iter().copied().zip(texts))
+    });
+    answers.buffer_unordered(AT_ONCE).flatten().collect().await
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Secret {
+    secret_string: Option<String>,
+}
+
+async fn secret(round: &Round<'_>, name: &str) -> Text {
+    let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
+    let secret: Secret = call(round, &SECRETS_MANAGER, name, target, &body).await?;
+    secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
+        let what = "it is binary\nhint: store it as text, by `--secret-string`; `key_forms` can decode hex or base64";
+        ReadError::Unfit(what.into())
+    })
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Parameters {
+    parameters: Vec<Parameter>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct OneParameter {
+    parameter: Parameter,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Parameter {
+    name: String,
+    value: String,
+}
+
+async fn parameter(round: &Round<'_>, name: &str) -> Text {
+    let body = json!({ "Name": name, "WithDecryption": true });
+    let found: OneParameter = call(round, &SSM, name, "AmazonSSM.GetParameter", &body).await?;
+    Ok(found.parameter.value.into())
+}
+
+async fn parameters(round: &Round<'_>, batch: &[Name<'_>]) -> Vec<Text> {
+    let names: Vec<_> = batch.iter().map(|(_, name)| *name).collect();
+    let body = json!({ "Names": names, "WithDecryption": true });
+    let found = match call(round, &SSM, names[0], "AmazonSSM.GetParameters", &body).await {
+        Ok(Parameters { parameters }) => parameters,
+        Err(error) if error.passes() => return vec![Err(error); names.len()],
+        // One name that is forbidden or malformed has all refused: each is asked for alone then.
+        Err(_) => Vec::new(),
+    };
+    let found = found.into_iter().map(|one| (one.name, one.value.into()));
+    let mut found: BTreeMap<_, _> = found.collect();
+    let mut texts = Vec::new();
+    for name in names {
+        texts.push(match found.remove(name) {
+            Some(text) => Ok(text),
+            None => parameter(round, name).await,
+        });
+    }
+    texts
+}
+
+/// Calls an operation in the region of `name`.
+async fn call<T: DeserializeOwned>(
+    round: &Round<'_>,
+    service: &Service,
+    name: &str,
+    target: &str,
+    body: &Value,
+) -> Result<T, ReadError> {
+    let arn = name.strip_prefix("arn:");
+    let region = round.region(arn.and_then(|arn| arn.split(':').nth(2)))?;
+    let own = || format!("https://{}", round.host(service, region));
+    let request = Request::post(round.endpoint(service).unwrap_or_else(own) + "/")
+        .header(CONTENT_TYPE, "application/x-amz-json-1.1")
+        .header("x-amz-target", target)
+        .body(body.to_string());
+    let judge = |answer| output(&answer);
+    round.ask(service, region, request, judge).await
+}
+
+fn output<T: DeserializeOwned>(answer: &Answer) -> Result<T, ReadError> {
+    let status = answer.status();
+    if status.is_success() {
+        // The parser's error could quote the secret.
+        let foreign = |_| ReadError::of(status, None, Some("the answer is not this service's"));
+        return serde_json::from_slice(answer.body()).map_err(foreign);
+    }
+    let said: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+    let code = said["__type"].as_str();
+    let message = said["message"].as_str().or(said["Message"].as_str());
+    let unfit = |what: &str| ReadError::Unfit(what.into());
+    Err(match code.and_then(|code| code.rsplit('#').next()) {
+        Some("ResourceNotFoundException" | "ParameterNotFound" | "ParameterVersionNotFound") => {
+            unfit(
+                "there is no such secret, or it has no value yet\nhint: check its name, region and account; letter case counts",
+            )
+        }
+        Some("InvalidRequestException") if message.is_some_and(|text| text.contains("delet")) => {
+            unfit(
+                "it is marked for deletion\nhint: `aws secretsmanager restore-secret` brings it back",
+            )
+        }
+        Some("ValidationException" | "InvalidParameterException") => {
+            unfit("AWS takes no such name\nhint: write the name as AWS shows it, or the whole ARN")
+        }
+        code => ReadError::of(status, code, message),
+    })
+}

@@ -1,0 +1,125 @@
+//! Whether a changed configuration may take the place of the one before it.
+
+use super::start::{Policy, Stage};
+use crate::config::{Problems, Severity, object};
+use crate::plugin::SandboxError;
+use crate::plugin::registry::{Refused, Registry};
+use crate::tenants::{Source, Tenants};
+
+/// A change is refused for any new mistake: what was broken before holds nothing up.
+pub(super) struct Change<'a> {
+    pub before: &'a Registry,
+    pub sources_before: &'a Tenants,
+    /// The text, where it is an object in S3.
+    pub object: Option<Vec<u8>>,
+    /// The warnings to log once the change is taken.
+    pub warnings: Problems,
+}
+
+impl Policy for Change<'_> {
+    type Refusal = String;
+
+    fn judge(&mut self, stage: Stage, found: Problems) -> Result<(), String> {
+        match stage {
+            Stage::Configuration
+            | Stage::Tls
+            | Stage::AdminToken
+            | Stage::Consumers
+            | Stage::Keys
+                if found.has_errors() =>
+            {
+                Err(found.to_string())
+            }
+            // The start has logged the file's warnings, and `check` prints them.
+            Stage::Configuration
+            | Stage::Tls
+            | Stage::AdminToken
+            | Stage::Consumers
+            | Stage::Keys => Ok(()),
+            Stage::Plugins => {
+                if let Some(problem) = found.iter().find(|p| p.severity == Severity::Error) {
+                    return Err(problem.to_string());
+                }
+                self.warnings.extend(found);
+                Ok(())
+            }
+            // `judge_sources` finds out which mistakes are new.
+            Stage::Sources => {
+                self.warnings.extend(found);
+                Ok(())
+            }
+        }
+    }
+
+    fn unreadable(&mut self, found: Problems) -> String {
+        found.to_string()
+    }
+
+    fn no_sandbox(&mut self, error: &SandboxError) -> String {
+        error.to_string()
+    }
+
+    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), String> {
+        none_of(&new_refusals(plugins, self.before))
+    }
+
+    fn judge_sources(&mut self, tenants: &Tenants) -> Result<(), String> {
+        judge_sources(tenants, self.sources_before, self.object.as_deref())
+    }
+}
+
+/// Refuses sources that are newly broken, and an object in S3 that seems to end before its sources.
+pub(super) fn judge_sources(
+    now: &Tenants,
+    before: &Tenants,
+    object: Option<&[u8]>,
+) -> Result<(), String> {
+    let loses_all = now.sources().next().is_none() && before.sources().next().is_some();
+    if loses_all && object.is_some_and(|text| !object::is_marked(text)) {
+        return Err(
+            "the object in S3 has no sources any more, and may be cut short\n\
+            hint: if that is meant, make `# begin` its first line and `# end` its last"
+                .into(),
+        );
+    }
+    none_of(&newly_broken(now, before))
+}
+
+/// Refuses with all reasons, if there are any.
+fn none_of(reasons: &[String]) -> Result<(), String> {
+    if reasons.is_empty() {
+        return Ok(());
+    }
+    Err(reasons.join("\n"))
+}
+
+/// Files that are refused now and were not before, as they are.
+fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
+    let was = |file: &&Refused| {
+        let same = |old: &Refused| old.path == file.path && old.digest == file.digest;
+        // An entry that is no file only gets a warning: it cannot be half of a change that is being made.
+        !file.is_no_file() && !before.refused.iter().any(same)
+    };
+    now.refused
+        .iter()
+        .filter(was)
+        .map(ToString::to_string)
+        .collect()
+}
+
+/// Sources that would not work, and do now or are new.
+fn newly_broken(now: &Tenants, before: &Tenants) -> Vec<String> {
+    let was_broken = |source: &Source| {
+        let old = before.find(source.tenant.as_str(), source.name.as_str());
+        old.is_some_and(|old| old.state.is_err())
+    };
+    let broken = now.sources().filter(|source| !was_broken(source));
+    let mut reasons: Vec<_> = broken
+        .filter_map(|source| {
+            let reason = &source.state.as_ref().err()?.reason;
+            Some(format!("/{}/{}: {reason}", source.tenant, source.name))
+        })
+        .collect();
+    reasons.sort();
+    reasons
+}

@@ -1,0 +1,271 @@
+//! A configuration in S3 and secrets in Secrets Manager and the Parameter Store: changed, broken and out of reach.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "what helps a test fails as loudly as the test"
+)]
+
+mod account;
+
+use hookgate_backends::proxy::{Fault, Plan};
+use hookgate_tests::gateway::Gateway;
+use hookgate_tests::provider::Connection;
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::world::{self, until};
+use account::{Account, OBJECT, readyz};
+
+const OLD: &str = "hush-the-secret-before-it";
+const NEW: &str = "hush-the-secret-after-it";
+
+/// Returns a configuration whose tenants `t0`, `t1`, … have a source with a secret in these places.
+fn config(places: &[&str]) -> String {
+    let source = |(n, place): (usize, &&str)| {
+        world::orders(&format!("t{n}"), "orders", "X").replace("env:X", place)
+    };
+    let sources: String = places.iter().enumerate().map(source).collect();
+    let head = world::head().replace("[admin]\nlisten = \"127.0.0.1:0\"\n", "");
+    format!(
+        "{head}watch = \"100ms\"\n[aws]\nsecret_refresh = \"100ms\"\n[admin]\nlisten = \"127.0.0.1:0\"\n{sources}"
+    )
+}
+
+async fn status(gateway: &Gateway, tenant: usize, secret: &str) -> u16 {
+    let (source, id) = (format!("t{tenant}/orders"), fastrand::u64(..).to_string());
+    let (mut to, order) = (
+        Connection::to(gateway.ingress),
+        world::order(&source, secret, &id, "c", ""),
+    );
+    to.deliver(&order).await.unwrap().status
+}
+
+async fn comes_to_take(gateway: &Gateway, tenant: usize, secret: &str) {
+    let what = format!("t{tenant} takes {secret}");
+    until(&what, async || status(gateway, tenant, secret).await == 202).await;
+}
+
+async fn recovers(gateway: &Gateway) {
+    until("all is well again", async || {
+        let says = readyz(gateway).await;
+        says["ready"] == true && says["troubles"] == json!([]) && says["refused_change"].is_null()
+    })
+    .await;
+    assert_eq!(
+        gateway.metric("hookgate_refresh_troubles").await.unwrap(),
+        0
+    );
+}
+
+#[tokio::test]
+async fn half_an_object_is_taken_neither_while_serving_nor_at_a_restart() {
+    let aws = Account::new().await;
+    let (one, two) = (config(&["env:SECRET"]), config(&["env:SECRET"; 2]));
+    aws.upload(&one).await;
+    let mut gateway = aws.serve().await;
+    assert_eq!(status(&gateway, 1, OLD).await, 404);
+    aws.upload(&two).await;
+    comes_to_take(&gateway, 1, OLD).await;
+    for (half, why) in [
+        (&two[..two.len() - 5], "it is not TOML"),
+        (&two[..two.rfind("secrets.").unwrap()], "/t1/orders: "),
+        (&config(&[]), "no sources any more"),
+        (&format!("# begin\n{one}"), "its last is not `# end`"),
+        ("", "hookgate.toml: error: it is empty"),
+    ] {
+        aws.upload(half).await;
+        assert!(aws.tells(&gateway, "refused_change", why).await);
+        assert_eq!(status(&gateway, 1, OLD).await, 202, "{why}");
+        gateway.kill().await.unwrap();
+        gateway = aws.serve().await;
+        assert!(aws.tells(&gateway, "refused_change", why).await);
+        assert_eq!(status(&gateway, 1, OLD).await, 202, "restarted: {why}");
+    }
+    aws.upload(&format!("# begin\n{}# end\n", config(&[])))
+        .await;
+    recovers(&gateway).await;
+    assert_eq!(status(&gateway, 0, OLD).await, 404);
+}
+
+#[tokio::test]
+async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
+    let aws = Account::new().await;
+    aws.expect("serve", 78, "there is no such object").await;
+    aws.upload(&"#".repeat((16 << 20) + 1)).await;
+    aws.expect("serve", 78, "larger than 16 MiB").await;
+    // The gateway gets a good text under the ETag of a bad one, which it would refuse if it ever read that.
+    let (etag, text) = (aws.upload("no TOML").await, config(&["env:SECRET"]));
+    let whole = format!(
+        "HTTP/1.1 200 OK\r\netag: {etag}\r\ncontent-length: {}\r\n\r\n{text}",
+        text.len()
+    );
+    aws.proxy.set(Plan::script([
+        Fault::CutBefore,
+        Fault::Answer(whole.into()),
+    ]));
+    // It is in another region than the bucket, too.
+    let mut command = aws.command("serve");
+    command.env("AWS_REGION", "eu-west-1");
+    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    let before = aws.proxy.replies();
+    until("it has asked again", async || {
+        aws.proxy.replies() > before + 5
+    })
+    .await;
+    recovers(&gateway).await;
+    aws.delete_object().await;
+    for (fault, why) in [
+        (Fault::None, "there is no such object"),
+        (Fault::Blackhole, "did not answer within 5s"),
+        (Fault::CutBefore, "is out of reach"),
+    ] {
+        aws.proxy.set(Plan::always(fault));
+        assert!(aws.tells(&gateway, "troubles", why).await);
+        assert_eq!(status(&gateway, 0, OLD).await, 202, "{why}");
+    }
+    gateway.kill().await.unwrap();
+    let gateway = aws.serve().await;
+    assert!(aws.tells(&gateway, "troubles", OBJECT).await);
+    assert_eq!(
+        gateway.metric("hookgate_refresh_troubles").await.unwrap(),
+        1
+    );
+    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    aws.upload(&config(&["env:SECRET"; 2])).await;
+    aws.proxy.set(Plan::healthy());
+    comes_to_take(&gateway, 1, OLD).await;
+    recovers(&gateway).await;
+
+    gateway.kill().await.unwrap();
+    let mut command = aws.command("serve");
+    command.env("HOOKGATE_CONFIG_CACHE", "log/no-directory");
+    let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();
+    assert!(
+        aws.tells(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
+            .await
+    );
+}
+
+#[tokio::test]
+async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
+    let aws = Account::new().await;
+    let of = |value: &str| json!({ "Name": "a", "SecretId": "a", "SecretString": json!({ "k": value }).to_string() });
+    aws.secrets_manager("CreateSecret", of(OLD)).await;
+    aws.put_parameter("/b", OLD).await;
+    aws.upload(&config(&["secretsmanager:a#k", "ssm:/b"])).await;
+    let gateway = aws.serve().await;
+    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    aws.secrets_manager("PutSecretValue", of(NEW)).await;
+    comes_to_take(&gateway, 0, NEW).await;
+    assert_eq!(status(&gateway, 0, OLD).await, 401);
+
+    aws.upload(&config(&["secretsmanager:a#k", "ssm:/b", "ssm:/c"]))
+        .await;
+    assert!(
+        aws.tells(
+            &gateway,
+            "refused_change",
+            "ssm:/c: there is no such secret"
+        )
+        .await
+    );
+    let put = "PutSecretValue";
+    for (operation, input, why) in [
+        (put, of("hush"), "/t0/orders cannot take its new secret"),
+        (
+            put,
+            json!({ "SecretId": "a", "SecretBinary": "/wA=" }),
+            "holds: it is binary",
+        ),
+        (
+            put,
+            json!({ "SecretId": "a", "SecretString": OLD }),
+            "holds: it is no JSON object",
+        ),
+        (
+            "DeleteSecret",
+            json!({ "SecretId": "a" }),
+            "holds: it is marked for deletion",
+        ),
+    ] {
+        aws.secrets_manager(operation, input).await;
+        assert!(aws.tells(&gateway, "troubles", why).await);
+        let rotated = format!("{NEW}{}", fastrand::u64(..));
+        aws.put_parameter("/b", &rotated).await;
+        comes_to_take(&gateway, 1, &rotated).await;
+        assert_eq!(status(&gateway, 0, NEW).await, 202, "{why}");
+    }
+    aws.secrets_manager("RestoreSecret", json!({ "SecretId": "a" }))
+        .await;
+    aws.secrets_manager(put, of(OLD)).await;
+    aws.put_parameter("/c", OLD).await;
+    comes_to_take(&gateway, 2, OLD).await;
+    recovers(&gateway).await;
+
+    aws.upload(&config(&["secretsmanager:a"])).await;
+    aws.expect("check", 0, "name one of its keys, as NAME#key")
+        .await;
+}
+
+#[tokio::test]
+async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after() {
+    let aws = Account::new().await;
+    aws.put_parameter("/a", OLD).await;
+    aws.upload(&config(&["ssm:/a", "ssm:/missing"])).await;
+    let denied = Plan::always(Fault::aws(400, "AccessDeniedException")).on("GetParameters");
+    aws.proxy.set(denied.on("GetParameter"));
+    aws.expect("check", 78, "hint: allow it to the gateway's role")
+        .await;
+    aws.expect("check --offline", 0, "ssm:/a: AWS is not asked offline")
+        .await;
+    let gateway = aws.serve().await;
+    assert!(
+        !aws.tells(&gateway, "troubles", "ssm:/a: AccessDenied")
+            .await
+    );
+    assert_eq!(status(&gateway, 0, OLD).await, 503);
+    aws.proxy.set(Plan::healthy());
+    comes_to_take(&gateway, 0, OLD).await;
+    assert!(
+        aws.tells(&gateway, "troubles", "ssm:/missing: there is no such")
+            .await
+    );
+    aws.proxy
+        .set(Plan::always(Fault::aws(400, "ThrottlingException")).on("GetParameters"));
+    assert!(
+        aws.tells(&gateway, "troubles", "ssm:/missing: Throttling")
+            .await
+    );
+    assert_eq!(status(&gateway, 0, OLD).await, 202);
+}
+
+#[tokio::test]
+async fn parameters_are_read_by_tens_and_at_a_hangup_and_health_needs_no_aws() {
+    let aws = Account::new().await;
+    let places: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();
+    for place in &places {
+        aws.put_parameter(&place[4..], OLD).await;
+    }
+    let admin = format!(
+        "[admin]\ntoken = \"ssm:/p/0\"\nlisten = \"127.0.0.1:{}\"",
+        world::port()
+    );
+    let text =
+        config(&places.iter().map(String::as_str).collect::<Vec<_>>()).replace("100ms", "0s");
+    aws.upload(&text.replace("[admin]\nlisten = \"127.0.0.1:0\"", &admin))
+        .await;
+    let gateway = aws.serve().await;
+    assert_eq!(aws.proxy.requests(), 1 + 3);
+    aws.put_parameter("/p/24", NEW).await;
+    gateway.signal(Signal::HUP).unwrap();
+    comes_to_take(&gateway, 24, NEW).await;
+    aws.expect(
+        &format!("send t24/orders --to http://{}", gateway.ingress),
+        0,
+        "202",
+    )
+    .await;
+    aws.expect("events list", 0, "t24").await;
+    aws.proxy.set(Plan::always(Fault::Blackhole));
+    aws.expect("health", 0, "ready").await;
+}

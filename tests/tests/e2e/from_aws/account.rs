@@ -1,0 +1,145 @@
+//! An account at the stand-in for AWS, and gateways that reach it through a proxy that can break.
+
+use std::fs;
+use std::net::SocketAddr;
+
+use hookgate::http::client;
+use hookgate_backends::aws::Aws;
+use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
+use hookgate_tests::gateway::{self, Gateway};
+use http::{HeaderMap, Method};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use crate::world;
+
+pub const OBJECT: &str = "s3://gateways/eu/hookgate.toml";
+
+pub struct Account {
+    pub proxy: FaultProxy,
+    pub directory: TempDir,
+    address: SocketAddr,
+    id: String,
+    _aws: Aws,
+}
+
+impl Account {
+    pub async fn new() -> Self {
+        let aws = Aws::start().unwrap();
+        let address = ([127, 0, 0, 1], aws.port()).into();
+        let proxy = FaultProxy::start(address, Protocol::Http, Plan::healthy());
+        let account = Self {
+            proxy: proxy.await.unwrap(),
+            directory: world::directory(),
+            address,
+            id: Aws::account(),
+            _aws: aws,
+        };
+        fs::create_dir(account.directory.path().join("plugins")).unwrap();
+        account.ask("s3", Method::PUT, "/gateways", None, "").await;
+        account
+    }
+
+    /// Sends a request past the proxy. The stand-in reads account and service from the signature, and checks none.
+    async fn ask(
+        &self,
+        service: &str,
+        method: Method,
+        path: &str,
+        target: Option<&str>,
+        body: &str,
+    ) -> HeaderMap {
+        let scope = format!("{}/20260101/us-east-1/{service}/aws4_request", self.id);
+        let signature =
+            format!("AWS4-HMAC-SHA256 Credential={scope}, SignedHeaders=host, Signature=0");
+        let mut headers = HeaderMap::new();
+        headers.insert("authorization", signature.parse().unwrap());
+        if let Some(target) = target {
+            headers.insert("x-amz-target", target.parse().unwrap());
+            headers.insert(
+                "content-type",
+                "application/x-amz-json-1.1".parse().unwrap(),
+            );
+        }
+        let (to, body) = (self.address.into(), body.to_owned().into());
+        let reply = client::deliver(&to, &method, path, &headers, body)
+            .await
+            .unwrap();
+        assert!(reply.status.is_success(), "{target:?}: {:?}", reply.body);
+        reply.headers
+    }
+
+    /// Puts the object, and returns its ETag.
+    pub async fn upload(&self, text: &str) -> String {
+        let headers = self.ask("s3", Method::PUT, &OBJECT[4..], None, text).await;
+        headers["etag"].to_str().unwrap().to_owned()
+    }
+
+    pub async fn delete_object(&self) {
+        self.ask("s3", Method::DELETE, &OBJECT[4..], None, "").await;
+    }
+
+    pub async fn secrets_manager(&self, operation: &str, input: Value) {
+        let (target, body) = (format!("secretsmanager.{operation}"), input.to_string());
+        self.ask("secretsmanager", Method::POST, "/", Some(&target), &body)
+            .await;
+    }
+
+    pub async fn put_parameter(&self, name: &str, value: &str) {
+        let input =
+            json!({ "Name": name, "Value": value, "Type": "SecureString", "Overwrite": true });
+        let (target, body) = (Some("AmazonSSM.PutParameter"), input.to_string());
+        self.ask("ssm", Method::POST, "/", target, &body).await;
+    }
+
+    /// Returns a command of `hookgate` on the configuration in S3.
+    pub fn command(&self, words: &str) -> Command {
+        let mut command = gateway::command(self.directory.path());
+        command
+            .args(words.split(' '))
+            .args(["--config", OBJECT])
+            .env_clear()
+            .env(
+                "AWS_ENDPOINT_URL",
+                format!("http://{}", self.proxy.address()),
+            )
+            .env("AWS_REGION", "us-east-1")
+            .env("AWS_ACCESS_KEY_ID", &self.id)
+            .env("AWS_SECRET_ACCESS_KEY", "none")
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("SECRET", super::OLD);
+        command
+    }
+
+    pub async fn serve(&self) -> Gateway {
+        let started = Gateway::spawn(self.command("serve"), self.directory.path());
+        started.await.unwrap()
+    }
+
+    /// Runs a command that must end with this code, and say this.
+    pub async fn expect(&self, words: &str, code: i32, text: &str) {
+        let output = self.command(words).output().await.unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(said.contains(text), "{words}: no {text:?} in {said}");
+        assert_eq!(output.status.code(), Some(code), "{said}");
+    }
+
+    /// Waits until the log and this field of `/readyz` say this, and returns whether the gateway is ready then.
+    pub async fn tells(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
+        let log = || fs::read_to_string(self.directory.path().join("log")).unwrap();
+        let is_told = async || readyz(gateway).await[field].to_string().contains(text);
+        world::until(text, async || is_told().await && log().contains(text)).await;
+        let says = readyz(gateway).await;
+        assert!(
+            !format!("{says}{}", log()).contains("hush"),
+            "a secret is told"
+        );
+        says["ready"] == true
+    }
+}
+
+pub async fn readyz(gateway: &Gateway) -> Value {
+    let (_, body) = client::get(gateway.admin, "/readyz").await.unwrap();
+    serde_json::from_slice(&body).unwrap()
+}
