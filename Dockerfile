@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 #
 # Two images. The gateway, whose providers are built in, or the worker; and nothing else: no shell, no package
-# manager, nothing that is writable. They run as nobody in particular with a read-only root; the configuration comes in
+# manager, nothing writable but volumes. They run as nobody in particular with a read-only root; the configuration comes in
 # HOOKGATE_CONFIG or WORKER_CONFIG, and the worker keeps what it parks in a volume at /parking.
 #
 #   docker build --tag hookgate:dev .
@@ -27,7 +27,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && infra/package/tree.sh target/release /tree \
     && infra/image/root.sh /tree hookgate /image \
     && infra/image/root.sh /tree hookgate-worker /worker \
-    && mkdir /parking
+    && mkdir /parking /config-cache
 
 FROM scratch AS worker
 COPY --from=build /worker /
@@ -43,6 +43,9 @@ CMD ["run", "--config", "env:WORKER_CONFIG"]
 
 FROM scratch
 COPY --from=build /image /
+# For the last good copy of a configuration in S3. Fargate gives a volume this owner only where it is declared here.
+COPY --from=build --chown=65532:65532 --chmod=0700 /config-cache /config-cache
+VOLUME ["/config-cache"]
 USER 65532:65532
 EXPOSE 8080 8081
 STOPSIGNAL SIGTERM

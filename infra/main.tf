@@ -8,6 +8,7 @@ locals {
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name))
 
   uses_redis = var.store == "redis"
+  in_s3      = var.configuration_object != null
 
   log_group_names = {
     gateway = "/hookgate/${var.name}/gateway"
@@ -37,6 +38,11 @@ locals {
   # Only those that the configuration names: the gateway gets no secret that it does not use.
   needed  = module.configuration.needed_variables
   missing = [for name in local.needed : name if !contains(concat(keys(local.secret_names), keys(var.secret_arns)), name)]
+
+  # Fargate's role names each by its ARN. Those of new secrets are not known to a plan, but their length is.
+  secret_policy_bytes = length(jsonencode(toset([
+    for name in local.needed : lookup(var.secret_arns, name, "arn:aws:secretsmanager:${local.region}:123456789012:secret:${var.name}/${name}-123456")
+  ])))
 }
 
 module "key" {
@@ -122,11 +128,29 @@ module "configuration" {
   plugins                       = var.plugins
   sqs                           = var.sqs
   pressure                      = var.pressure
+  secret_refresh_seconds        = var.secret_refresh_seconds
+  in_s3                         = local.in_s3
 
   redis = local.uses_redis ? {
     nodes         = [module.cache[0].node]
     password      = local.redis_password
     wait_replicas = var.redis.wait_replicas
+  } : null
+}
+
+module "fetched" {
+  source = "./modules/fetched"
+
+  configuration   = module.configuration.toml
+  references      = module.configuration.references
+  secret_paths    = var.secret_paths
+  region          = local.region
+  kms_key_arn     = local.kms_key_arn
+  secret_key_arns = var.secret_key_arns
+
+  object = local.in_s3 ? {
+    bucket = var.configuration_object.bucket
+    key    = coalesce(var.configuration_object.key, "${var.name}/hookgate.toml")
   } : null
 }
 
@@ -158,9 +182,10 @@ module "service" {
   cpu_target_percent         = var.cpu_target_percent
   requests_target_per_minute = var.requests_target_per_minute
   configuration              = module.configuration.toml
+  configuration_object       = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
   secret_arns                = { for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }
   secret_key_arns            = var.secret_key_arns
-  task_statements            = concat(flatten(module.claims[*].gateway_statements), module.queue.gateway_statements)
+  task_statements            = concat(flatten(module.claims[*].gateway_statements), module.queue.gateway_statements, module.fetched.gateway_statements)
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
   idle_timeout_seconds       = module.configuration.idle_timeout_seconds
@@ -261,6 +286,12 @@ resource "terraform_data" "rules" {
     precondition {
       condition     = length(local.missing) == 0
       error_message = "The configuration names secrets that nobody makes: ${join(", ", local.missing)}.\nhint: add each to `secrets`, which makes a place for its value, or to `secret_arns`, where it exists already."
+    }
+
+    precondition {
+      # The policy's other statements take more than 600.
+      condition     = local.secret_policy_bytes <= 10240 - 600
+      error_message = "${length(local.needed)} secrets in environment variables are too many: their ARNs take ${local.secret_policy_bytes} bytes, and all of a role's policy has at most 10240.\nhint: name them by reference, as \"secretsmanager:NAME\", and give secret_paths."
     }
 
     precondition {

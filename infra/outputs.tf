@@ -3,6 +3,11 @@ output "configuration" {
   value       = module.configuration.toml
 }
 
+output "configuration_url" {
+  description = "Where the configuration is in S3, for `hookgate … --config`; null without `configuration_object`."
+  value       = module.fetched.url
+}
+
 output "claim_ttl_seconds" {
   description = "How long an event is remembered."
   value       = module.configuration.claim_ttl_seconds

@@ -52,7 +52,7 @@ variable "repository_arns" {
 }
 
 variable "tenants" {
-  description = "The sources of each tenant, by tenant and source, as in modules/configuration. Secrets are named by their environment variable."
+  description = "The sources of each tenant, by tenant and source, as in modules/configuration. Secrets are named by their environment variable, or by reference: `secretsmanager:NAME`, `secretsmanager:NAME#key` or `ssm:NAME`."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -90,8 +90,26 @@ variable "secret_arns" {
   default     = {}
 }
 
+variable "secret_paths" {
+  description = "What the references in `tenants` begin with, such as `secretsmanager:hookgate/sources/` or `ssm:/hookgate/sources/`. The gateways may read every secret whose name begins so."
+  type        = list(string)
+  default     = []
+}
+
+variable "secret_refresh_seconds" {
+  description = "How often gateways read the secrets again that are named by reference. Default: every minute."
+  type        = number
+  default     = null
+}
+
+variable "configuration_object" {
+  description = "Puts the configuration into a `bucket` of yours in this region, so that tenants change without new tasks. `key`: default `NAME/hookgate.toml`. Default: it stands in the task definition."
+  type        = object({ bucket = string, key = optional(string) })
+  default     = null
+}
+
 variable "secret_key_arns" {
-  description = "The customer managed keys of the secrets in `secret_arns`, where they have their own."
+  description = "The customer managed keys of the secrets in `secret_arns` and below `secret_paths`, where they have their own."
   type        = list(string)
   default     = []
 }

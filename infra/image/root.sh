@@ -2,8 +2,8 @@
 # root.sh TREE PROGRAM DESTINATION
 #
 # Puts together an image's root filesystem: a program of infra/package/tree.sh with its licences and SBOM, the shared
-# libraries that it names, the certificate authorities, and the user. The Dockerfile's last stages are this, and the place
-# of the worker's volume.
+# libraries that it names, the certificate authorities, and the user. The Dockerfile's last stages are this, and the places
+# of their volumes.
 set -eu
 
 fail() { printf 'root.sh: %s\n' "$*" >&2; exit 1; }

@@ -78,7 +78,7 @@ for root in image worker; do
     grep -q "^COPY --from=build /$root /\$" Dockerfile && grep -q "infra/image/root.sh .* /$root\( .*\)\?$" Dockerfile ||
         wrong "the Dockerfile does not copy what root.sh makes in /$root"
 done
-[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vc ' /parking /parking$')" = 2 ] ||
+[ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/parking|/config-cache) \1$')" = 2 ] ||
     wrong "the Dockerfile's last stages hold more than what root.sh makes"
 ok "the Dockerfile's last stages are what root.sh makes"
 

@@ -136,7 +136,7 @@ GITHUB_WEBHOOK_SECRET=another-secret-of-some-length "$hookgate" send acme/github
     wrong "a forgery is taken" sent
 grep -q '^401' sent || wrong "a forgery is answered 401" sent
 ok "deliveries: 6 accepted, 2 duplicates, 1 forgery refused"
-"$hookgate" rejects list "${config[@]}" >rejects 2>&1 || wrong "rejects fails in the task's environment" rejects
+"$hookgate" rejects list --admin "127.0.0.1:$3" >rejects 2>&1 || wrong "rejects fails in the task's environment" rejects
 grep -q acme/github rejects || wrong "rejects does not show the forgery" rejects
 ok "what the manual runs by execute-command shows the forgery"
 
@@ -171,6 +171,45 @@ until_true "the gateway drains" grep -q draining log
 if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "a gateway that drains is healthy" health; fi
 wait "$gateway" || wrong "the gateway ends badly" log
 ok "SIGTERM: it drains, is unhealthy meanwhile, and ends with 0"
+
+# --- From S3 and by reference: one process takes a new tenant and a rotated secret.
+export AWS_ENDPOINT_URL=$endpoint AWS_REGION=eu-central-1
+output() { (cd "$root" && tf output -raw -state="$work/state" "$1"); }
+since() { echo "$(((${EPOCHREALTIME/[.,]/} - ${1/[.,]/}) / 1000)) ms"; }
+from_s3=(--config "$(output configuration_url)")
+of_task="$(output sections_digest) $policy"
+"${as_task[@]}" "$hookgate" serve "${from_s3[@]}" >served 2>log &
+gateway=$!
+pids+=("$gateway")
+until_true "the gateway is ready on the object" "$hookgate" health --admin "127.0.0.1:$3"
+
+at_stand_in parameter /hookgate/sources/globex "$secret"
+export TF_VAR_more_tenants='["globex"]'
+(cd "$root" && tf apply -auto-approve -state="$work/state" -target=module.fetched) >applied 2>&1 || wrong "apply" applied
+begun=$EPOCHREALTIME
+until_true "the tenant is taken" grep -q 'were taken' log
+took=$(since "$begun")
+"$hookgate" send globex/github "${from_s3[@]}" >sent 2>&1 || wrong "the new tenant is refused" sent
+[ "$(output sections_digest) $(output task_policy)" = "$of_task" ] || wrong "a tenant changes the task or its role" applied
+ok "a tenant is served $took after the apply, without a new task"
+
+at_stand_in put hookgate/GITHUB_WEBHOOK_SECRET "rotated-$secret"
+begun=$EPOCHREALTIME
+until_true "the secret is taken" grep -q '/acme/github takes a new secret' log
+took=$(since "$begun")
+"$hookgate" send acme/github "${from_s3[@]}" >sent 2>&1 || wrong "the new secret is refused" sent
+"$hookgate" send acme/github "${config[@]}" >sent 2>&1 || true
+grep -q '^401' sent || wrong "the old secret is still taken" sent
+ok "a rotated secret is in force after $took, read every 2 s"
+kill -TERM "$gateway"
+wait "$gateway" || wrong "the gateway ends badly" log
+
+at_stand_in parameter /elsewhere "$secret"
+sed 's|GITHUB_WEBHOOK_SECRET"|SHOP_SIGNING_SECRET", "ssm:/elsewhere"|' config-cache/*.toml >outside.toml
+"${as_task[@]}" "$hookgate" check --config outside.toml >check 2>&1 || true
+[ "$(grep -c 'error: tenants.acme.*AccessDenied' check) $(grep -c 'error: ' check)" = "2 2" ] ||
+    wrong "exactly the two secrets outside the paths are denied" check
+ok "the role reads no secret outside its paths"
 
 # --- No drift, also from a state that has the parking table at its former address.
 cd "$root"

@@ -42,7 +42,7 @@ class Plan:
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir()
         source = INFRA / "examples" / example
-        for file in [source / "variables.tf", source / "versions.tf", RELEASE / example / "terraform.tfvars"]:
+        for file in [source / "variables.tf", source / "versions.tf", *([] if old_main else [source / "outputs.tf"]), RELEASE / example / "terraform.tfvars"]:
             shutil.copy(file, work)
         main = ((RELEASE / example if old_main else source) / "main.tf").read_text()
         (work / "main.tf").write_text(main.replace('"../.."', f'"{INFRA}"'))
@@ -154,6 +154,41 @@ Plan("minimal", fails=True, arguments="""
     "no bucket to attach it to.*hint: give access_log_bucket",
 )
 print("a duration without unit, an unknown prefix list and a policy without bucket are refused")
+
+MANY = 'tenants = { for n in range(500) : "tenant-${n}" => { github = { plugin = "github", secrets = { secret = ["%s${n}"] } } } }\n'
+Plan("minimal", fails=True, arguments=MANY % "GITHUB_").says(
+    "500 sources and 502 secrets take at least .* 64 KiB.*hint: give configuration_object",
+    "502 secrets in environment variables are too many.*hint: name them by reference",
+    "secrets that nobody makes",
+)
+plan = Plan("minimal", old_state=True, arguments=MANY % "ssm:/hookgate/sources/tenants/github/" + """
+    configuration_object = { bucket = "acme" }
+    secret_paths         = ["ssm:/hookgate/sources/"]
+""")
+plan.says()
+assert plan.deleted() == [], plan.deleted()
+assert plan.values("aws_s3_object")[0]["content"].count("[tenants.") == 500
+[task] = plan.values("aws_ecs_task_definition")
+[gateway] = [container for container in json.loads(task["container_definitions"]) if container["name"] == "gateway"]
+assert gateway["command"][-1] == "s3://acme/hookgate/hookgate.toml" and "tenant-" not in task["container_definitions"]
+assert gateway["readonlyRootFilesystem"] and gateway["restartPolicy"]["enabled"] and "--admin" in gateway["healthCheck"]["command"]
+[mount] = gateway["mountPoints"]
+assert mount["sourceVolume"] == task["volume"][0]["name"]
+assert f'VOLUME ["{mount["containerPath"]}"]' in (INFRA.parent / "Dockerfile").read_text()
+assert ":parameter/hookgate/sources/*" in plan.change(f"{SERVICE}.aws_iam_role_policy.task")["after"]["policy"]
+print(f"500 sources are refused by the first plan; from S3 their task's containers take {len(task['container_definitions'])} bytes")
+
+Plan("minimal", fails=True, arguments="""
+    secret_paths = ["ssm:/hookgate/"]
+    tenants      = { acme = { github = { plugin = "github", secrets = { secret = ["ssm:/other/a"] } } } }
+""").says("not be allowed to read ssm:/other/a.*hint: add .* to secret_paths")
+Plan("minimal", fails=True, arguments="""
+    configuration_object   = { bucket = "acme", key = "/a" }
+    secret_paths           = ["ssm:/*"]
+    secret_refresh_seconds = -1
+    tenants                = { acme = { github = { plugin = "github", secrets = { secret = ["env:A"] } } } }
+""").says("a stray `/`", "without a wildcard", "give whole seconds", "neither an environment variable nor a reference")
+print("a reference outside the paths is refused, and so are malformed references, paths and keys")
 
 # The commands for the cache's token, with `aws` and `terraform` only saying how they were called.
 commands = re.search(r"```sh\n(.*?)```", (INFRA / "modules/cache/README.md").read_text(), re.S)[1]

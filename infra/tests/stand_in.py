@@ -1,6 +1,7 @@
 """What the end-to-end test does at the stand-in for AWS, beside Terraform.
 
     stand_in.py ENDPOINT put ARN VALUE            puts a secret's value, as an operator does
+    stand_in.py ENDPOINT parameter NAME VALUE     the same in the Parameter Store
     stand_in.py ENDPOINT get ARN                  prints it, as ECS reads it for a task
     stand_in.py ENDPOINT messages URL             prints the queue's messages, one a line: group, event id, body's bytes
     stand_in.py ENDPOINT credentials PORT POLICY  hands out credentials with that policy, as Fargate does to a task
@@ -70,6 +71,8 @@ def main(endpoint, command, what, *rest):
         hand_out(int(what), aws.assume("gateway", json.loads(rest[0])))
     elif command == "put":
         aws.client("secretsmanager").put_secret_value(SecretId=what, SecretString=rest[0])
+    elif command == "parameter":
+        aws.client("ssm").put_parameter(Name=what, Value=rest[0], Type="SecureString", Overwrite=True)
     elif command == "get":
         print(aws.secret(what))
     elif command == "messages":

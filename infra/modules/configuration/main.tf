@@ -53,8 +53,9 @@ locals {
       low_water  = local.low_water
     }
     aws = {
-      region   = var.region
-      endpoint = var.endpoint
+      region         = var.region
+      endpoint       = var.endpoint
+      secret_refresh = var.secret_refresh_seconds == null ? null : "${var.secret_refresh_seconds}s"
     }
   }
 
@@ -62,7 +63,7 @@ locals {
     for tenant, sources in var.tenants : {
       for name, source in sources : "tenants.${tenant}.sources.${name}" => concat(
         [for key, value in source : "${key} = ${jsonencode(value)}" if value != null && !contains(["secrets", "key_forms", "options"], key)],
-        [for key, names in source.secrets : "secrets.${key} = ${jsonencode([for name in names : "env:${name}"])}"],
+        [for key, names in source.secrets : "secrets.${key} = ${jsonencode([for name in names : strcontains(name, ":") ? name : "env:${name}"])}"],
         [for key, form in source.key_forms : "key_forms.${key} = ${jsonencode(form)}"],
         [for key, value in source.options : "options.${key} = ${jsonencode(value)}"],
       )
@@ -71,14 +72,24 @@ locals {
 
   order = ["server", "admin", "plugins", "store", "store.dynamodb", "store.redis", "queue", "queue.sqs", "queue.pressure", "aws"]
 
-  toml = join("\n", concat(
-    [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0],
-    [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"],
-  ))
+  section_tables = [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0]
+  source_tables  = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]
+
+  toml = join("\n", concat(local.section_tables, local.source_tables))
+
+  # A first plan knows the sources, but not the queue's URL, and so not the whole text.
+  source_bytes = length(jsonencode(join("\n", local.source_tables)))
+  secret_bytes = length(jsonencode([for name in local.needed : { name = name, valueFrom = "arn:aws:secretsmanager:us-east-1:123456789012:secret:a-123456" }]))
+
+  # Of a task definition's 65536 bytes, the other sections, both containers and the collector's settings take more than 4000.
+  most_source_bytes = 61440
+
+  # Environment variables, and references, which have a colon.
+  secrets = flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]])
 
   # What the sources and the servers need in their environment.
   needed = distinct(concat(
-    flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]]),
+    [for name in local.secrets : name if !strcontains(name, ":")],
     var.tls == null ? [] : [var.tls.certificate, var.tls.key],
     try(var.redis.password, null) == null ? [] : [var.redis.password],
   ))

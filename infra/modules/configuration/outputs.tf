@@ -23,8 +23,8 @@ output "toml" {
   }
 
   precondition {
-    condition     = length(local.toml) <= 49152
-    error_message = "The configuration has ${length(local.toml)} bytes, but goes to the task as an environment variable, and a task's definition has at most 65536 bytes in all, quotes escaped.\nhint: split the tenants between two deployments."
+    condition     = var.in_s3 || local.source_bytes + local.secret_bytes <= local.most_source_bytes
+    error_message = "${length(local.sources)} sources and ${length(local.needed)} secrets take at least ${local.source_bytes + local.secret_bytes} bytes of the task definition, which has room for ${local.most_source_bytes} of its 64 KiB.\nhint: give configuration_object, which puts the configuration into S3, and name secrets by reference, as \"secretsmanager:NAME\"."
   }
 }
 
@@ -51,4 +51,14 @@ output "idle_timeout_seconds" {
     condition     = local.idle_seconds != null
     error_message = "server.${local.idle_key} is \"${local.idle_text}\", which is no duration.\nhint: give each number its unit, in lower case: \"90s\" or \"1m 30s\"."
   }
+}
+
+output "references" {
+  description = "The secrets that the configuration names as `secretsmanager:NAME` or `ssm:NAME`."
+  value       = tolist(toset([for name in local.secrets : name if strcontains(name, ":")]))
+}
+
+output "sections_digest" {
+  description = "A digest of all but the tenants. Where it changes, gateways must start anew."
+  value       = sha256(join("\n", local.section_tables))
 }

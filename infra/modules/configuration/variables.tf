@@ -1,5 +1,5 @@
 variable "tenants" {
-  description = "The sources of each tenant, by tenant and source. The keys are those of `[tenants.TENANT.sources.SOURCE]` in docs/configuration.md, except that `secrets` names environment variables alone, without `env:`."
+  description = "The sources of each tenant, by tenant and source. The keys are those of `[tenants.TENANT.sources.SOURCE]` in docs/configuration.md, except that `secrets` names environment variables without `env:`, and no files."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -36,6 +36,11 @@ variable "tenants" {
   validation {
     condition     = alltrue(flatten([for sources in values(var.tenants) : [for source in values(sources) : [for key in concat(keys(source.secrets), keys(source.key_forms), keys(source.options)) : can(regex("^[A-Za-z0-9_-]+$", key))]]]))
     error_message = "A key of `secrets`, `key_forms` or `options` holds more than letters, digits, `_` and `-`.\nhint: write it as the plugin's manifest does; `hookgate plugin inspect` shows it."
+  }
+
+  validation {
+    condition     = alltrue([for name in flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]]) : can(regex("^([^:]+|(secretsmanager|ssm):[^#]+(#.+)?)$", name))])
+    error_message = "A source's secret is neither an environment variable nor a reference.\nhint: write \"NAME\", \"secretsmanager:NAME\", \"secretsmanager:NAME#key\" or \"ssm:NAME\"."
   }
 }
 
@@ -176,4 +181,21 @@ variable "pressure" {
     low_water  = optional(number)
   })
   default = {}
+}
+
+variable "secret_refresh_seconds" {
+  description = "How often gateways read the secrets again that are named by reference. Default: every minute."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.secret_refresh_seconds == null || can(regex("^[0-9]+$", var.secret_refresh_seconds))
+    error_message = "secret_refresh_seconds is negative, or has a fraction.\nhint: give whole seconds, such as 300."
+  }
+}
+
+variable "in_s3" {
+  description = "Whether the text goes to S3, and so need not fit into a task definition."
+  type        = bool
+  default     = false
 }

@@ -104,6 +104,17 @@ locals {
       expression = "sources"
       metrics    = { sources = [var.metrics_namespace, "hookgate_sources_unavailable", "Maximum", local.service] }
     }
+    stale-configuration = {
+      what       = "Gateways serve on an old configuration or secret: the new one is refused, or cannot be read."
+      above      = 0
+      minutes    = 5
+      missing    = "notBreaching"
+      expression = "FILL(refused, 0) + FILL(troubles, 0)"
+      metrics = {
+        refused  = [var.metrics_namespace, "hookgate_reload_refused", "Maximum", local.service]
+        troubles = [var.metrics_namespace, "hookgate_refresh_troubles", "Maximum", local.service]
+      }
+    }
     claim-ttl = {
       what       = "Claims end before the queue's messages do: an event could be sent twice."
       above      = 0

@@ -20,6 +20,8 @@ locals {
       "hookgate_slow_answers_total",
       "hookgate_plugin_faults_total",
       "hookgate_sources_unavailable",
+      "hookgate_reload_refused",
+      "hookgate_refresh_troubles",
       "hookgate_claim_ttl_missing_seconds",
       "hookgate_queue_depth_stale",
       "hookgate_pressure",

@@ -43,11 +43,24 @@ locals {
     max-buffer-size = "25m"
   }
 
+  in_s3 = var.configuration_object != null
+
+  # The image's volume for the last good copy. It ends with the task, so a gateway that fails is started again in its place.
+  config_cache = "config-cache"
+  keeps_copy = [
+    for name in [local.config_cache] : {
+      mountPoints   = [{ sourceVolume = name, containerPath = "/${name}", readOnly = false }]
+      restartPolicy = { enabled = true, ignoredExitCodes = [0], restartAttemptPeriod = 300 }
+    } if local.in_s3
+  ]
+
+  containers = jsonencode([merge(local.gateway, local.keeps_copy...), local.collector])
+
   gateway = {
     name        = "gateway"
     image       = var.image
     essential   = true
-    command     = ["--log-format", "json", "serve", "--config", "env:HOOKGATE_CONFIG"]
+    command     = ["--log-format", "json", "serve", "--config", local.in_s3 ? var.configuration_object.url : "env:HOOKGATE_CONFIG"]
     user        = "65532:65532"
     stopTimeout = var.stop_timeout_seconds
     ulimits     = [{ name = "nofile", softLimit = 65536, hardLimit = 65536 }]
@@ -58,7 +71,8 @@ locals {
       var.execute_command ? { initProcessEnabled = true } : {},
     )
     environment = [
-      { name = "HOOKGATE_CONFIG", value = var.configuration },
+      # Nothing reads the digest: it brings new tasks for a change that running gateways cannot take.
+      local.in_s3 ? { name = "HOOKGATE_SECTIONS_DIGEST", value = var.configuration_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = var.configuration },
       { name = "RUST_LOG", value = var.log_filter },
     ]
     secrets = [for name, arn in var.secret_arns : { name = name, valueFrom = arn }]
@@ -67,7 +81,7 @@ locals {
       { containerPort = var.admin_port, protocol = "tcp" },
     ]
     healthCheck = {
-      command     = ["CMD", "/hookgate", "health", "--config", "env:HOOKGATE_CONFIG"]
+      command     = concat(["CMD", "/hookgate", "health"], local.in_s3 ? ["--admin", "127.0.0.1:${var.admin_port}"] : ["--config", "env:HOOKGATE_CONFIG"])
       interval    = 10
       timeout     = 5
       retries     = 3
@@ -107,7 +121,7 @@ resource "aws_ecs_task_definition" "this" {
   memory                   = var.memory
   execution_role_arn       = aws_iam_role.execution.arn
   task_role_arn            = aws_iam_role.task.arn
-  container_definitions    = jsonencode([local.gateway, local.collector])
+  container_definitions    = local.containers
   tags                     = var.tags
 
   runtime_platform {
@@ -115,7 +129,21 @@ resource "aws_ecs_task_definition" "this" {
     cpu_architecture        = var.architecture
   }
 
+  dynamic "volume" {
+    for_each = local.keeps_copy
+
+    content {
+      name                = local.config_cache
+      configure_at_launch = false
+    }
+  }
+
   lifecycle {
+    precondition {
+      condition     = length(local.containers) <= 65536
+      error_message = "The task's containers take ${length(local.containers)} bytes, but a task definition has at most 65536.\nhint: give configuration_object, which puts the configuration into S3, and name secrets by reference."
+    }
+
     precondition {
       condition     = var.stop_timeout_seconds > local.stop_seconds
       error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill gateways that still drain: drain_delay ${var.drain_delay_seconds} s + the longest lease ${local.lease_seconds} s + ${local.settle_seconds} s for settles = ${local.stop_seconds} s, and it must be longer.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_delay_seconds."

@@ -182,6 +182,12 @@ variable "configuration" {
   type        = string
 }
 
+variable "configuration_object" {
+  description = "Has the gateways read S3 in the place of `configuration`: the outputs `url` of modules/fetched and `sections_digest` of modules/configuration."
+  type        = object({ url = string, sections_digest = string })
+  default     = null
+}
+
 variable "secret_arns" {
   description = "The secrets' ARNs by the environment variable that the gateway finds each in."
   type        = map(string)

@@ -25,6 +25,7 @@ provider "aws" {
     iam            = var.endpoint
     logs           = var.endpoint
     kms            = var.endpoint
+    s3             = var.endpoint
     secretsmanager = var.endpoint
     sqs            = var.endpoint
     sts            = var.endpoint
@@ -60,6 +61,12 @@ variable "claim_ttl_seconds" {
   description = "A claim TTL of one's own."
   type        = number
   default     = null
+}
+
+variable "more_tenants" {
+  description = "Tenants that are added to the configuration in S3."
+  type        = list(string)
+  default     = []
 }
 
 module "key" {
@@ -170,6 +177,44 @@ module "configuration_redis" {
   }
 }
 
+# One in S3, with secrets by reference.
+module "configuration_s3" {
+  source = "../../modules/configuration"
+
+  in_s3                         = true
+  secret_refresh_seconds        = 2
+  drain_delay_seconds           = 0
+  table                         = module.claims.table
+  queue_url                     = module.queue.url
+  retention_seconds             = module.queue.retention_seconds
+  dead_letter_retention_seconds = module.queue.dead_letter_retention_seconds
+  region                        = "eu-central-1"
+  port                          = var.port
+  admin_port                    = var.admin_port
+  plugin_directory              = var.plugin_directory
+
+  tenants = merge(
+    { acme = { github = { plugin = "github", secrets = { secret = ["secretsmanager:hookgate/GITHUB_WEBHOOK_SECRET"] } } } },
+    { for name in var.more_tenants : name => { github = { plugin = "github", secrets = { secret = ["ssm:/hookgate/sources/${name}"] } } } },
+  )
+}
+
+resource "aws_s3_bucket" "this" {
+  bucket = "gateways"
+}
+
+module "fetched" {
+  source = "../../modules/fetched"
+
+  # A key that is escaped before it is signed.
+  object        = { bucket = aws_s3_bucket.this.id, key = "eu 1/hookgate+ä.toml" }
+  configuration = module.configuration_s3.toml
+  references    = module.configuration_s3.references
+  secret_paths  = ["secretsmanager:hookgate/GITHUB_", "ssm:/hookgate/sources/"]
+  region        = "eu-central-1"
+  kms_key_arn   = module.key.arn
+}
+
 resource "aws_vpc" "this" {
   cidr_block = "10.0.0.0/16"
 }
@@ -223,6 +268,14 @@ output "configuration" {
   value = module.configuration.toml
 }
 
+output "configuration_url" {
+  value = module.fetched.url
+}
+
+output "sections_digest" {
+  value = module.configuration_s3.sections_digest
+}
+
 output "queue_url" {
   value = module.queue.url
 }
@@ -232,7 +285,7 @@ output "dead_letter_queue_url" {
 }
 
 output "task_policy" {
-  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements) })
+  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements) })
 }
 
 output "worker_parked_configuration" {
