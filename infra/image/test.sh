@@ -92,9 +92,7 @@ ok "$(cat "$work/said")"
 work "" --version >"$work/said" 2>&1 || wrong "the worker does not start" "$work/said"
 ok "$(cat "$work/said")"
 
-read -r port admin < <(python3 -c 'import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(port.getsockname()[1] for port in held))')
+read -r port admin < <(scripts/free_ports.py 2)
 config="
 [server]
 listen = \"127.0.0.1:$port\"

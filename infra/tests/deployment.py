@@ -2,14 +2,15 @@
 
 import collections
 import re
-import socket
 import subprocess
 import time
 import urllib.request
+from pathlib import Path
 
 import yaml
 
 CLUSTER, SERVICE = "hookgate", "hookgate-worker"
+FREE_PORTS = Path(__file__).resolve().parents[2] / "scripts/free_ports.py"
 
 
 def until(what, is_so):
@@ -66,8 +67,7 @@ class Service:
     def start(self):
         (scraped,) = self.collector["receivers"]["prometheus"]["config"]["scrape_configs"][0]["static_configs"][0]["targets"]
         for _ in range(self.count):
-            with socket.create_server(("127.0.0.1", 0)) as free:
-                address = f"127.0.0.1:{free.getsockname()[1]}"
+            address = f"127.0.0.1:{int(subprocess.check_output([FREE_PORTS, '1']))}"
             environment = {name: value.replace(scraped, address) for name, value in self.environment.items()}
             self.tasks[address] = subprocess.Popen(
                 [self.program, *self.container["command"]], env=environment, stdout=subprocess.DEVNULL, stderr=self.log

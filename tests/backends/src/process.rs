@@ -1,16 +1,19 @@
 //! A server as a process that does not outlive the tests: whatever way they end, its standard input ends
 //! with them, and a shell that waits for that kills it and removes its directory.
 
+use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 /// Generous: a busy machine must not fail a test.
 const START: Duration = Duration::from_mins(1);
@@ -169,16 +172,26 @@ impl Drop for Process {
 /// Ports below those that the system gives to port 0 and to outgoing connections.
 const PORTS: Range<u16> = 10_000..32_768;
 
-/// Returns a port for a program that opens it later. Nobody has it now, the system gives it to nobody by itself, and it
-/// is returned again only after all others.
+/// Returns a port for a program that opens it later. It is free now, the kernel does not assign it, and it is returned
+/// again only after all the others.
+///
+/// That holds across processes: they take turns through one counter, which `scripts/free_ports.py` uses too.
 pub fn free_port() -> io::Result<u16> {
-    // Each process begins elsewhere.
-    static LAST: LazyLock<Mutex<u16>> = LazyLock::new(|| Mutex::new(fastrand::u16(PORTS)));
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut ports = (*last + 1..PORTS.end).chain(PORTS.start..*last);
+    // Not in TMPDIR, which can differ between processes that share the machine's ports.
+    let path = format!("/tmp/hookgate-last-port-{}", geteuid().as_raw());
+    let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let counter = File::from(rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?);
+    counter.lock()?;
+    let mut stored = [0; 2];
+    let last = match counter.read_exact_at(&mut stored, 0) {
+        Ok(()) if PORTS.contains(&u16::from_be_bytes(stored)) => u16::from_be_bytes(stored),
+        _ => PORTS.start,
+    };
+    let mut ports = (last + 1..PORTS.end).chain(PORTS.start..last);
     let free = ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
-    *last = free.ok_or(io::ErrorKind::AddrInUse)?;
-    Ok(*last)
+    let port = free.ok_or(io::ErrorKind::AddrInUse)?;
+    counter.write_all_at(&port.to_be_bytes(), 0)?;
+    Ok(port)
 }
 
 fn is_installed(program: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::process::{Command, Stdio};
 
 use hookgate_backends::process::free_port;
 
@@ -15,4 +16,23 @@ fn no_port_is_handed_out_twice_or_given_away_by_the_system() {
         let port = listener.local_addr().unwrap().port();
         assert!(!handed.contains(&port), "{port}");
     }
+}
+
+#[test]
+fn scripts_and_tests_that_run_side_by_side_get_different_ports() {
+    const COUNT: usize = 300;
+    const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/free_ports.py");
+    let scripts = [(); 3].map(|()| {
+        let mut script = Command::new(SCRIPT);
+        script.arg(COUNT.to_string()).stdout(Stdio::piped());
+        script.spawn().unwrap()
+    });
+    let mut handed = BTreeSet::new();
+    for script in scripts {
+        handed.extend((0..COUNT).map(|_| free_port().unwrap()));
+        let printed = String::from_utf8(script.wait_with_output().unwrap().stdout).unwrap();
+        let ports = printed.split_whitespace();
+        handed.extend(ports.map(|port| port.parse::<u16>().unwrap()));
+    }
+    assert_eq!(handed.len(), 6 * COUNT);
 }
