@@ -22,11 +22,11 @@ pub const ROW: Row<2> = Row {
     ways: [
         (
             "naive: work, then answer",
-            "4 emails, 4 calls, 4 updates (4 attempts)",
+            "4 emails, 4 calls, 4 updates; 4 attempts",
         ),
         (
             "right: acknowledge first",
-            "1 email, 1 call, 1 update (1 attempt)",
+            "1 email, 1 call, 1 update; 1 attempt",
         ),
     ],
 };
@@ -54,7 +54,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
         StatusCode::OK
     });
     let attempts = deliver(endpoint.await?).await?;
-    let naive = format!("{} ({attempts})", effects().await?);
+    let naive = format!("{}; {attempts}", effects().await?);
 
     let site = stage.site("slow-handler").await?;
     let handler = async |_| {
@@ -69,7 +69,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
         deliver(site.gateway.ingress).await
     };
     let attempts = site.consume(handler, provider).await?;
-    Ok([naive, format!("{} ({attempts})", effects().await?)])
+    Ok([naive, format!("{}; {attempts}", effects().await?)])
 }
 
 /// Delivers one event until a 2xx comes in time, or the retries are used up. Returns how that went.
@@ -84,10 +84,10 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
             .is_some_and(|answer| answer.is_promise())
         {
             let took = begun.elapsed().as_millis();
-            return Ok(format!("{}, {took} ms", counted(attempt, "attempt")));
+            return Ok(format!("{} ({took} ms)", counted(attempt, "attempt")));
         }
     }
-    Ok(format!("{ATTEMPTS} attempts, no 2xx"))
+    Ok(format!("{ATTEMPTS} attempts (no 2xx)"))
 }
 
 /// Waits for the handlers, and counts their effects since the last call.
