@@ -1,68 +1,29 @@
 #!/usr/bin/env bash
 # Queue, claims, secrets and worker applied to a stand-in for AWS; gateway and workers run on exactly what was made, with
-# the configurations and policies that came of it; the runbook typed; no drift after that; destroyed. And the whole of
-# infra/ planned, also from the states of 0.1.0.
+# the configurations and policies that came of it; the runbook typed; no drift after that; destroyed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh
 
 hookgate="$target/debug/hookgate"
-ministack="$target/venv/bin/ministack"
 [ -x "$hookgate" ] || fail "$hookgate is missing
 hint: make plugins"
-[ -x "$ministack" ] || fail "$ministack is missing
-hint: make backends"
 [ -f "$target/plugins/stripe.wasm" ] || fail "$target/plugins has no plugins
 hint: make plugins"
 
-work=$(mktemp -d "$target/infra-e2e.XXXXXX")
-passed=0
-pids=()
-finish() {
-    stop_provider
-    for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null || true; done
-    wait 2>/dev/null || true
-    rm -rf "$work"
-}
-trap finish EXIT
-
-ok() { passed=$((passed + 1)); say "ok: $*"; }
-# wrong WHAT FILE: what was seen instead, and the end.
-wrong() { say "failed: $1" >&2; cat "$2" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
-# until WHAT COMMAND...: polls, with a deadline that only something broken meets.
-until_true() {
-    local what=$1 deadline=$((SECONDS + 60))
-    shift
-    until "$@" >/dev/null 2>&1; do
-        [ $SECONDS -lt $deadline ] || wrong "this did not come about in 60 s: $what" "$work/log"
-        sleep 0.05
-    done
-}
-
-# shellcheck disable=SC2046 # Five words.
-set -- $(python3 -c 'import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
-print(*(port.getsockname()[1] for port in held))')
-endpoint="http://127.0.0.1:$1"
-
-# An access key of twelve digits is an account of the stand-in's.
-export AWS_ACCESS_KEY_ID=123456789012 AWS_SECRET_ACCESS_KEY=none AWS_EC2_METADATA_DISABLED=true
-unset AWS_PROFILE AWS_SESSION_TOKEN AWS_CA_BUNDLE
-# With AUTH it checks signatures and IAM policies.
-AUTH=true GATEWAY_PORT=$1 BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING "$ministack" >"$work/log" 2>&1 &
-pids+=($!)
-until_true "the stand-in answers" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"
+. infra/tests/emulator.sh
 at_stand_in() { "$target/venv/bin/python" infra/tests/stand_in.py "$endpoint" "$@"; }
+read -r port admin_port redis_port credentials_port < <(scripts/free_ports.py 4)
 
 redis_password=$(python3 -c 'import secrets; print(secrets.token_hex(32))')
-redis-server --port "$4" --bind 127.0.0.1 --dir "$work" --appendonly yes --save '' --maxmemory-policy noeviction \
+redis-server --port "$redis_port" --bind 127.0.0.1 --dir "$work" --appendonly yes --save '' --maxmemory-policy noeviction \
     --requirepass "$redis_password" >"$work/redis.log" 2>&1 &
 pids+=($!)
 
 # --- Applied.
 export TF_DATA_DIR="$work/terraform"
-export TF_VAR_endpoint=$endpoint TF_VAR_redis="redis://127.0.0.1:$4"
-export TF_VAR_port=$2 TF_VAR_admin_port=$3 TF_VAR_plugin_directory="$work/plugins"
+export TF_VAR_endpoint=$endpoint TF_VAR_redis="redis://127.0.0.1:$redis_port"
+export TF_VAR_port=$port TF_VAR_admin_port=$admin_port TF_VAR_plugin_directory="$work/plugins"
 # Those that its sources use: every command here compiles what is in the directory.
 mkdir "$work/plugins"
 cp "$target"/plugins/{github,stripe,hmac}.wasm "$work/plugins"
@@ -96,10 +57,10 @@ export HOOKGATE_CONFIG
 export AWS_CONTAINER_AUTHORIZATION_TOKEN=token-of-the-task
 policy=$(tf output -raw -state="$work/state" task_policy)
 # Not by way of a function: its own process is what is ended.
-"$target/venv/bin/python" "$root/infra/tests/stand_in.py" "$endpoint" credentials "$5" "$policy" >/dev/null 2>&1 &
+"$target/venv/bin/python" "$root/infra/tests/stand_in.py" "$endpoint" credentials "$credentials_port" "$policy" >/dev/null 2>&1 &
 pids+=($!)
-until_true "credentials are handed out" python3 -c "import socket; socket.create_connection(('127.0.0.1', $5))"
-as_task=(env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:$5/")
+until_true "credentials are handed out" python3 -c "import socket; socket.create_connection(('127.0.0.1', $credentials_port))"
+as_task=(env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:$credentials_port/")
 config=(--config env:HOOKGATE_CONFIG)
 cd "$work"
 
@@ -136,7 +97,7 @@ GITHUB_WEBHOOK_SECRET=another-secret-of-some-length "$hookgate" send acme/github
     wrong "a forgery is taken" sent
 grep -q '^401' sent || wrong "a forgery is answered 401" sent
 ok "deliveries: 6 accepted, 2 duplicates, 1 forgery refused"
-"$hookgate" rejects list --admin "127.0.0.1:$3" >rejects 2>&1 || wrong "rejects fails in the task's environment" rejects
+"$hookgate" rejects list --admin "127.0.0.1:$admin_port" >rejects 2>&1 || wrong "rejects fails in the task's environment" rejects
 grep -q acme/github rejects || wrong "rejects does not show the forgery" rejects
 ok "what the manual runs by execute-command shows the forgery"
 
@@ -161,7 +122,7 @@ while read -r shown; do ok "$shown"; done < <(
 [ ! -e runbook/said ] || wrong "the runbook" runbook/said
 
 # --- The metrics that alarms, dashboard and autoscaling are made of are those that it tells.
-python3 -c "import urllib.request; print(urllib.request.urlopen('http://127.0.0.1:$3/metrics').read().decode())" >metrics
+python3 -c "import urllib.request; print(urllib.request.urlopen('http://127.0.0.1:$admin_port/metrics').read().decode())" >metrics
 python3 "$root/infra/tests/names.py" metrics >names 2>&1 || wrong "infra names metrics that the gateway does not tell" names
 ok "$(tail -1 names)"
 
@@ -181,7 +142,7 @@ of_task="$(output sections_digest) $policy"
 "${as_task[@]}" "$hookgate" serve "${from_s3[@]}" >served 2>log &
 gateway=$!
 pids+=("$gateway")
-until_true "the gateway is ready on the object" "$hookgate" health --admin "127.0.0.1:$3"
+until_true "the gateway is ready on the object" "$hookgate" health --admin "127.0.0.1:$admin_port"
 
 at_stand_in parameter /hookgate/sources/globex "$secret"
 export TF_VAR_more_tenants='["globex"]'
@@ -245,13 +206,4 @@ ok "the gateway refuses the same"
 tf destroy -auto-approve -state="$work/state" >"$work/log" 2>&1 || wrong "destroy" "$work/log"
 ok "$(grep '^Destroy complete' "$work/log")"
 
-# --- The whole, planned.
-plans() {
-    python3 -B infra/tests/plans.py "$endpoint" "$work/plans" "$@" >"$work/shown" 2>"$work/said" ||
-        wrong "plans with aws $provider" "$work/said"
-    while read -r shown; do ok "aws $provider: $shown"; done <"$work/shown"
-}
-plans examples
-AWS_ENDPOINT_URL=$endpoint use_provider "${providers[1]}"
-plans
 printf '%d passed, 0 failed\n' "$passed"

@@ -10,6 +10,7 @@ python="$target/infra/bin/python"
 terraform=1.11.4
 # Of the provider for AWS: the oldest that the modules take, and one of the next major version.
 providers=(5.100.0 6.46.0)
+[ -z "${OLDEST_PROVIDER_ONLY:-}" ] || providers=("${providers[0]}")
 
 command -v terraform >/dev/null 2>&1 ||
     fail "terraform is missing

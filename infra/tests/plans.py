@@ -1,7 +1,6 @@
 """Plans the whole of infra/: for a new deployment, and from the states that 0.1.0 left.
 
-    plans.py ENDPOINT DIRECTORY             asks the stand-in there, works in that directory; a line for each thing shown
-    plans.py ENDPOINT DIRECTORY examples    the examples alone, without what is the same with any provider
+    plans.py ENDPOINT DIRECTORY    asks the stand-in there, works in that directory; a line for each thing shown
 
 The provider is the one that `use_provider` of lib.sh has started, with the same AWS_ENDPOINT_URL.
 """
@@ -98,9 +97,6 @@ for example in ["minimal", "redis", "complete"]:
     assert plan.deleted() == [], plan.deleted()
     assert plan.actions[TARGET_GROUP] == "update"
     print(f"examples/{example}, from the state of 0.1.0: {plan.summary}")
-
-if sys.argv[3:] == ["examples"]:
-    sys.exit()
 
 plan = Plan("complete", old_main=True, old_state=True)
 plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 alone.*hint: use at most 120000")

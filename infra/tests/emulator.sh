@@ -1,0 +1,41 @@
+# Starts the AWS emulator at $endpoint, and creates the directory $work. Both are removed when the script exits, and the
+# processes in $pids are stopped. Sourced after lib.sh.
+
+ministack="$target/venv/bin/ministack"
+[ -x "$ministack" ] || fail "$ministack is missing
+hint: make backends"
+
+work=$(mktemp -d "$target/infra-e2e.XXXXXX")
+passed=0
+pids=()
+finish() {
+    stop_provider
+    for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null || true; done
+    wait 2>/dev/null || true
+    rm -rf "$work"
+}
+trap finish EXIT
+
+ok() { passed=$((passed + 1)); say "ok: $*"; }
+# wrong WHAT FILE: what was seen instead, and the end.
+wrong() { say "failed: $1" >&2; cat "$2" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
+# until WHAT COMMAND...: polls, with a deadline that only something broken meets.
+until_true() {
+    local what=$1 deadline=$((SECONDS + 60))
+    shift
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || wrong "this did not come about in 60 s: $what" "$work/log"
+        sleep 0.05
+    done
+}
+
+emulator_port=$(scripts/free_ports.py 1)
+endpoint="http://127.0.0.1:$emulator_port"
+
+# An access key of twelve digits is an account of the stand-in's.
+export AWS_ACCESS_KEY_ID=123456789012 AWS_SECRET_ACCESS_KEY=none AWS_EC2_METADATA_DISABLED=true
+unset AWS_PROFILE AWS_SESSION_TOKEN AWS_CA_BUNDLE
+# With AUTH it checks signatures and IAM policies.
+AUTH=true GATEWAY_PORT=$emulator_port BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING "$ministack" >"$work/log" 2>&1 &
+pids+=($!)
+until_true "the stand-in answers" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"
