@@ -86,5 +86,6 @@ npm_ci() {
 cargo_install() {
     if cargo install --list | grep "^$1 v$2:" >/dev/null; then return; fi
     say "installing $1 $2, $3: it is built, which takes minutes"
-    try "$1 $2 (cargo)" cargo install --locked --debug --version "$2" "$1"
+    try "$1 $2 (cargo)" cargo install --locked --debug --version "$2" "$1" \
+        --config 'profile.dev.package."*".opt-level=0' --config 'profile.dev.debug=false'
 }

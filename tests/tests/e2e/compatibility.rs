@@ -1,12 +1,18 @@
 //! What earlier releases left keeps working: stored data opens whole, configurations and plugins are taken, crates build.
 //!
-//! `tests/compatibility/` holds what each release's own binary made.
+//! `tests/compatibility/` holds what each release's own binaries made. This file tests the fixtures of 0.1.0.
+
+mod deployment;
+mod items;
+mod record;
+mod surface;
+mod upgrade;
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use data_encoding::BASE64;
-use hookgate_tests::gateway::{self, Gateway, command};
+use hookgate_tests::gateway::{Gateway, command};
 use hookgate_tests::provider::{Connection, Signed};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -142,10 +148,12 @@ async fn plugins_and_a_crate_with_its_copy_of_the_sdk_work() {
         let inspected = run(&release, &["plugin", "inspect", &file]).await;
         assert!(inspected.status.success(), "{file}: {}", said(&inspected));
     }
-    let target = gateway::plugins().with_file_name("compatibility");
     let mut build = command(&release);
     build.args(["plugin", "build", "own-crate", "--out", "built"]);
-    let built = build.env("CARGO_TARGET_DIR", target).output().await;
+    let built = build
+        .env("CARGO_TARGET_DIR", world::PLUGIN_CRATES)
+        .output()
+        .await;
     let built = built.expect("the gateway's program runs");
     assert!(built.status.success(), "{}", said(&built));
     let vectors = ["--vectors", "own-crate/vectors.json"];

@@ -126,7 +126,7 @@ async fn reported(seed: u64) -> Result<Tally, String> {
         let kept = directory.keep();
         format!(
             "seed {seed}: {failure}\n  plan: {:?}\n  its database and log are kept in {}\n  again: \
-             CHAOS_FROM={seed} CHAOS_SEEDS=1 cargo test -p hookgate-tests --test e2e crash -- --nocapture",
+             CHAOS_FROM={seed} CHAOS_SEEDS=1 make test FILTER='crash:: --nocapture'",
             Plan::of(seed).deaths,
             kept.display(),
         )

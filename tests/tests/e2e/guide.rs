@@ -23,11 +23,7 @@ async fn run(block: &str, directory: &Path) -> Output {
     shell
         .args(["-eu", "-o", "pipefail", "-c", block])
         .env("PATH", format!("{}:{path}", binaries.display()))
-        // What the crate depends on is built once, and not for every run.
-        .env(
-            "CARGO_TARGET_DIR",
-            concat!(env!("CARGO_TARGET_TMPDIR"), "/guide"),
-        )
+        .env("CARGO_TARGET_DIR", world::PLUGIN_CRATES)
         .current_dir(directory)
         .kill_on_drop(true);
     shell.output().await.expect("bash runs")

@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -212,7 +211,7 @@ fn sent(request: Request) -> Signed {
 
 fn library() -> Vec<Provider> {
     let limits = Limits {
-        cache: Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join("compiled-plugins")),
+        cache: Some(world::PLUGIN_CACHE.into()),
         ..Limits::default()
     };
     let sandbox = Sandbox::new(limits).unwrap();

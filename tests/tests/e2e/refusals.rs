@@ -1,5 +1,5 @@
 //! Every refusal of the real binary is one message that says what to do. The snapshots are whole outputs,
-//! without what differs between machines and runs; `INSTA_UPDATE=always cargo test` writes them anew.
+//! without what differs between machines and runs; `INSTA_UPDATE=always make test` writes them anew.
 
 mod backends;
 mod configuration;

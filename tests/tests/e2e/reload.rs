@@ -27,6 +27,9 @@ use crate::world::{self, head, order, plugin, until, until_within};
 const SWAPS: usize = 200;
 const SENDERS: usize = 4;
 
+/// The number of different files that [`variant`] returns.
+const VARIANTS: usize = 7;
+
 /// The longest wait for a reload under load. It may compile for seconds, on a thread that gets a tenth of a busy core.
 const COMPILING: Duration = Duration::from_mins(3);
 
@@ -59,7 +62,7 @@ fn signed(id: &str, exchanged: bool) -> Signed {
 /// turn, so that most swaps find theirs compiled.
 fn variant(n: usize) -> Vec<u8> {
     let mut bytes = fs::read(plugin("hmac")).unwrap();
-    let text = format!("variant {}", n % 7);
+    let text = format!("variant {}", n % VARIANTS);
     let name = u8::try_from(text.len()).unwrap();
     bytes.extend([0, name + 1, name]);
     bytes.extend(text.bytes());
@@ -142,8 +145,20 @@ async fn deliver(
     accepted
 }
 
+/// Puts all variants but one into the plugin cache. A reload compiles at a low priority, which takes ten times as long
+/// under load, so only the remaining variant is compiled that way.
+async fn precompile_variants() {
+    let at = site("20ms");
+    for n in 1..VARIANTS {
+        replace(&at.path().join("plugins/hmac.wasm"), variant(n));
+        let gateway = Gateway::start(at.path(), &[]).await.expect("it starts");
+        gateway.terminate().await.expect("it ends");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() {
+    precompile_variants().await;
     let at = site("20ms");
     let path = |name: &str| at.path().join(name);
     let gateway = Gateway::start(at.path(), &[]).await.unwrap();

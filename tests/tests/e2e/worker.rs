@@ -55,7 +55,7 @@ impl Site {
         let site = Self::beside(Consumed::start(more).await, parking).await;
         match parking {
             Parking::File => {}
-            Parking::Table => create_table(&stand_in().endpoint(), &site.account).await,
+            Parking::Table => drop(create_table(&stand_in().endpoint(), &site.account).await),
             Parking::Database => drop(said(site.path(), "migrate", 0).await),
         }
         site
@@ -205,7 +205,8 @@ to = ["effects"]
     }
 }
 
-async fn create_table(endpoint: &str, account: &str) {
+/// Creates the parking table in an account of the AWS emulator. Returns a client of that account.
+pub async fn create_table(endpoint: &str, account: &str) -> aws_sdk_dynamodb::Client {
     let config = aws_sdk_dynamodb::Config::builder()
         .behavior_version_latest()
         .region(aws_sdk_dynamodb::config::Region::new("eu-central-1"))
@@ -224,6 +225,7 @@ async fn create_table(endpoint: &str, account: &str) {
     }
     let made = made.billing_mode(BillingMode::PayPerRequest).send().await;
     made.expect("a table");
+    client
 }
 
 fn numbered(customer: &str, count: usize) -> Vec<String> {

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::io::{self, Write as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hookgate_tests::gateway;
 use hookgate_tests::provider::Signed;
@@ -15,8 +15,16 @@ use tempfile::TempDir;
 /// Generous: only a gateway that never gets there meets it.
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
-/// How often what is waited for is looked at.
-const POLL: Duration = Duration::from_millis(5);
+/// Cargo's target directory for the plugin crates that tests build, so that their dependencies are compiled once.
+pub const PLUGIN_CRATES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/plugin-crates");
+
+/// The value of `plugins.cache`, so that only the first gateway of all tests compiles a plugin.
+pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-plugins");
+
+/// The shortest and longest pause between two checks of a condition. A check is often a request or a process, so the pause
+/// grows with the wait, and a test that waits long leaves the cores to the others.
+const MIN_POLL: Duration = Duration::from_millis(5);
+const MAX_POLL: Duration = Duration::from_millis(100);
 
 /// Returns a directory of the tests' own.
 pub fn directory() -> TempDir {
@@ -45,11 +53,9 @@ pub fn plugin(name: &str) -> PathBuf {
 
 /// Listeners on free ports, no drain delay, and plugins that are compiled by the first start alone.
 pub fn head() -> String {
-    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("compiled-plugins");
-    let cache = cache.display();
     format!(
         "[server]\nlisten = \"127.0.0.1:0\"\ndrain_delay = \"0s\"\n\n[admin]\nlisten = \"127.0.0.1:0\"\n\n\
-         [plugins]\ndirectory = \"plugins\"\ncache = \"{cache}\"\n"
+         [plugins]\ndirectory = \"plugins\"\ncache = \"{PLUGIN_CACHE}\"\n"
     )
 }
 
@@ -115,8 +121,9 @@ pub async fn until_within<F: Future<Output = bool>>(
     mut holds: impl FnMut() -> F,
 ) {
     let wait = async {
+        let begun = Instant::now();
         while !holds().await {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
         }
     };
     let came = tokio::time::timeout(limit, wait).await;

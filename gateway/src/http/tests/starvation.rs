@@ -218,6 +218,8 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
 async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_stream_is_not() {
     let rig = rig(Limits {
         idle_timeout: Duration::from_millis(200),
+        // Also the interval at which a connection with a stream is checked for having become idle.
+        header_timeout: Duration::from_secs(3),
         ..patient()
     })
     .await;

@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# Checks that the library crates keep the public API of the latest release, with cargo-semver-checks.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. tests/install.sh
+
+release=af32e6d
+crates=(hookgate-consumer hookgate-freshness hookgate-message)
+work=$(realpath -m "${CARGO_TARGET_DIR:-target}")/semver
+
+git cat-file -e "$release^{commit}" 2>/dev/null ||
+    fail "commit $release is not in this clone; run \`git fetch --unshallow\`"
+cargo_install cargo-semver-checks 0.51.0 "which compares public APIs"
+
+rm -rf "$work/released" "$work/json"
+mkdir -p "$work/released" "$work/json"
+git archive "$release" | tar --extract --directory "$work/released"
+
+# Rustdoc's JSON output is unstable. Only rustdoc gets RUSTC_BOOTSTRAP, because build scripts change their output for it.
+cat >"$work/rustdoc" <<'RUSTDOC'
+#!/bin/sh
+RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Z unstable-options --output-format json --document-private-items \
+    --document-hidden-items --cap-lints allow
+RUSTDOC
+chmod +x "$work/rustdoc"
+
+# document CHECKOUT NAME: cargo-semver-checks could do this itself, but it ignores Cargo.lock.
+document() {
+    # Both checkouts share the compiled dependencies. Cargo would mistake one's own crates for the other's.
+    rm -rf "$work"/release/.fingerprint/hookgate-* "$work/doc"
+    # Sharing needs equal profiles, and the release profile has no settings for single dependencies.
+    RUSTDOC=$work/rustdoc cargo doc --quiet --locked --release --no-deps --lib --manifest-path "$1/Cargo.toml" \
+        --target-dir "$work" "${crates[@]/#/--package=}"
+    mv "$work/doc" "$work/json/$2"
+}
+echo "semver: documenting $release and this checkout"
+document "$work/released" released
+document . current
+
+for crate in "${crates[@]}"; do
+    echo "semver: $crate"
+    # Without --release-type, the step from 0.1 to 0.2 would permit any change.
+    cargo semver-checks --release-type minor \
+        --baseline-rustdoc "$work/json/released/${crate//-/_}.json" --current-rustdoc "$work/json/current/${crate//-/_}.json"
+done

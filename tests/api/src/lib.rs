@@ -1,0 +1,12 @@
+//! Compile tests: programs that were written against each release of `hookgate-consumer`, `hookgate-message` and
+//! `hookgate-freshness` still compile. If one does not, fix the library. The programs never change.
+
+#![allow(
+    warnings,
+    clippy::all,
+    reason = "frozen code is never called, and may use items that were deprecated later"
+)]
+
+#[rustfmt::skip]
+#[path = "../../compatibility/af32e6d/api/mod.rs"]
+mod af32e6d;

@@ -1,0 +1,43 @@
+//! The worker's signature, as Standard Webhooks defines it.
+
+use axum::http::HeaderMap;
+use data_encoding::BASE64;
+use ring::hmac;
+
+/// The secret that the worker signs with.
+pub struct Secret(hmac::Key);
+
+impl Secret {
+    /// Reads a secret as the worker does: `whsec_` and base64, or any other text as it is.
+    pub fn new(text: &str) -> anyhow::Result<Self> {
+        let bytes = match text.strip_prefix("whsec_") {
+            Some(encoded) => BASE64.decode(encoded.as_bytes()).unwrap_or_default(),
+            None => text.into(),
+        };
+        anyhow::ensure!(
+            bytes.len() >= 16,
+            "HOOK_SECRET needs 16 bytes, in base64 after `whsec_`"
+        );
+        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
+    }
+
+    /// Returns `webhook-id`, which is the event's idempotency key, if a signature fits. The request's age does not matter
+    /// here: the shop keeps every key, so a replay has no effect.
+    pub fn verified_id<'a>(&self, headers: &'a HeaderMap, body: &[u8]) -> Option<&'a str> {
+        let header = |name| headers.get(name)?.to_str().ok();
+        let (id, timestamp) = (
+            header("webhook-id")?,
+            header("webhook-timestamp")?.parse::<u64>().ok()?,
+        );
+        let signed = [format!("{id}.{timestamp}.").as_bytes(), body].concat();
+        let mut tags = header("webhook-signature")?
+            .split(' ')
+            .filter_map(|signature| {
+                BASE64
+                    .decode(signature.strip_prefix("v1,")?.as_bytes())
+                    .ok()
+            });
+        tags.any(|tag| hmac::verify(&self.0, &signed, &tag).is_ok())
+            .then_some(id)
+    }
+}

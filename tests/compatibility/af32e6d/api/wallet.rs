@@ -1,0 +1,35 @@
+//! A handler whose effect is in PostgreSQL. The library opens the transaction, skips events that have had their effect,
+//! commits, and acknowledges. Stops at SIGTERM.
+
+use hookgate_consumer::worker::ParkingSettings;
+use hookgate_consumer::{Consumer, DatabaseSettings, Failure, Transaction, Webhook};
+
+#[derive(serde::Deserialize)]
+struct Payment {
+    customer: String,
+    amount: i64,
+}
+
+/// Credits a payment. Its writes are committed once, however often the event comes.
+async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
+    let Payment { customer, amount } = serde_json::from_slice(&event.body)
+        .map_err(|error| Failure::Permanent(format!("it is no payment: {error}")))?;
+    let credit = "INSERT INTO wallets VALUES ($1, $2)
+        ON CONFLICT (customer) DO UPDATE SET balance = wallets.balance + excluded.balance";
+    transaction.execute(credit, &[&customer, &amount]).await?;
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    tracing_subscriber::fmt().json().init();
+    let database = DatabaseSettings::from_url(&std::env::var("DATABASE_URL")?)?;
+    database.migrate().await?;
+    let mut consumer = Consumer::new(&std::env::var("QUEUE_URL")?);
+    consumer.name = "wallets".into();
+    consumer.parking = ParkingSettings::Database(database.clone());
+    let running = consumer.run_in(database, |event, transaction| {
+        Box::pin(credit(event, transaction))
+    });
+    Ok(running.await?)
+}

@@ -1,0 +1,250 @@
+//! A gateway, a worker and two destinations, set up from the configuration files of a release.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use hookgate_backends::aws::Aws;
+use hookgate_backends::postgres::{self, Postgres, Sql};
+use hookgate_tests::gateway::Gateway;
+use hookgate_tests::provider::{Answer, Connection};
+use hookgate_tests::worker::{self, Destination, Worker};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::{copy, items};
+use crate::remote::site::stand_in;
+use crate::worker::create_table;
+use crate::world;
+
+const ORDERS_SECRET: &str = "the secret of the source acme/orders";
+const SECRETS: [(&str, &str); 3] = [
+    ("ORDERS_SECRET", ORDERS_SECRET),
+    ("QUEUE_SECRET", "the-secret-of-the-queue-access-key"),
+    ("SIGNING_SECRET", "the-secret-that-signs-requests"),
+];
+
+/// Where the worker keeps parked events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ParkingStore {
+    File,
+    DynamoDb,
+    Postgres,
+}
+
+impl ParkingStore {
+    /// Returns the directory of this store's fixtures.
+    pub fn fixtures(self, release: &str) -> PathBuf {
+        release_directory(release).join(match self {
+            Self::File => "file",
+            Self::DynamoDb => "dynamodb",
+            Self::Postgres => "postgres",
+        })
+    }
+}
+
+pub fn release_directory(release: &str) -> PathBuf {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
+    tests.join("compatibility").join(release)
+}
+
+pub fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).expect("a fixture")).expect("JSON")
+}
+
+pub fn write_json(file: &Path, value: &Value) {
+    fs::write(file, format!("{value:#}\n")).expect("a fixture is written");
+}
+
+/// Returns the name by which a [`Destination`] knows an event.
+pub fn event(id: &str) -> String {
+    format!("/acme/orders {id}")
+}
+
+pub struct Deployment {
+    pub gateway: Gateway,
+    /// Accepts every event.
+    pub ledger: Destination,
+    /// Is called after the ledger, with signed requests.
+    pub mailer: Destination,
+    pub database: Sql,
+    dynamodb: aws_sdk_dynamodb::Client,
+    store: ParkingStore,
+    fixtures: PathBuf,
+    directory: TempDir,
+    /// An account of the AWS emulator.
+    account: String,
+}
+
+impl Deployment {
+    /// Starts the gateway, on a copy of the release's data if that has been recorded. The parking store is empty.
+    pub async fn start(release: &str, store: ParkingStore) -> Self {
+        let (directory, fixtures) = (world::directory(), store.fixtures(release));
+        let configure = |file: PathBuf, values: &[(&str, &str)]| {
+            let mut text = fs::read_to_string(&file).expect("a configuration");
+            for (placeholder, value) in values {
+                text = text.replace(placeholder, value);
+            }
+            let name = file.file_name().expect("a name");
+            fs::write(directory.path().join(name), text).expect("a file");
+        };
+        if fixtures.join("data").exists() {
+            copy(&fixtures.join("data"), &directory.path().join("data"));
+        }
+        configure(
+            release_directory(release).join("hookgate.toml"),
+            &[("@PLUGIN_CACHE@", world::PLUGIN_CACHE)],
+        );
+        let gateway = Gateway::start(directory.path(), &SECRETS).await;
+        let gateway = gateway.expect("the gateway starts");
+        let (ledger, mailer) = (Destination::default(), Destination::default());
+        let address = async |of: &Destination| of.listen().await.expect("a port").to_string();
+        let database = Postgres::shared().database().await.expect("a database");
+        let account = Aws::account();
+        let dynamodb = create_table(&stand_in().endpoint(), &account).await;
+        configure(
+            fixtures.join("worker.toml"),
+            &[
+                ("@QUEUE@", &gateway.queue.expect("a queue").to_string()),
+                ("@LEDGER@", &address(&ledger).await),
+                ("@MAILER@", &address(&mailer).await),
+                ("@DYNAMODB@", &stand_in().endpoint()),
+                ("@POSTGRES@", &database.url),
+            ],
+        );
+        Self {
+            gateway,
+            ledger,
+            mailer,
+            database,
+            dynamodb,
+            store,
+            fixtures,
+            directory,
+            account,
+        }
+    }
+
+    fn environment(&self) -> Vec<(&str, &str)> {
+        let aws = [
+            ("AWS_ACCESS_KEY_ID", self.account.as_str()),
+            ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ];
+        SECRETS.into_iter().chain(aws).collect()
+    }
+
+    pub async fn worker(&self) -> Worker {
+        let started = Worker::start(self.directory.path(), &self.environment()).await;
+        started.expect("the worker starts")
+    }
+
+    /// Sends the event `CUSTOMER-NUMBER`, whose ordering key is the customer.
+    pub async fn send(&self, id: &str) -> Answer {
+        let (customer, _) = id.split_once('-').expect("a customer");
+        let order = world::order("acme/orders", ORDERS_SECRET, id, customer, "12 € für Zoë");
+        let answer = Connection::to(self.gateway.ingress).deliver(&order).await;
+        answer.expect("an answer")
+    }
+
+    pub async fn queued(&self) -> Vec<Value> {
+        self.gateway.events().await.expect("the queue's messages")
+    }
+
+    /// Runs a command of the worker and expects this exit code.
+    pub async fn run(&self, arguments: &str, code: i32) -> Output {
+        let mut command = worker::command(self.directory.path());
+        command.args(arguments.split(' ')).envs(self.environment());
+        let output = command.output().await.expect("the worker runs");
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
+        output
+    }
+
+    pub async fn json(&self, arguments: &str) -> Value {
+        let output = self.run(&format!("{arguments} --json"), 0).await;
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    }
+
+    /// Returns the mailer's latest request, without the header values that depend on time, port or version.
+    pub fn latest_request(&self) -> Value {
+        const VARYING: [&str; 4] = [
+            "host",
+            "user-agent",
+            "webhook-signature",
+            "webhook-timestamp",
+        ];
+        let (headers, body) = self.mailer.latest().expect("a request");
+        let headers = headers.iter().map(|(name, value)| {
+            let value = match VARYING.contains(&name.as_str()) {
+                true => "(varies)",
+                false => value.to_str().expect("text"),
+            };
+            (name.to_string(), json!(value))
+        });
+        json!({"headers": headers.collect::<Value>(), "body": String::from_utf8_lossy(&body)})
+    }
+
+    /// Fills the parking store from the release's fixtures.
+    pub async fn load_parking(&self) {
+        match self.store {
+            ParkingStore::File => {
+                let parking = self.directory.path().join("parking");
+                copy(&self.fixtures.join("parking"), &parking);
+            }
+            ParkingStore::DynamoDb => {
+                let items = read_json(&self.fixtures.join("items.json"));
+                for item in items.as_array().expect("items") {
+                    let put = self.dynamodb.put_item().table_name("parking");
+                    let put = put.set_item(Some(items::from_json(item)));
+                    put.send().await.expect("the item is stored");
+                }
+            }
+            ParkingStore::Postgres => {
+                let dump = fs::read_to_string(self.fixtures.join("dump.sql")).expect("a dump");
+                self.database.ask(&dump).await;
+                self.run("migrate", 0).await;
+            }
+        }
+    }
+
+    /// Writes the parking store into the release's fixtures. No worker may be running.
+    pub async fn save_parking(&self) {
+        match self.store {
+            ParkingStore::File => {
+                let parking = self.directory.path().join("parking");
+                // It names a port that will belong to some other process.
+                fs::remove_file(parking.join("admin-address")).expect("the address");
+                copy(&parking, &self.fixtures.join("parking"));
+            }
+            ParkingStore::DynamoDb => {
+                let scan = self.dynamodb.scan().table_name("parking").send().await;
+                let all = scan
+                    .expect("the items")
+                    .items()
+                    .iter()
+                    .map(items::to_json)
+                    .collect();
+                write_json(&self.fixtures.join("items.json"), &all);
+            }
+            ParkingStore::Postgres => {
+                let mut dump = Command::new(postgres::program("pg_dump").expect("pg_dump"));
+                dump.args(["--no-owner", "--inserts", &self.database.url]);
+                let dump = dump.output().await.expect("pg_dump runs");
+                assert!(dump.status.success(), "{dump:?}");
+                let dump = String::from_utf8(dump.stdout).expect("text");
+                // Lines with a backslash are commands of psql, not SQL.
+                let sql = dump.split_inclusive('\n').filter(|l| !l.starts_with('\\'));
+                fs::write(self.fixtures.join("dump.sql"), sql.collect::<String>()).expect("a file");
+            }
+        }
+    }
+
+    /// Kills the gateway and writes its data directory into the release's fixtures.
+    pub async fn kill_and_save_data(self) {
+        self.gateway.kill().await.expect("it is killed");
+        let data = self.directory.path().join("data");
+        // It only reserves disk space, and the next start creates it again.
+        fs::remove_file(data.join("RESERVE")).expect("the reserve");
+        copy(&data, &self.fixtures.join("data"));
+    }
+}

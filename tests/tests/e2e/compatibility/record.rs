@@ -1,0 +1,75 @@
+//! Records the fixtures of a new release with that release's own binaries. See `tests/compatibility/README.md`.
+
+use serde_json::{Map, json};
+
+use super::deployment::{Deployment, ParkingStore, event, release_directory, write_json};
+use super::surface;
+use crate::world::until;
+
+/// The application's function in PostgreSQL. It has no unique key, so a repeated call would show as a second row.
+const APPLICATION: &str = "
+    CREATE TABLE shipments (id text);
+    CREATE FUNCTION ship(event hookgate.webhook_events) RETURNS void LANGUAGE sql AS $$
+        INSERT INTO public.shipments VALUES (event.id);
+        INSERT INTO hookgate.outbox (destination, key, effect, type, body)
+            VALUES ('carrier', event.key, event.effect, 'shipped', event.body);
+    $$";
+
+/// Leaves one key in each state: `delivered`, `parked` after the first of two destinations, `dropped`, and `queued`.
+async fn record(release: &str, store: ParkingStore) {
+    let state = store.fixtures(release).join("state.json");
+    assert!(!state.exists(), "a release is recorded only once");
+    let deployment = Deployment::start(release, store).await;
+    if store == ParkingStore::Postgres {
+        deployment.run("migrate", 0).await;
+        deployment.database.ask(APPLICATION).await;
+    }
+    let mut answers = Map::new();
+    let mut send = async |ids: &[&str]| {
+        for &id in ids {
+            let answer = deployment.send(id).await;
+            assert_eq!(answer.status, 202);
+            answers.insert(id.into(), String::from_utf8_lossy(&answer.body).into());
+        }
+    };
+    let is_empty = || async { deployment.queued().await.is_empty() };
+    deployment.mailer.refuse(&event("dropped-1"), 422);
+    deployment.mailer.refuse(&event("parked-1"), 422);
+
+    let worker = deployment.worker().await;
+    send(&["delivered-1", "dropped-1", "delivered-2"]).await;
+    until("the queue is empty", is_empty).await;
+    send(&["parked-1", "parked-2"]).await;
+    until("the queue is empty", is_empty).await;
+    let drop = "parked drop --key acme.orders.dropped --who operator --reason unwanted";
+    deployment.run(drop, 0).await;
+    if store == ParkingStore::File {
+        let surface = surface::of_build(&deployment.gateway, &worker).await;
+        write_json(
+            &release_directory(release).join("surface.json"),
+            &json!(surface),
+        );
+    }
+    worker.kill().await.expect("it is killed");
+    deployment.save_parking().await;
+
+    send(&["queued-1", "parked-3", "queued-2"]).await;
+    let recorded = json!({
+        "answers": answers,
+        "queued": deployment.queued().await,
+        "parked": deployment.json("parked show").await,
+        "audit": deployment.json("parked audit").await,
+        "request": deployment.latest_request(),
+    });
+    write_json(&state, &recorded);
+    deployment.kill_and_save_data().await;
+}
+
+#[tokio::test]
+#[ignore = "writes the fixtures of the release that RELEASE names"]
+async fn the_fixtures_of_a_new_release_are_recorded() {
+    let release = std::env::var("RELEASE").expect("RELEASE names a directory of fixtures");
+    record(&release, ParkingStore::File).await;
+    record(&release, ParkingStore::DynamoDb).await;
+    record(&release, ParkingStore::Postgres).await;
+}

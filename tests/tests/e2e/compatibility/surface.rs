@@ -1,0 +1,69 @@
+//! The names that users depend on: commands, flags, metrics and providers.
+
+use std::collections::BTreeSet;
+
+use hookgate_tests::gateway::{Gateway, built};
+use hookgate_tests::worker::Worker;
+use tokio::process::Command;
+
+use crate::world;
+
+/// Runs a command line such as `hookgate plugin --help` in an empty directory.
+async fn output(line: &str) -> String {
+    let (directory, mut words) = (world::directory(), line.split(' '));
+    let mut command = Command::new(built(words.next().expect("a program")));
+    command.args(words).current_dir(directory.path());
+    let output = command.output().await.expect("it runs");
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// Returns every command, alone and with each of its long flags.
+async fn commands_and_flags() -> Vec<String> {
+    let (mut names, mut unvisited) = (
+        Vec::new(),
+        vec!["hookgate".to_owned(), "hookgate-worker".to_owned()],
+    );
+    while let Some(command) = unvisited.pop() {
+        let (help, mut heading) = (output(&format!("{command} --help")).await, "");
+        for line in help.lines().filter(|line| !line.is_empty()) {
+            let text = line.trim_start();
+            let mut words = text.split(' ');
+            // Descriptions and their continuation lines are indented further.
+            match (line.len() - text.len(), heading) {
+                (0, _) => heading = line,
+                (2, "Commands:") => {
+                    let name = words.next().filter(|name| *name != "help");
+                    unvisited.extend(name.map(|name| format!("{command} {name}")));
+                }
+                (2 | 6, _) if text.starts_with('-') => {
+                    let flag = words.find(|word| word.starts_with("--"));
+                    names.extend(flag.map(|flag| format!("{command} {flag}")));
+                }
+                _ => {}
+            }
+        }
+        names.push(command);
+    }
+    names
+}
+
+/// Returns one line for each name that this build offers.
+pub async fn of_build(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
+    let mut names = BTreeSet::from_iter(commands_and_flags().await);
+    for admin in [gateway.admin, worker.admin] {
+        let answer = hookgate::http::client::get(admin, "/metrics").await;
+        let metrics = String::from_utf8_lossy(&answer.expect("metrics").1).into_owned();
+        let types = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix("# TYPE "));
+        names.extend(types.map(|name_and_type| format!("metric {name_and_type}")));
+    }
+    let providers = output("hookgate providers").await;
+    let rows = providers
+        .lines()
+        .skip(1)
+        .filter_map(|row| row.split_once("  "));
+    names.extend(rows.map(|(name, _)| format!("provider {name}")));
+    names
+}

@@ -1,0 +1,129 @@
+//! This build takes over from the killed gateway and worker of an earlier release, with each parking store.
+
+use std::collections::BTreeSet;
+
+use hookgate_tests::worker::Destination;
+use serde_json::{Value, json};
+
+use super::deployment::{Deployment, ParkingStore, event, read_json, release_directory};
+use super::surface;
+use crate::world::until;
+
+/// The directories of `tests/compatibility` that `record.rs` wrote.
+const RELEASES: [&str; 1] = ["af32e6d"];
+
+/// Returns whether a value has all that it had. Objects may gain members, and message attributes have no order.
+fn keeps(now: &Value, before: &Value) -> bool {
+    match (now, before) {
+        (Value::Object(now), Value::Object(before)) => {
+            before.iter().all(
+                |(name, before)| match (name.as_str(), now.get(name), before) {
+                    ("attributes", Some(Value::Array(now)), Value::Array(before)) => {
+                        before.iter().all(|attribute| now.contains(attribute))
+                    }
+                    (_, now, _) => now.is_some_and(|now| keeps(now, before)),
+                },
+            )
+        }
+        (Value::Array(now), Value::Array(before)) => {
+            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| keeps(a, b))
+        }
+        _ => now == before,
+    }
+}
+
+#[track_caller]
+fn assert_keeps(now: &Value, before: &Value) {
+    assert!(keeps(now, before), "now: {now:#}\nbefore: {before:#}");
+}
+
+#[track_caller]
+fn assert_called(destination: &Destination, ids: &[&str]) {
+    let expected: Vec<_> = ids.iter().map(|id| event(id)).collect();
+    assert_eq!(destination.called(), expected);
+}
+
+async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
+    let state = read_json(&store.fixtures(release).join("state.json"));
+    let deployment = Deployment::start(release, store).await;
+    deployment.load_parking().await;
+    for (id, first_answer) in state["answers"].as_object().expect("answers") {
+        let answer = deployment.send(id).await;
+        assert_eq!((answer.status, answer.duplicate), (200, true), "{id}");
+        assert_eq!(answer.body, first_answer.as_str().expect("text"), "{id}");
+    }
+    assert_keeps(&json!(deployment.queued().await), &state["queued"]);
+    assert_keeps(&deployment.json("parked show").await, &state["parked"]);
+    assert_keeps(&deployment.json("parked audit").await, &state["audit"]);
+    deployment.run("check", 0).await;
+
+    // The queued key is delivered. The event of the parked key joins those that are parked.
+    let worker = deployment.worker().await;
+    let is_empty = || async { deployment.queued().await.is_empty() };
+    until("the queue is empty", is_empty).await;
+    assert_called(&deployment.ledger, &["queued-1", "queued-2"]);
+    assert_called(&deployment.mailer, &["queued-1", "queued-2"]);
+
+    // A replay repeats the request that failed, with the same idempotency key.
+    deployment.mailer.refuse(&event("parked-1"), 422);
+    deployment.run("replay --all", 1).await;
+    assert_keeps(&deployment.latest_request(), &state["request"]);
+
+    // The ledger had `parked-1` from the old worker, and does not get it again.
+    deployment.mailer.heal();
+    deployment.run("replay --all", 0).await;
+    let ledger = ["queued-1", "queued-2", "parked-2", "parked-3"];
+    let mailer = ["queued-1", "queued-2", "parked-1", "parked-2", "parked-3"];
+    assert_called(&deployment.ledger, &ledger);
+    assert_called(&deployment.mailer, &mailer);
+    worker.kill().await.expect("it is killed");
+    deployment
+}
+
+#[tokio::test]
+async fn a_queue_and_a_parking_file_are_taken_over_whole() {
+    for release in RELEASES {
+        takes_over(release, ParkingStore::File).await;
+    }
+}
+
+#[tokio::test]
+async fn a_queue_and_a_parking_table_in_dynamodb_are_taken_over_whole() {
+    for release in RELEASES {
+        takes_over(release, ParkingStore::DynamoDb).await;
+    }
+}
+
+#[tokio::test]
+async fn a_queue_and_a_postgres_database_are_taken_over_whole_and_each_event_has_one_effect() {
+    const ALL: &str =
+        "delivered-1 delivered-2 dropped-1 parked-1 parked-2 parked-3 queued-1 queued-2";
+    for release in RELEASES {
+        let deployment = takes_over(release, ParkingStore::Postgres).await;
+        for ids in [
+            "SELECT id FROM public.shipments",
+            "SELECT id FROM hookgate.webhook_events",
+            "SELECT convert_from(body, 'UTF8')::json->>'id' FROM hookgate.outbox",
+        ] {
+            let found = deployment.database.ask(&format!("{ids} ORDER BY 1")).await;
+            assert_eq!(found.replace('\n', " "), ALL, "{release}: {ids}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_released_command_flag_metric_and_provider_still_exists() {
+    for release in RELEASES {
+        let released = read_json(&release_directory(release).join("surface.json"));
+        let released: BTreeSet<String> = serde_json::from_value(released).expect("names");
+        let deployment = Deployment::start(release, ParkingStore::File).await;
+        let worker = deployment.worker().await;
+        // Some metrics appear with the first delivery.
+        assert_eq!(deployment.send("new-1").await.status, 202);
+        let is_called = || async { deployment.mailer.calls() > 0 };
+        until("an event is delivered", is_called).await;
+        let now = surface::of_build(&deployment.gateway, &worker).await;
+        let gone: Vec<_> = released.difference(&now).collect();
+        assert!(gone.is_empty(), "{release} had {gone:#?}");
+    }
+}
