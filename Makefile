@@ -3,11 +3,13 @@
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 HOOKGATE := $(TARGET)/debug/hookgate
 CARGO_FLAGS := $(if $(CI),--locked)
+# Runs a command with the compiled dependencies of the cache. `make demo` also works without Python, and so without the cache.
+CACHED := $(if $(shell command -v python3),scripts/build_cache.py)
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo story shop test install-check chaos model fuzz bench lint \
-	infra-check infra-docs infra-image infra-e2e package package-check package-machine clean
+.PHONY: help setup backends build plugins languages demo story shop test install-check chaos model fuzz bench lint deny semver \
+	infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -19,7 +21,7 @@ backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBo
 	@tests/setup.sh
 
 build: setup ## Build the gateway with its providers, worker and demo (one development build serves demo and tests)
-	@tests/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
+	@$(CACHED) tests/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
@@ -35,18 +37,18 @@ story: backends build ## Run six ways to get a webhook wrong, naive and right, b
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/story.md)
 
 shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
-	@tests/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
+	@$(CACHED) tests/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
 
 # The same cases every time; `make model` and `make chaos` look for new ones.
 test: export PROPTEST_RNG_SEED ?= 1
-test: backends plugins ## Run all everyday tests
-	@tests/timed.sh "the tests" "5 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
-	cargo test $(CARGO_FLAGS) --workspace
-	cargo test $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml
+test: backends plugins ## Run all everyday tests and print the slowest; FILTER=name runs those whose names contain it
+	@$(CACHED) tests/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run --quiet
+	$(if $(FILTER),,python3 -B -m unittest discover --start-directory scripts/tests)
+	@$(CACHED) scripts/test.sh $(FILTER)
 
 install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder
-	@tests/installed.sh
+	@$(CACHED) tests/installed.sh
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (release build)
 	@infra/package/version.sh
@@ -87,27 +89,35 @@ model: setup backends ## Try many more schedules and sequences on the protocol t
 fuzz: ## Try machine-made input on everything that reads what comes from outside: FUZZ_SECONDS=60 for each target
 	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60) tests/fuzz/run.sh
 
-lint: setup ## Check format, lints, licences, bans and sources
+lint: setup ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
 	cargo fmt --all --check
 	cargo fmt --all --check --manifest-path plugins/Cargo.toml
 	cargo fmt --all --check --manifest-path tests/fuzz/targets/Cargo.toml
-	cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
+	@scripts/lint-python.sh
+	$(CACHED) cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
-	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --all-targets $(if $(CI),-- -D warnings)
-	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
+	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
+	RUSTDOCFLAGS="-D warnings" $(CACHED) cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
 	@tests/alike.sh
 	@tests/budget.sh
-	@tests/words.sh
 	@tests/messages.sh
 	@infra/package/version.sh
 	@python3 infra/tests/names.py
+
+deny: setup ## Check the licences, bans and sources of all dependencies
 	@. tests/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
 	cargo deny --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/Cargo.toml --config deny.toml --workspace check licenses bans sources
 
+semver: setup ## Check that the library crates keep the public API of the latest release
+	@$(CACHED) scripts/semver.sh
+
 infra-check: ## Check infra/: format, validate, terraform test, policies, tables, names, manifests (needs terraform)
 	@infra/tests/setup.sh
 	@infra/tests/check.sh
+
+infra-plans: backends ## Plan the examples and variations of them against an AWS emulator, also from the states of 0.1.0
+	@infra/tests/plans.sh
 
 infra-docs: ## Write the tables of variables and outputs in infra/ anew
 	@infra/tests/setup.sh
@@ -120,6 +130,9 @@ infra-image: build ## Put the image's root filesystem together and run it: witho
 infra-e2e: backends plugins ## Apply queue, claims, secrets and worker to a stand-in for AWS, run gateway and workers, type the runbook
 	@infra/tests/end-to-end.sh
 
-clean: ## Remove everything that was built
+clean: ## Remove everything that was built in this checkout
 	cargo clean
 	cargo clean --manifest-path plugins/Cargo.toml
+
+clean-cache: ## Remove the cache that all checkouts share: compiled dependencies, and the records of passed CI steps
+	rm -rf "$${XDG_CACHE_HOME:-$$HOME/.cache}/hookgate-build"

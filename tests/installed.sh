@@ -35,7 +35,7 @@ git -C "$repository" -c user.name=test -c user.email=test@localhost -c commit.gp
 # Dependencies that are built with the same features are taken as they are. The others are not optimised: one plugin is
 # compiled here, once. The programs go to a directory of their own, and leave those of the tests alone.
 unoptimised=()
-for crate in cranelift-codegen regalloc2 wasmtime redb; do
+for crate in cranelift-codegen cranelift-frontend redb regalloc2 wasmtime wasmtime-environ wasmtime-internal-cranelift; do
     unoptimised+=(--config "profile.dev.package.$crate.opt-level=0")
 done
 export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
@@ -62,12 +62,10 @@ grep '^error: .*rustup' "$work/lacking.log"
 tests/timed.sh "the installed gateway" "5 minutes" "${install[@]}" hookgate
 forget_sources
 
+read -r ingress admin queue of_worker app < <(scripts/free_ports.py 5)
 mkdir "$work/empty"
 cd "$work/empty"
 export PATH=$work/prefix/bin:$PATH
-read -r ingress admin queue of_worker app < <(python3 -c 'import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
-print(*(port.getsockname()[1] for port in held))')
 
 hookgate init
 sed -i "s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:9324\b/:$queue/" hookgate.toml

@@ -24,7 +24,7 @@ const INTRO: &str = "\
 # Configuration of the worker
 
 <!-- Made from the comments in consumer/src/config/file.rs. After changing those:
-     UPDATE=1 cargo test --workspace -p hookgate-consumer config::reference -->
+     UPDATE=1 make test FILTER=config::reference -->
 
 `hookgate-worker` reads one TOML file, `worker.toml` unless `--config` names another; `--config env:NAME` reads the same
 text from an environment variable, and paths then start at the working directory. Unknown keys are refused. Durations

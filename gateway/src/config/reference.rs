@@ -18,7 +18,7 @@ const INTRO: &str = "\
 # Configuration
 
 <!-- Made from the comments in gateway/src/config.rs and config/{store,queue,aws}.rs. After changing those:
-     UPDATE=1 cargo test -p hookgate --lib config::reference -->
+     UPDATE=1 make test FILTER=config::reference -->
 
 One TOML file. Unknown keys are refused. Durations and sizes are text with a unit, such as `\"300s\"`, `\"5m\"`,
 `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`; a bare number is refused. Paths that are not absolute start at the

@@ -67,7 +67,7 @@ fn the_list_of_metrics_in_the_docs_is_the_codes() {
     let mut page = String::from(
         "# Metrics\n\n\
          <!-- Made from gateway/src/telemetry.rs. After changing it:\n     \
-         UPDATE=1 cargo test -p hookgate --lib telemetry -->\n\n\
+         UPDATE=1 make test FILTER=telemetry -->\n\n\
          `/metrics` on the admin listener, as OpenMetrics text. Counters end in `_total`, histograms in \
          `_bucket`, `_sum` and `_count`.\n\n\
          | metric | type | labels | meaning |\n|---|---|---|---|\n",

@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+"""Keeps cargo's build of third-party crates in a cache that all of a user's checkouts share.
+
+    build_cache.py COMMAND...    restores the cache into the target directory, runs the command, and saves what it built
+
+Hookgate's own crates are never cached: cargo compares their sources by modification time, which means nothing across
+checkouts. A cache that cannot be read or written only costs time, so that is a warning and not an error.
+"""
+
+import fcntl
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from paths import ROOT, cache_directory
+
+WASM_PROFILES = ("release", "wasm32-unknown-unknown/release")
+# Each directory below `target` that cargo builds in, with the profiles to cache.
+BUILDS = {
+    ".": ("debug",),
+    "debug/build/plugins": WASM_PROFILES,  # gateway/build.rs
+    "tmp/plugin-crates": WASM_PROFILES,  # the tests that run `hookgate plugin build`
+    "semver": ("release",),  # scripts/semver.sh
+}
+
+# The size and modification time of each file, by its path relative to a build directory.
+Listing = dict[str, tuple[int, int]]
+
+
+def third_party_packages() -> set[str]:
+    """Returns the names of the packages that the lock files take from a registry."""
+    locks = "".join((ROOT / lock).read_text(encoding="utf-8") for lock in ("Cargo.lock", "plugins/Cargo.lock"))
+    return set(re.findall(r'^name = "(.+)"\nversion = .+\nsource = ', locks, re.MULTILINE))
+
+
+def entries(directory: Path) -> list[Path]:
+    return list(directory.iterdir()) if directory.is_dir() else []
+
+
+def files_of_packages(profile: Path, packages: set[str]) -> Iterator[Path]:
+    """Yields the files of the packages' finished units. Cargo names a unit PACKAGE-HASH, and its outputs end in -HASH."""
+    hashes = set()
+    for unit in entries(profile / ".fingerprint"):
+        package, _, unit_hash = unit.name.rpartition("-")
+        if package in packages and any(file.suffix == ".json" for file in entries(unit)):
+            hashes.add(unit_hash)
+            for top in (unit, profile / "build" / unit.name):
+                for directory, _, names in os.walk(top):
+                    yield from (Path(directory, name) for name in names)
+    yield from (file for file in entries(profile / "deps") if file.stem.rpartition("-")[2] in hashes)
+
+
+def listing(build: Path, profiles: Iterable[str], packages: set[str]) -> Listing:
+    files = (file for profile in profiles for file in files_of_packages(build / profile, packages))
+    prefix = len(f"{build}/")
+    return {str(file)[prefix:]: ((status := file.lstat()).st_size, status.st_mtime_ns) for file in files}
+
+
+def can_merge(one: Listing, other: Listing) -> bool:
+    """Returns whether every file in both listings is from the same compilation.
+
+    Two compilations of a crate can differ, and rustc rejects a crate that was compiled against the other one, although
+    cargo considers it fresh. So builds that compiled a crate independently are never mixed.
+    """
+    return all(one[path] == other[path] for path in one.keys() & other.keys())
+
+
+def copy(paths: Iterable[str], source: Path, destination: Path) -> None:
+    """Copies files with their modification times. Fingerprints go last, so cargo rebuilds what is only partly copied."""
+    for path in sorted(paths, key=lambda path: ("/.fingerprint/" in path, path)):
+        (destination / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(source / path, destination / path, follow_symlinks=False)
+
+
+def restore(cache: Path, build: Path, cached: Listing, built: Listing) -> int:
+    """Copies the files that the build lacks, if it can take them. Returns the number of bytes copied."""
+    missing = cached.keys() - built.keys() if can_merge(cached, built) else set()
+    copy(missing, cache, build)
+    return sum(cached[path][0] for path in missing)
+
+
+def save(cache: Path, build: Path, cached: Listing, built: Listing) -> int:
+    """Copies the files that the cache lacks, or replaces a cache that cannot take them. Returns the bytes copied."""
+    missing = built.keys() - cached.keys()
+    if missing and not can_merge(cached, built):
+        shutil.rmtree(cache)
+        missing = set(built)
+    copy(missing, build, cache)
+    return sum(built[path][0] for path in missing)
+
+
+@contextmanager
+def locked(files: Iterable[Path]) -> Iterator[None]:
+    with ExitStack() as held:
+        for file in files:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            fcntl.flock(held.enter_context(file.open("a")), fcntl.LOCK_EX)
+        yield
+
+
+def synchronize(transfer: Callable[[Path, Path, Listing, Listing], int], caches: Path, target: Path) -> int:
+    """Runs `restore` or `save` for each build directory, while neither cargo nor another checkout changes the files."""
+    copied, packages = 0, third_party_packages()
+    for name, profiles in BUILDS.items():
+        build, cache = target / name, caches / f"target/{name}".rstrip("/.").replace("/", "-")
+        cargo_locks = [build / profile / ".cargo-lock" for profile in profiles if (build / profile).is_dir()]
+        with locked([*cargo_locks, caches / "lock"]):
+            copied += transfer(cache, build, listing(cache, profiles, packages), listing(build, profiles, packages))
+    return copied
+
+
+def report(transfer: Callable[[Path, Path, Listing, Listing], int], done: str) -> None:
+    target = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target").absolute()
+    try:
+        version = subprocess.run(["rustc", "--version"], check=True, capture_output=True, text=True).stdout
+        caches = cache_directory() / re.sub(r"[^\w.]+", "-", version).strip("-")
+        if copied := synchronize(transfer, caches, target):
+            print(f"cache: {done} {caches}: {copied / 1e6:.0f} MB of compiled dependencies", flush=True)
+    except (OSError, subprocess.CalledProcessError) as error:
+        print(f"cache: warning: dependencies were not {done} the cache: {error}", file=sys.stderr)
+
+
+def main(command: list[str]) -> int:
+    report(restore, "restored from")
+    status = subprocess.run(command, check=False, close_fds=False).returncode
+    if status == 0:
+        report(save, "saved to")
+    return status
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]) if sys.argv[1:] else __doc__)
+    except KeyboardInterrupt:
+        sys.exit(130)

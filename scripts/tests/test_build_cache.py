@@ -1,0 +1,73 @@
+"""Real cargo builds of a small crate whose one dependency, crc32fast, has a build script and a dependency of its own."""
+
+import re
+import shutil
+import tempfile
+import unittest
+from pathlib import Path
+
+from checkout import Checkout
+
+MANIFEST = """
+[package]
+name = "app"
+edition = "2024"
+[dependencies]
+crc32fast = { version = "1", default-features = false }
+[workspace]
+"""
+EVERYTHING = {"app", "cfg-if", "crc32fast"}
+
+
+class BuildCache(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def clone(self, name):
+        main = f'fn main() {{ println!("this is {name} {{}}", crc32fast::hash(b"")); }}'
+        # The project's lock file selects versions that `make setup` has downloaded.
+        lock = (Path(__file__).resolve().parents[2] / "Cargo.lock").read_text()
+        files = {"Cargo.toml": MANIFEST, "Cargo.lock": lock, "src/main.rs": main, "plugins/Cargo.lock": ""}
+        return Checkout(self.top / name, self.top / "cache", files)
+
+    def compiled(self, checkout, cargo_command="run"):
+        self.printed = checkout.run("scripts/build_cache.py", "cargo", cargo_command, "--offline")
+        return set(re.findall(r"(?:Compiling|Checking) (\S+)", self.printed))
+
+    def test_another_checkout_compiles_only_its_own_crate(self):
+        first, second = self.clone("first"), self.clone("second")
+        self.assertEqual(self.compiled(first), EVERYTHING)
+        shutil.rmtree(first.root)
+        self.assertEqual(self.compiled(second), {"app"})
+        self.assertIn("this is second 0", self.printed)
+        self.assertEqual(self.compiled(second), set())
+        self.assertNotIn("cache:", self.printed)
+
+    def test_an_existing_build_gets_what_another_checkout_added(self):
+        first, second = self.clone("first"), self.clone("second")
+        self.compiled(first)
+        self.assertEqual(self.compiled(second, "check"), EVERYTHING)
+        self.assertEqual(self.compiled(first, "check"), {"app"})
+
+    def test_an_independent_build_is_not_mixed_with_the_cache_but_replaces_it(self):
+        first, independent, third = self.clone("first"), self.clone("independent"), self.clone("third")
+        self.compiled(first)
+        independent.run("cargo", "build", "--offline")
+        self.compiled(first, "check")
+        self.assertEqual(self.compiled(independent, "check"), EVERYTHING)
+        self.assertNotIn("restored", self.printed)
+
+        independent.write("Cargo.toml", MANIFEST.replace("false", "true"))
+        self.compiled(independent)
+        third.write("Cargo.toml", MANIFEST.replace("false", "true"))
+        self.assertEqual(self.compiled(third), {"app"})
+        library = min((third.root / "target/debug/deps").glob("libcfg_if-*.rlib")).relative_to(third.root)
+        self.assertEqual((third.root / library).stat().st_mtime_ns, (independent.root / library).stat().st_mtime_ns)
+
+    def test_a_cache_that_cannot_be_written_is_a_warning(self):
+        (self.top / "cache").write_text("a file, not a directory")
+        self.assertEqual(self.compiled(self.clone("first")), EVERYTHING)
+        self.assertIn("cache: warning: ", self.printed)
+
+    def test_the_status_of_a_failed_command_is_kept(self):
+        self.clone("first").run("scripts/build_cache.py", "sh", "-c", "exit 7", status=7)

@@ -1,0 +1,119 @@
+"""`.ci/run` skips a step only if the step passed with exactly the same inputs. Make targets here only print their names."""
+
+import re
+import shutil
+import sys
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+from checkout import SCRIPTS, Checkout
+
+sys.path.append(str(SCRIPTS))
+from step_inputs import read_inputs
+
+CI = SCRIPTS.parent / ".ci"
+SLOW_STEPS = set(tomllib.loads((CI / "inputs.toml").read_text())["steps"])
+ALWAYS = {"setup", "backends", "lint", "plugins", "test", "demo"}
+TARGETS = " ".join(ALWAYS | SLOW_STEPS | {"clean"})
+MAKEFILE = f"""
+.PHONY: {TARGETS}
+{TARGETS}:
+\t@echo "ran $@"; if [ -f hooks/$@ ]; then sh hooks/$@; fi
+clean-cache:
+\t@rm -rf "$$XDG_CACHE_HOME/hookgate-build"
+"""
+INPUTS = "".join(f"steps.{step} = {['terraform'] if step == 'infra-check' else []}\n" for step in SLOW_STEPS)
+INPUTS += """
+groups.common.paths = ["Makefile"]
+groups.terraform = { paths = ["infra"], except = ["*.md"], versions = ["cat tool-version"] }
+"""
+
+
+class Skipping(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.checkout = self.clone("first")
+        self.assertEqual(set(self.ci()), ALWAYS | SLOW_STEPS)
+
+    def clone(self, name):
+        files = {".ci/inputs.toml": INPUTS, "Makefile": MAKEFILE, "infra/a.tf": "a", "infra/b.tf": "b", "tool-version": "1"}
+        checkout = Checkout(self.top / name, self.top / "cache", files)
+        shutil.copy(CI / "run", checkout.root / ".ci")
+        checkout.run("sh", "-c", "git init --quiet && git add .")
+        return checkout
+
+    def ci(self, *arguments, status=0):
+        """Returns the steps that ran, in order."""
+        self.printed = self.checkout.run(".ci/run", *arguments, status=status)
+        return re.findall(r"^ran (\S+)$", self.printed, re.MULTILINE)
+
+    def check(self):
+        return self.checkout.run("scripts/step_inputs.py", "check", "infra-check", self.top / "noted")
+
+    def test_another_clone_skips_each_slow_step_and_says_why_until_full_runs_them_all(self):
+        self.checkout = self.clone("second")
+        self.checkout.write("src/main.rs", "new")
+        self.checkout.write("infra/README.md", "new")
+        ran = self.ci()
+        self.assertEqual((set(ran), ran[-1]), (ALWAYS, "demo"))
+        for step in SLOW_STEPS:
+            self.assertRegex(self.printed, rf"{step} +skipped: its \d+ inputs are unchanged since it passed at ")
+        self.assertEqual(set(self.ci("full")), ALWAYS | SLOW_STEPS | {"clean"})
+        self.assertIn("skipped: ", self.check())
+
+    def test_every_kind_of_change_is_found_and_named(self):
+        for change, named in [
+            ("echo more >>infra/a.tf", "infra/a.tf"),
+            ("chmod +x infra/a.tf", "infra/a.tf"),
+            ("touch 'infra/new ü.tf'", "infra/new ü.tf"),
+            ("mv infra/a.tf infra/moved.tf", "infra/a.tf and 1 more"),
+            ("rm infra/b.tf", "infra/b.tf"),
+            ("echo 2 >tool-version", "`cat tool-version`"),
+        ]:
+            self.checkout.run("sh", "-c", change)
+            self.assertEqual(self.check(), f"running: {named} changed since it passed\n")
+            self.checkout.run("scripts/step_inputs.py", "record", "infra-check", self.top / "noted")
+
+    def test_a_failure_in_the_foreground_or_background_fails_the_run_and_is_not_recorded(self):
+        for step in ["infra-check", "deny"]:
+            self.checkout.write("Makefile", f"{MAKEFILE}# {step}\n")
+            self.checkout.run("rm", "-rf", "hooks")
+            self.checkout.write(f"hooks/{step}", "exit 3")
+            for _ in range(2):
+                self.assertNotIn("demo", self.ci(status=1))
+                self.assertIn(f"failed: make {step}", self.printed)
+
+    def test_a_pass_is_not_recorded_if_an_input_changed_during_the_step(self):
+        self.checkout.write("infra/a.tf", "broken")
+        self.checkout.write("hooks/infra-check", "printf fixed >infra/a.tf")
+        self.assertIn("infra-check", self.ci())
+        self.checkout.write("infra/a.tf", "broken")
+        self.assertIn("running: ", self.check())
+
+    def test_a_damaged_record_counts_as_none(self):
+        (self.top / "cache/hookgate-build/passed/infra-check.json").write_text('{"passed_at')
+        self.assertEqual(self.check(), "running: no earlier pass is recorded\n")
+
+    def test_a_path_that_matches_nothing_fails_the_run(self):
+        self.checkout.run("git", "mv", "infra", "deploy")
+        self.ci(status=1)
+        self.assertIn("no file matches infra", self.printed)
+
+
+class InputsOfThisProject(unittest.TestCase):
+    def test_a_file_is_an_input_of_the_steps_that_can_find_a_fault_in_it(self):
+        inputs = {step: read_inputs(step) for step in SLOW_STEPS}
+        programs = {"infra-e2e", "infra-image", "install-check", "package-check", "story"}
+        for file, expected in {
+            "Cargo.lock": SLOW_STEPS - {"infra-check", "infra-plans"},
+            "consumer/src/lib.rs": programs | {"semver"},
+            "docs/runbook.md": {"infra-e2e"},
+            "gateway/src/lib.rs": programs,
+            "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},
+            "plugins/github/manifest.json": programs,
+            "tests/tests/e2e/main.rs": set(),
+            "wit/provider.wit": programs | {"languages"},
+        }.items():
+            self.assertEqual({step for step in SLOW_STEPS if file in inputs[step]}, expected, file)
