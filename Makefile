@@ -3,8 +3,8 @@
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 HOOKGATE := $(TARGET)/debug/hookgate
 CARGO_FLAGS := $(if $(CI),--locked)
-# Runs a command with the compiled dependencies of the cache. `make demo` also works without Python, and so without the cache.
-CACHED := $(if $(shell command -v python3),scripts/build_cache.py)
+# Runs a command with the compiled dependencies of the cache. Without Python 3.9 or newer, builds work without the cache.
+CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo scripts/build_cache.py)
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
@@ -101,6 +101,9 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	@tests/alike.sh
 	@tests/budget.sh
 	@tests/messages.sh
+	@for manifest in $$(grep -l '^test = false' plugins/*/Cargo.toml); do \
+		! grep -rF '#[test]' "$${manifest%/*}/src" || { echo "$$manifest: remove 'test = false', or its tests never run"; exit 1; }; \
+	done
 	@infra/package/version.sh
 	@python3 infra/tests/names.py
 
@@ -135,4 +138,4 @@ clean: ## Remove everything that was built in this checkout
 	cargo clean --manifest-path plugins/Cargo.toml
 
 clean-cache: ## Remove the cache that all checkouts share: compiled dependencies, and the records of passed CI steps
-	rm -rf "$${XDG_CACHE_HOME:-$$HOME/.cache}/hookgate-build"
+	scripts/build_cache.py --clear

@@ -2,6 +2,7 @@
 """Keeps cargo's build of third-party crates in a cache that all of a user's checkouts share.
 
     build_cache.py COMMAND...    restores the cache into the target directory, runs the command, and saves what it built
+    build_cache.py --clear       empties the cache, including the records of passed CI steps
 
 Hookgate's own crates are never cached: cargo compares their sources by modification time, which means nothing across
 checkouts. A cache that cannot be read or written only costs time, so that is a warning and not an error.
@@ -77,6 +78,15 @@ def copy(paths: Iterable[str], source: Path, destination: Path) -> None:
         shutil.copy2(source / path, destination / path, follow_symlinks=False)
 
 
+def remove(directory: Path) -> None:
+    """Renames a directory before deleting it, so that an interruption leaves no fingerprint without its files."""
+    doomed = directory.with_name("removing")
+    if doomed != directory:
+        shutil.rmtree(doomed, ignore_errors=True)
+        directory.rename(doomed)
+    shutil.rmtree(doomed)
+
+
 def restore(cache: Path, build: Path, cached: Listing, built: Listing) -> int:
     """Copies the files that the build lacks, if it can take them. Returns the number of bytes copied."""
     missing = cached.keys() - built.keys() if can_merge(cached, built) else set()
@@ -85,10 +95,12 @@ def restore(cache: Path, build: Path, cached: Listing, built: Listing) -> int:
 
 
 def save(cache: Path, build: Path, cached: Listing, built: Listing) -> int:
-    """Copies the files that the cache lacks, or replaces a cache that cannot take them. Returns the bytes copied."""
+    """Copies the files that the cache lacks, or keeps the larger of the two if they cannot be merged."""
     missing = built.keys() - cached.keys()
-    if missing and not can_merge(cached, built):
-        shutil.rmtree(cache)
+    if not can_merge(cached, built):
+        if len(built) <= len(cached):
+            return 0
+        remove(cache)
         missing = set(built)
     copy(missing, build, cache)
     return sum(built[path][0] for path in missing)
@@ -109,7 +121,7 @@ def synchronize(transfer: Callable[[Path, Path, Listing, Listing], int], caches:
     for name, profiles in BUILDS.items():
         build, cache = target / name, caches / f"target/{name}".rstrip("/.").replace("/", "-")
         cargo_locks = [build / profile / ".cargo-lock" for profile in profiles if (build / profile).is_dir()]
-        with locked([*cargo_locks, caches / "lock"]):
+        with locked([*cargo_locks, cache_directory() / "lock"]):
             copied += transfer(cache, build, listing(cache, profiles, packages), listing(build, profiles, packages))
     return copied
 
@@ -125,7 +137,16 @@ def report(transfer: Callable[[Path, Path, Listing, Listing], int], done: str) -
         print(f"cache: warning: dependencies were not {done} the cache: {error}", file=sys.stderr)
 
 
+def clear() -> None:
+    with locked([cache_directory() / "lock"]):
+        for directory in filter(Path.is_dir, entries(cache_directory())):
+            remove(directory)
+
+
 def main(command: list[str]) -> int:
+    if command == ["--clear"]:
+        clear()
+        return 0
     report(restore, "restored from")
     status = subprocess.run(command, check=False, close_fds=False).returncode
     if status == 0:

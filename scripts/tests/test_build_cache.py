@@ -49,13 +49,13 @@ class BuildCache(unittest.TestCase):
         self.assertEqual(self.compiled(second, "check"), EVERYTHING)
         self.assertEqual(self.compiled(first, "check"), {"app"})
 
-    def test_an_independent_build_is_not_mixed_with_the_cache_but_replaces_it(self):
+    def test_an_independent_build_is_not_mixed_with_the_cache_and_replaces_it_once_it_is_larger(self):
         first, independent, third = self.clone("first"), self.clone("independent"), self.clone("third")
         self.compiled(first)
         independent.run("cargo", "build", "--offline")
         self.compiled(first, "check")
         self.assertEqual(self.compiled(independent, "check"), EVERYTHING)
-        self.assertNotIn("restored", self.printed)
+        self.assertNotIn("cache:", self.printed)
 
         independent.write("Cargo.toml", MANIFEST.replace("false", "true"))
         self.compiled(independent)
@@ -63,6 +63,12 @@ class BuildCache(unittest.TestCase):
         self.assertEqual(self.compiled(third), {"app"})
         library = min((third.root / "target/debug/deps").glob("libcfg_if-*.rlib")).relative_to(third.root)
         self.assertEqual((third.root / library).stat().st_mtime_ns, (independent.root / library).stat().st_mtime_ns)
+
+    def test_nothing_is_restored_after_the_cache_is_cleared(self):
+        first = self.clone("first")
+        self.compiled(first)
+        first.run("scripts/build_cache.py", "--clear")
+        self.assertEqual(self.compiled(self.clone("second")), EVERYTHING)
 
     def test_a_cache_that_cannot_be_written_is_a_warning(self):
         (self.top / "cache").write_text("a file, not a directory")

@@ -1,12 +1,15 @@
 """`.ci/run` skips a step only if the step passed with exactly the same inputs. Make targets here only print their names."""
 
+import os
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 import tomllib
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from checkout import SCRIPTS, Checkout
 
@@ -50,7 +53,8 @@ class Skipping(unittest.TestCase):
         return re.findall(r"^ran (\S+)$", self.printed, re.MULTILINE)
 
     def check(self):
-        return self.checkout.run("scripts/step_inputs.py", "check", "infra-check", self.top / "noted")
+        self.checkout.run("scripts/step_inputs.py", "check", self.top)
+        return (self.top / "infra-check.reason").read_text()
 
     def test_another_clone_skips_each_slow_step_and_says_why_until_full_runs_them_all(self):
         self.checkout = self.clone("second")
@@ -73,8 +77,8 @@ class Skipping(unittest.TestCase):
             ("echo 2 >tool-version", "`cat tool-version`"),
         ]:
             self.checkout.run("sh", "-c", change)
-            self.assertEqual(self.check(), f"running: {named} changed since it passed\n")
-            self.checkout.run("scripts/step_inputs.py", "record", "infra-check", self.top / "noted")
+            self.assertEqual(self.check(), f"running: {named} changed since it passed")
+            self.checkout.run("scripts/step_inputs.py", "record", "infra-check", self.top)
 
     def test_a_failure_in_the_foreground_or_background_fails_the_run_and_is_not_recorded(self):
         for step in ["infra-check", "deny"]:
@@ -92,9 +96,16 @@ class Skipping(unittest.TestCase):
         self.checkout.write("infra/a.tf", "broken")
         self.assertIn("running: ", self.check())
 
+    def test_a_pass_is_not_recorded_for_an_edit_that_came_after_the_build(self):
+        self.checkout.write("Makefile", f"{MAKEFILE}# changed\n")
+        self.checkout.write("hooks/languages", "echo '# edited' >>Makefile")
+        self.assertIn("story", self.ci())
+        self.checkout.run("rm", "-r", "hooks")
+        self.assertIn("story", self.ci())
+
     def test_a_damaged_record_counts_as_none(self):
         (self.top / "cache/hookgate-build/passed/infra-check.json").write_text('{"passed_at')
-        self.assertEqual(self.check(), "running: no earlier pass is recorded\n")
+        self.assertEqual(self.check(), "running: no earlier pass is recorded")
 
     def test_a_path_that_matches_nothing_fails_the_run(self):
         self.checkout.run("git", "mv", "infra", "deploy")
@@ -104,6 +115,10 @@ class Skipping(unittest.TestCase):
 
 class InputsOfThisProject(unittest.TestCase):
     def test_a_file_is_an_input_of_the_steps_that_can_find_a_fault_in_it(self):
+        # An empty repository, so that this also works in a source archive.
+        git = {"GIT_DIR": self.enterContext(tempfile.TemporaryDirectory()), "GIT_WORK_TREE": str(SCRIPTS.parent)}
+        self.enterContext(mock.patch.dict(os.environ, git))
+        subprocess.run(["git", "init", "--quiet"], check=True)
         inputs = {step: read_inputs(step) for step in SLOW_STEPS}
         programs = {"infra-e2e", "infra-image", "install-check", "package-check", "story"}
         for file, expected in {
