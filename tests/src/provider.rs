@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
@@ -9,6 +10,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
 
 /// A request, signed and ready to be sent any number of times.
 #[derive(Debug, Clone)]
@@ -61,15 +63,18 @@ impl Answer {
 /// A connection to a gateway, opened anew when it is gone.
 pub struct Connection {
     address: SocketAddr,
-    sender: Option<SendRequest<Full<Bytes>>>,
+    open: Option<Open>,
 }
+
+/// An open connection: hyper's sender, and the task that drives the connection.
+type Open = (SendRequest<Full<Bytes>>, JoinHandle<hyper::Result<()>>);
 
 impl Connection {
     /// Returns a connection that is opened when it is needed.
     pub fn to(address: SocketAddr) -> Self {
         Self {
             address,
-            sender: None,
+            open: None,
         }
     }
 
@@ -77,20 +82,19 @@ impl Connection {
     pub async fn deliver(&mut self, signed: &Signed) -> io::Result<Answer> {
         let answer = self.attempt(signed).await;
         if answer.is_err() {
-            self.sender = None;
+            self.open = None;
         }
         answer
     }
 
     async fn attempt(&mut self, signed: &Signed) -> io::Result<Answer> {
-        let mut sender = match self.sender.take() {
-            Some(sender) => sender,
+        let (mut sender, mut task) = match self.open.take() {
+            Some(open) => open,
             None => self.open().await?,
         };
         if sender.ready().await.is_err() {
-            sender = self.open().await?;
+            (sender, task) = self.open().await?;
         }
-        let sender = self.sender.insert(sender);
         let mut request = Request::builder()
             .method(signed.method.as_str())
             .uri(&signed.target)
@@ -101,11 +105,20 @@ impl Connection {
         let request = request
             .body(Full::new(signed.body.clone()))
             .map_err(io::Error::other)?;
-        let answer = sender
-            .send_request(request)
-            .await
-            .map_err(io::Error::other)?;
-        let (head, body) = answer.into_parts();
+        let mut answer = pin!(sender.send_request(request));
+        let answer = tokio::select! {
+            biased;
+            answer = &mut answer => {
+                self.open = Some((sender, task));
+                answer
+            }
+            // A request that hyper queues just as the connection ends fails only once its sender is dropped.
+            _ = &mut task => {
+                drop(sender);
+                answer.await
+            }
+        };
+        let (head, body) = answer.map_err(io::Error::other)?.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
         Ok(Answer {
@@ -117,12 +130,37 @@ impl Connection {
         })
     }
 
-    async fn open(&self) -> io::Result<SendRequest<Full<Bytes>>> {
+    async fn open(&self) -> io::Result<Open> {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         let handshake = http1::handshake(TokioIo::new(stream)).await;
         let (sender, connection) = handshake.map_err(io::Error::other)?;
-        tokio::spawn(connection);
-        Ok(sender)
+        Ok((sender, tokio::spawn(connection)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::net::TcpListener;
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+    async fn a_connection_that_ends_while_a_request_is_handed_over_gives_an_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+        let providers = (0..8).map(|_| async move {
+            let (mut connection, signed) = (Connection::to(address), Signed::post("a/b", &[], ""));
+            for _ in 0..1_000 {
+                let answer =
+                    tokio::time::timeout(Duration::from_secs(30), connection.deliver(&signed));
+                answer.await.expect("no endless wait").unwrap_err();
+            }
+        });
+        providers.collect::<JoinSet<_>>().join_all().await;
     }
 }

@@ -301,8 +301,10 @@ async fn send(
 ) -> Result<Reply, SendError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
-    let answer = sender.send_request(request.body(Full::new(body))?).await?;
-    let (head, body) = answer.into_parts();
+    let answer = sender.send_request(request.body(Full::new(body))?);
+    // A request that hyper queues just as the connection ends fails only once its sender is dropped.
+    drop(sender);
+    let (head, body) = answer.await?.into_parts();
     Ok(Reply {
         status: head.status,
         headers: head.headers,
