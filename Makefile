@@ -43,8 +43,10 @@ shop: setup backends ## Serve a page that reads a replica 2 s late and still sho
 # The same cases every time; `make model` and `make chaos` look for new ones.
 test: export PROPTEST_RNG_SEED ?= 1
 test: backends plugins ## Run all everyday tests and print the slowest; FILTER=name runs those whose names contain it
-	@$(CACHED) tests/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run --quiet
-	$(if $(FILTER),,python3 -B -m unittest discover --start-directory scripts/tests)
+ifndef FILTER
+	@$(CACHED) tests/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
+	python3 -B -m unittest discover --start-directory scripts/tests
+endif
 	@$(CACHED) scripts/test.sh $(FILTER)
 
 install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder

@@ -39,27 +39,31 @@ def third_party_packages() -> set[str]:
     return set(re.findall(r'^name = "(.+)"\nversion = .+\nsource = ', locks, re.MULTILINE))
 
 
-def entries(directory: Path) -> list[Path]:
-    return list(directory.iterdir()) if directory.is_dir() else []
+def names(directory: str) -> list[str]:
+    return os.listdir(directory) if os.path.isdir(directory) else []
 
 
-def files_of_packages(profile: Path, packages: set[str]) -> Iterator[Path]:
+def files_of_packages(profile: str, packages: set[str]) -> Iterator[str]:
     """Yields the files of the packages' finished units. Cargo names a unit PACKAGE-HASH, and its outputs end in -HASH."""
+    # Paths are plain strings here, because pathlib would take most of the time of a build with nothing to do.
     hashes = set()
-    for unit in entries(profile / ".fingerprint"):
-        package, _, unit_hash = unit.name.rpartition("-")
-        if package in packages and any(file.suffix == ".json" for file in entries(unit)):
+    for unit in names(f"{profile}/.fingerprint"):
+        package, _, unit_hash = unit.rpartition("-")
+        fingerprint = names(f"{profile}/.fingerprint/{unit}") if package in packages else []
+        if any(name.endswith(".json") for name in fingerprint):
             hashes.add(unit_hash)
-            for top in (unit, profile / "build" / unit.name):
-                for directory, _, names in os.walk(top):
-                    yield from (Path(directory, name) for name in names)
-    yield from (file for file in entries(profile / "deps") if file.stem.rpartition("-")[2] in hashes)
+            yield from (f"{profile}/.fingerprint/{unit}/{name}" for name in fingerprint)
+            for directory, _, files in os.walk(f"{profile}/build/{unit}"):
+                yield from (f"{directory}/{name}" for name in files)
+    for name in names(f"{profile}/deps"):
+        if name.rpartition(".")[0].rpartition("-")[2] in hashes:
+            yield f"{profile}/deps/{name}"
 
 
 def listing(build: Path, profiles: Iterable[str], packages: set[str]) -> Listing:
-    files = (file for profile in profiles for file in files_of_packages(build / profile, packages))
+    files = (file for profile in profiles for file in files_of_packages(f"{build}/{profile}", packages))
     prefix = len(f"{build}/")
-    return {str(file)[prefix:]: ((status := file.lstat()).st_size, status.st_mtime_ns) for file in files}
+    return {file[prefix:]: ((status := os.lstat(file)).st_size, status.st_mtime_ns) for file in files}
 
 
 def can_merge(one: Listing, other: Listing) -> bool:
@@ -120,7 +124,7 @@ def synchronize(transfer: Callable[[Path, Path, Listing, Listing], int], caches:
     copied, packages = 0, third_party_packages()
     for name, profiles in BUILDS.items():
         build, cache = target / name, caches / f"target/{name}".rstrip("/.").replace("/", "-")
-        cargo_locks = [build / profile / ".cargo-lock" for profile in profiles if (build / profile).is_dir()]
+        cargo_locks = [build / profile / ".cargo-lock" for profile in profiles]
         with locked([*cargo_locks, cache_directory() / "lock"]):
             copied += transfer(cache, build, listing(cache, profiles, packages), listing(build, profiles, packages))
     return copied
@@ -139,7 +143,7 @@ def report(transfer: Callable[[Path, Path, Listing, Listing], int], done: str) -
 
 def clear() -> None:
     with locked([cache_directory() / "lock"]):
-        for directory in filter(Path.is_dir, entries(cache_directory())):
+        for directory in filter(Path.is_dir, list(cache_directory().iterdir())):
             remove(directory)
 
 

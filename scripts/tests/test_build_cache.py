@@ -1,9 +1,12 @@
 """Real cargo builds of a small crate whose one dependency, crc32fast, has a build script and a dependency of its own."""
 
+import fcntl
 import re
 import shutil
+import subprocess
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from checkout import Checkout
@@ -63,6 +66,26 @@ class BuildCache(unittest.TestCase):
         self.assertEqual(self.compiled(third), {"app"})
         library = min((third.root / "target/debug/deps").glob("libcfg_if-*.rlib")).relative_to(third.root)
         self.assertEqual((third.root / library).stat().st_mtime_ns, (independent.root / library).stat().st_mtime_ns)
+
+    def test_a_cargo_that_starts_during_the_first_restore_waits_for_it(self):
+        self.compiled(self.clone("first"))
+        second = self.clone("second")
+        with open(self.top / "cache/hookgate-build/lock") as lock, ThreadPoolExecutor() as pool:
+            # Holds the restore at the point where it has cargo's lock.
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            restore = pool.submit(second.run, "scripts/build_cache.py", "true")
+            try:
+                wait = "until [ -f target/debug/.cargo-lock ] && ! flock -n target/debug/.cargo-lock true; do :; done"
+                second.run("timeout", "60", "sh", "-c", wait)
+                with subprocess.Popen(
+                    ["cargo", "check", "--offline", "--target-dir", "target"], cwd=second.root, stderr=subprocess.PIPE
+                ) as cargo:
+                    waited = any(re.search(b"Blocking.* directory", line) for line in cargo.stderr)
+                    cargo.kill()
+            finally:
+                fcntl.flock(lock, fcntl.LOCK_UN)
+            restore.result()
+        self.assertTrue(waited)
 
     def test_nothing_is_restored_after_the_cache_is_cleared(self):
         first = self.clone("first")
