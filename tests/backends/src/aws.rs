@@ -5,6 +5,11 @@ use crate::process::{Process, StartError, free_port};
 
 const BY_HAND: &str = "or: pip install ministack, in the virtual environment target/venv";
 
+/// Starts ministack with a longer listen backlog. Its default of 100 overflows when several tests connect at once, and
+/// the kernel repeats a dropped connection attempt only after the gateway's connect timeout.
+const LAUNCHER: &str = "from hypercorn.config import Config; Config.backlog = 4096; \
+    from ministack.app import main; main()";
+
 /// A running stand-in.
 #[derive(Debug)]
 pub struct Aws {
@@ -29,7 +34,9 @@ impl Aws {
             "BIND_HOST=127.0.0.1".into(),
             "MINISTACK_HOST=127.0.0.1".into(),
             "SERVICES=dynamodb,sqs,s3,secretsmanager,ssm".into(),
-            program.display().to_string(),
+            program.with_file_name("python").display().to_string(),
+            "-c".into(),
+            LAUNCHER.into(),
         ];
         let process = Process::start("env", &arguments, BY_HAND)?;
         process.says("Running on")?;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
@@ -261,7 +261,9 @@ async fn all_at_once(site: &Arc<Site>, to: SocketAddr, ids: &[String]) -> Vec<(S
 }
 
 async fn herd_after_an_outage(kind: Kind) {
-    let site = Arc::new(Site::new(kind).await);
+    // Not the emulator that other tests share: the herd would make their requests time out.
+    static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
+    let site = Arc::new(Site::at(kind, &AWS).await);
     let proxies = site.proxies().await;
     let member = site.member(&proxies.paths(), "").await;
     let ids = |what: &str| -> Vec<_> { (0..EVENTS).map(|n| format!("{what}-{n}")).collect() };
