@@ -15,13 +15,13 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
-	@plugins/setup.sh
+	@scripts/setup-build.sh
 
 backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, DuckDB, and a stand-in for AWS
-	@tests/setup.sh
+	@scripts/setup-backends.sh
 
 build: setup ## Build the gateway with its providers, worker and demo (one development build serves demo and tests)
-	@$(CACHED) tests/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
+	@$(CACHED) scripts/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
 	@rm -f $(TARGET)/plugins/*.wasm $(TARGET)/plugins/*.json
@@ -33,28 +33,28 @@ languages: plugins ## Build, test and measure the plugins in JavaScript and Pyth
 demo: build ## Bring real webhooks through gateway and worker to their effect, over two kills and a poison event
 	$(TARGET)/debug/demo $(DEMO)
 
-story: backends build ## Run six ways to get a webhook wrong, naive and right, beside reference figures; UPDATE=1 writes docs/story.md
-	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/story.md)
+story: backends build ## Run six ways to get a webhook wrong, naive and right, beside reference figures; UPDATE=1 writes docs/guides/story.md
+	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/guides/story.md)
 
 shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
-	@$(CACHED) tests/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
+	@$(CACHED) scripts/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
 
 # The same cases every time; `make model` and `make chaos` look for new ones.
 test: export PROPTEST_RNG_SEED ?= 1
 test: backends plugins ## Run all everyday tests and print the slowest; FILTER=name runs those whose names contain it
 ifndef FILTER
-	@$(CACHED) tests/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
+	@$(CACHED) scripts/timed.sh "the tests" "2 minutes" cargo test $(CARGO_FLAGS) --workspace --no-run
 	python3 -B -m unittest discover --start-directory scripts/tests
 endif
 	@$(CACHED) scripts/test.sh $(FILTER)
 
 install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder
-	@$(CACHED) tests/installed.sh
+	@$(CACHED) scripts/check-install.sh
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (release build)
 	@infra/package/version.sh
-	@tests/timed.sh "the release" "25 minutes" cargo build --locked --release -p hookgate -p hookgate-consumer --bins
+	@scripts/timed.sh "the release" "25 minutes" cargo build --locked --release -p hookgate -p hookgate-consumer --bins
 	@rm -rf $(TARGET)/package
 	@infra/package/build.sh $(TARGET)/release $(TARGET)/package
 
@@ -65,7 +65,7 @@ package-machine: package ## Install, upgrade and purge the packages in an empty 
 	@infra/package/machine.sh $(TARGET)/package/*.deb $(TARGET)/package/*.tar.gz
 
 chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
-	@CARGO_FLAGS="$(CARGO_FLAGS)" tests/chaos.sh
+	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
 
 bench: backends plugins ## Measure the speed ladder, latency at half of it, and beside a greedy tenant (release build; Markdown, and JSON in target/bench)
 	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
@@ -100,9 +100,9 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	cargo clippy $(CARGO_FLAGS) -p hookgate-freshness --no-default-features $(if $(CI),-- -D warnings)
 	cargo clippy $(CARGO_FLAGS) --manifest-path plugins/Cargo.toml --target-dir $(TARGET) --all-targets $(if $(CI),-- -D warnings)
 	RUSTDOCFLAGS="-D warnings" $(CACHED) cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
-	@tests/alike.sh
-	@tests/budget.sh
-	@tests/messages.sh
+	@scripts/check-shared-build.sh
+	@scripts/check-dependency-count.sh
+	@scripts/check-setup-errors.sh
 	@for manifest in $$(grep -l '^test = false' plugins/*/Cargo.toml); do \
 		! grep -rF '#[test]' "$${manifest%/*}/src" || { echo "$$manifest: remove 'test = false', or its tests never run"; exit 1; }; \
 	done
@@ -110,7 +110,7 @@ lint: setup ## Check the format and lints of Rust and Python, the API documentat
 	@python3 infra/tests/names.py
 
 deny: setup ## Check the licences, bans and sources of all dependencies
-	@. tests/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
+	@. scripts/install.sh && cargo_install cargo-deny 0.22.3 "which checks licences, bans and sources"
 	cargo deny --workspace check licenses bans sources
 	cargo deny --manifest-path plugins/Cargo.toml --config deny.toml --workspace check licenses bans sources
 

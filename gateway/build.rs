@@ -5,7 +5,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use hookgate_build::{BuildError, TARGET, TOOLCHAIN};
+use hookgate_plugin_build::{BuildError, TARGET, TOOLCHAIN};
 
 const PLUGINS: &str = "../plugins";
 
@@ -35,7 +35,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
     }
     // Each of check, build and test has an OUT_DIR of its own. Beside them, the plugins are compiled once for all.
     let target = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
-    let built = hookgate_build::build(&plugins, &shipped, Some(&target), |_| {})?;
+    let built = hookgate_plugin_build::build(&plugins, &shipped, Some(&target), |_| {})?;
     let manifests = shipped.join("manifests");
     fs::create_dir(&manifests)?;
     for plugin in built {

@@ -321,7 +321,7 @@ variable "log_retention_days" {
 }
 
 variable "server" {
-  description = "Limits of `[server]`, as in docs/configuration.md."
+  description = "Limits of `[server]`, as in docs/reference/configuration.md."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -339,7 +339,7 @@ variable "server" {
 }
 
 variable "plugins" {
-  description = "Limits of `[plugins]`, as in docs/configuration.md."
+  description = "Limits of `[plugins]`, as in docs/reference/configuration.md."
   type = object({
     fuel             = optional(number)
     memory           = optional(string)

@@ -2,7 +2,7 @@
 # Runs ruff on the Python files that ruff.toml does not exclude, and mypy on those of them that are not tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. tests/install.sh
+. scripts/install.sh
 
 tools=${CARGO_TARGET_DIR:-target}/python-lint
 pip_install scripts/requirements.txt "$tools" "ruff and mypy" --no-compile

@@ -2,7 +2,7 @@
 # Checks that the library crates keep the public API of the latest release, with cargo-semver-checks.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. tests/install.sh
+. scripts/install.sh
 
 release=af32e6d
 crates=(hookgate-consumer hookgate-freshness hookgate-message)

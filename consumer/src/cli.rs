@@ -106,9 +106,9 @@ enum Command {
     /// Send parked events again, in order within each key, and wait for the result
     Replay(Replay),
     /// Print what a shell needs to complete these commands
-    Completions(hookgate_shell::Completions),
+    Completions(hookgate_process::Completions),
     /// Print the manual page, or write those of all commands
-    Man(hookgate_shell::Manual),
+    Man(hookgate_process::Manual),
 }
 
 #[derive(Subcommand)]

@@ -116,10 +116,10 @@ pub enum Command {
     Plugin(plugin::PluginCommand),
     /// Print what a shell needs to complete these commands
     #[command(after_help = help::COMPLETIONS)]
-    Completions(hookgate_shell::Completions),
+    Completions(hookgate_process::Completions),
     /// Print the manual page, or write those of all commands
     #[command(after_help = help::MAN)]
-    Man(hookgate_shell::Manual),
+    Man(hookgate_process::Manual),
 }
 
 /// The configuration to use.

@@ -1,6 +1,6 @@
 //! What the operator wrote: one TOML file, or the same text in an environment variable or in S3, read strictly.
 //!
-//! The fields' documentation is the reference (`docs/configuration.md` is made of it). Unknown keys are
+//! The fields' documentation is the reference (`docs/reference/configuration.md` is made of it). Unknown keys are
 //! refused, quantities carry their unit, and a secret's value never stands here: only where it is. Nothing in
 //! this file checks one field against another; that is `validate`'s, and what needs plugins or secrets is
 //! [`sources`]'. Adapters never see these types, only the plain settings that come of them.

@@ -1,5 +1,5 @@
 //! The plugin author's kit: scaffold, presets from a captured request, and published signatures run through the real host.
-//! What builds a plugin is the crate `hookgate-build`.
+//! What builds a plugin is the crate `hookgate-plugin-build`.
 //!
 //! Stands apart from what serves: no delivery comes here, and nothing that serves knows it.
 

@@ -5,7 +5,7 @@
 # same programs and commit give the same bytes.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
-. "$here/../../tests/install.sh"
+. "$here/../../scripts/install.sh"
 
 [ $# = 2 ] || fail "usage: build.sh PROGRAMS DESTINATION"
 command -v dpkg-shlibdeps >/dev/null 2>&1 || apt_install "which makes Debian packages" dpkg-dev

@@ -4,7 +4,7 @@
 # Boots an empty Debian, with a network of its own that leads nowhere, and tries the packages there by inside.sh. Needs root.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
-. "$here/../../tests/install.sh"
+. "$here/../../scripts/install.sh"
 
 [ $# = 2 ] && [ -f "$1" ] && [ -f "$2" ] || fail "usage: machine.sh PACKAGE.deb ARCHIVE.tar.gz; \`make package\` writes them"
 [ "$(id -u)" = 0 ] || fail "this boots a container: run it as root"

@@ -3,7 +3,7 @@
 # machine.sh installs the package.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-. tests/install.sh
+. scripts/install.sh
 
 command -v systemd-analyze >/dev/null 2>&1 || apt_install "which checks the units" systemd
 project=$PWD programs=$(realpath "${CARGO_TARGET_DIR:-target}")/debug

@@ -38,7 +38,7 @@ find_provider() {
 
 # fetch_provider VERSION: from conda-forge where micromamba is installed, else from Terraform's registry
 fetch_provider() (
-    . tests/install.sh
+    . scripts/install.sh
     local to=$target/terraform-providers/$1 partial=$target/terraform-provider.partial
     say "installing Terraform's provider for AWS $1, about 1 GB"
     rm -rf "$to" "$partial"

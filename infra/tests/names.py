@@ -1,5 +1,5 @@
 """Names that infra/ shares with the gateway and the worker are theirs: metrics and their labels, keys of the
-configuration, outcomes and steps, actions; and every alarm is explained in docs/operate.md, and no other.
+configuration, outcomes and steps, actions; and every alarm is explained in docs/operations/aws.md, and no other.
 
     names.py            compares with the documentation and the code
     names.py METRICS    and with what a running gateway tells at /metrics
@@ -22,17 +22,17 @@ def same(what, mine, theirs, hint):
         problems.append(f"{what}: `{name}` is unknown to {hint}")
 
 
-# Metrics, as docs/metrics.md has them, which is made of the code. Counters end in `_total` in the listener's text.
+# Metrics, as docs/reference/metrics.md has them, which is made of the code. Counters end in `_total` in the listener's text.
 metrics = {}
-for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) \|", text("docs/metrics.md"), re.M):
+for name, kind, labels in re.findall(r"^\| `(hookgate_\w+)` \| (\w+) \| ([^|]*) \|", text("docs/reference/metrics.md"), re.M):
     metrics[name + ("_total" if kind == "counter" else "")] = set(re.findall(r"`(\w+)`", labels))
 if len(metrics) < 20:
-    sys.exit("docs/metrics.md has no table that can be read\nhint: compare this script with it")
+    sys.exit("docs/reference/metrics.md has no table that can be read\nhint: compare this script with it")
 # A metric with labels is told only once it has a series, and so can be missed when that page is made.
 for file in [root / "gateway/src/telemetry.rs", *(root / "gateway/src/telemetry").glob("*.rs")]:
     for name in re.findall(r'\.register(?:_with_unit)?\(\s*"(\w+)"', file.read_text()):
         if not any(re.fullmatch(rf"hookgate_{name}(_seconds|_bytes)?(_total)?", listed) for listed in metrics):
-            problems.append(f"docs/metrics.md lacks `hookgate_{name}`: give it a series in `used` of gateway/src/telemetry/tests.rs")
+            problems.append(f"docs/reference/metrics.md lacks `hookgate_{name}`: give it a series in `used` of gateway/src/telemetry/tests.rs")
 
 # The worker's, from the code: `register(NAME, …, self.FIELD.clone())`, each field of a type.
 worker_telemetry = text("consumer/src/telemetry.rs")
@@ -59,7 +59,7 @@ for file in (root / "infra/kubernetes").rglob("*.yaml"):
     used |= set(re.findall(r"\bhookgate_[a-z0-9_]+", file.read_text()))
 used_of_worker = {name for name in used if name.startswith(f"{prefix}_")}
 used -= used_of_worker
-same("infra", used, set(metrics), "docs/metrics.md (counters end in _total)")
+same("infra", used, set(metrics), "docs/reference/metrics.md (counters end in _total)")
 same("infra", used_of_worker, set(worker_metrics), "consumer/src/telemetry.rs (counters end in _total)")
 
 if len(sys.argv) > 1:
@@ -70,7 +70,7 @@ if len(sys.argv) > 1:
     # With labels a metric begins with its first series: these two have one in any gateway that had a delivery.
     begun = {name for name in used if not metrics.get(name)} | {"hookgate_deliveries_total", "hookgate_step_seconds"}
     same("infra", begun, told, "the running gateway")
-    same("the running gateway", told, set(metrics), "docs/metrics.md")
+    same("the running gateway", told, set(metrics), "docs/reference/metrics.md")
 
 
 # The labels that metrics are added up by.
@@ -114,7 +114,7 @@ same(
 
 # Keys of the configuration.
 reference = {}
-for section, body in re.findall(r"^## `\[(.+?)\]`\n(.*?)(?=^## |\Z)", text("docs/configuration.md"), re.M | re.S):
+for section, body in re.findall(r"^## `\[(.+?)\]`\n(.*?)(?=^## |\Z)", text("docs/reference/configuration.md"), re.M | re.S):
     reference[section] = set(re.findall(r"^\| `(\w+)` \|", body, re.M))
 variables = text("infra/modules/configuration/variables.tf")
 
@@ -134,18 +134,18 @@ def within(variable, field, of):
 sources = fields("tenants", variables)
 if sources != reference["tenants.TENANT.sources.SOURCE"]:
     odd = sources ^ reference["tenants.TENANT.sources.SOURCE"]
-    problems.append(f"modules/configuration: a source's keys are not those of docs/configuration.md: {sorted(odd)}")
+    problems.append(f"modules/configuration: a source's keys are not those of docs/reference/configuration.md: {sorted(odd)}")
 for variable, section in [("server", "server"), ("plugins", "plugins"), ("sqs", "queue.sqs"), ("pressure", "queue.pressure")]:
-    same(f"modules/configuration {variable}", fields(variable, variables), reference[section], "docs/configuration.md")
+    same(f"modules/configuration {variable}", fields(variable, variables), reference[section], "docs/reference/configuration.md")
 for variable in ["tenants", "server", "plugins", "sqs", "pressure"]:
     if fields(variable, variables) != fields(variable, text("infra/variables.tf")):
         problems.append(f"infra/variables.tf: `{variable}` has other fields than in modules/configuration")
 if fields("thresholds", text("infra/modules/observability/variables.tf")) != fields("thresholds", text("infra/variables.tf")):
     problems.append("infra/variables.tf: `thresholds` has other fields than in modules/observability")
 # The load balancer's idle timeout is made of the gateway's default.
-idle = re.search(r'^\| `idle_timeout` .*?Default `"(\d+)s"`', text("docs/configuration.md"), re.M)[1]
+idle = re.search(r'^\| `idle_timeout` .*?Default `"(\d+)s"`', text("docs/reference/configuration.md"), re.M)[1]
 if f"default_idle_seconds = {idle}\n" not in text("infra/modules/configuration/idle_timeout.tf"):
-    problems.append(f"modules/configuration: the default of `idle_timeout` is {idle} s in docs/configuration.md")
+    problems.append(f"modules/configuration: the default of `idle_timeout` is {idle} s in docs/reference/configuration.md")
 
 # Keys of worker.toml, from the structs that it is read into.
 def keys_of(struct, file):
@@ -231,9 +231,9 @@ same("queue: consumer_policy", set(re.findall(r'"sqs:(\w+)"', text("infra/module
 # Alarms and the runbook.
 alarms = set(re.findall(r"^    ([a-z0-9-]+) = \{\n      (?:what|load_balancer)", text("infra/modules/observability/main.tf"), re.M))
 alarms |= set(re.findall(r'^      page\s+= "([a-z0-9-]+)"', worker_alarms, re.M))
-explained = set(re.findall(r"^### `([a-z0-9-]+)`", text("docs/operate.md"), re.M))
+explained = set(re.findall(r"^### `([a-z0-9-]+)`", text("docs/operations/aws.md"), re.M))
 if not alarms or alarms != explained:
-    problems.append(f"docs/operate.md explains other alarms than there are: {sorted(alarms ^ explained)}")
+    problems.append(f"docs/operations/aws.md explains other alarms than there are: {sorted(alarms ^ explained)}")
 
 for problem in problems:
     print(problem, file=sys.stderr)

@@ -1,4 +1,4 @@
-"""docs/runbook.md, typed as it stands while each of its troubles happens. end-to-end.sh runs this beside a gateway.
+"""docs/operations/runbook.md, typed as it stands while each of its troubles happens. end-to-end.sh runs this beside a gateway.
 
     runbook.py ENDPOINT TARGET STATE    in an empty directory; the gateway's ports and secret are in the environment
 """
@@ -63,7 +63,7 @@ class Runbook:
     """A shell in which each program has the rights that the runbook names for it."""
 
     def __init__(self):
-        text = (Path(__file__).resolve().parents[2] / "docs/runbook.md").read_text().replace("\\\n", "")
+        text = (Path(__file__).resolve().parents[2] / "docs/operations/runbook.md").read_text().replace("\\\n", "")
         self.pages = {
             title: "".join(re.findall(r"^```sh\n(.*?)^```", body, re.M | re.S)).splitlines()
             for title, body in re.findall(r"^## (.*?)\n(.*?)(?=^## |\Z)", text, re.M | re.S)

@@ -3,7 +3,7 @@
 # environment beside what cargo builds; and what starts the image and looks at it. Does nothing that is done already.
 set -eu
 cd "$(dirname "$0")/../.."
-. tests/install.sh
+. scripts/install.sh
 
 command -v bwrap >/dev/null 2>&1 || apt_install "which starts the image without a container engine" bubblewrap
 command -v openssl >/dev/null 2>&1 || apt_install "which makes a certificate for the image's test" openssl

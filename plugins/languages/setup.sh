@@ -2,7 +2,7 @@
 # Installs what makes components of plugins in JavaScript and Python. Does nothing that is done already.
 set -eu
 cd "$(dirname "$0")/../.."
-. tests/install.sh
+. scripts/install.sh
 
 out=${CARGO_TARGET_DIR:-target}/languages
 npm_install plugins/languages/javascript "$out" componentize-js

@@ -124,7 +124,7 @@ class InputsOfThisProject(unittest.TestCase):
         for file, expected in {
             "Cargo.lock": SLOW_STEPS - {"infra-check", "infra-plans"},
             "consumer/src/lib.rs": programs | {"semver"},
-            "docs/runbook.md": {"infra-e2e"},
+            "docs/operations/runbook.md": {"infra-e2e"},
             "gateway/src/lib.rs": programs,
             "infra/modules/queue/main.tf": {"infra-check", "infra-e2e", "infra-plans"},
             "plugins/github/manifest.json": programs,

@@ -16,7 +16,7 @@
 # the other; with 1 each delivery is the content of the first under another id.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-. tests/install.sh
+. scripts/install.sh
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-4} connections=${CONNECTIONS:-32} body=${BODY:-2048}
 rungs=${RUNGS:-1 2 3 4 5 6 6d 6d-5 7 7-5 7-15 7q-5} open=${OPEN:-128}

@@ -7,7 +7,7 @@
 # is to find, and AddressSanitizer would double the build of wasmtime. `SANITIZER=address` turns it on.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-. tests/install.sh
+. scripts/install.sh
 
 seconds=${FUZZ_SECONDS:-60} sanitizer=${SANITIZER:-none}
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/fuzz
@@ -20,7 +20,7 @@ command -v c++ >/dev/null || apt_install "which libFuzzer is built with" g++
 cargo_install cargo-fuzz 0.13.2 "which builds and runs the targets"
 
 # The plugins inside the gateway are built by the usual compiler: nightly need not have their target.
-plugins/setup.sh
+scripts/setup-build.sh
 HOOKGATE_PLUGIN_TOOLCHAIN=$(rustc --print sysroot)
 export HOOKGATE_PLUGIN_TOOLCHAIN
 

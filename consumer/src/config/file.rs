@@ -1,4 +1,4 @@
-//! The shape of `worker.toml`. What the fields' comments say is `docs/worker.md`.
+//! The shape of `worker.toml`. What the fields' comments say is `docs/reference/worker.md`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -253,7 +253,7 @@ impl Default for Destination {
     }
 }
 
-/// A table of [a warehouse](warehouse.md). It is in the destination's `database`, in `duckdb`, or behind a `stage`.
+/// A table of [a warehouse](../guides/warehouse.md). It is in the destination's `database`, in `duckdb`, or behind a `stage`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Merge {
@@ -376,7 +376,7 @@ impl Default for Horizon {
     }
 }
 
-/// The outbox. It makes the file [a relay's](outbox.md), which has no `[queue]`, `[[routes]]` or `[parking]`.
+/// The outbox. It makes the file [a relay's](../guides/outbox.md), which has no `[queue]`, `[[routes]]` or `[parking]`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Outbox {

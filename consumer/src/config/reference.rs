@@ -1,4 +1,4 @@
-//! `docs/worker.md`, made from the fields' documentation in `config/file.rs`, and the test that it is.
+//! `docs/reference/worker.md`, made from the fields' documentation in `config/file.rs`, and the test that it is.
 //! `UPDATE=1` writes the page anew.
 
 use std::fmt::Write as _;
@@ -30,7 +30,7 @@ const INTRO: &str = "\
 text from an environment variable, and paths then start at the working directory. Unknown keys are refused. Durations
 and sizes are text with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`. Paths that are not absolute start at the
 file's directory. A secret never stands in the file, only where it is. `hookgate-worker check` tells what is wrong.
-[Delivering events](delivering.md) and [PostgreSQL](postgres.md) say what the worker does with it.
+[Delivering events](../guides/delivering.md) and [PostgreSQL](../guides/postgres.md) say what the worker does with it.
 
 ```toml
 [queue]
@@ -127,14 +127,14 @@ fn page() -> String {
 
 #[test]
 fn the_reference_is_made_of_the_fields_documentation() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/worker.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/worker.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, page()).unwrap();
     }
     let stored = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         stored == page(),
-        "docs/worker.md is out of date: run this test with UPDATE=1"
+        "docs/reference/worker.md is out of date: run this test with UPDATE=1"
     );
 }
 

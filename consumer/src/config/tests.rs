@@ -245,7 +245,7 @@ fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
             &[],
         )
     };
-    let page = include_str!("../../../docs/postgres.md");
+    let page = include_str!("../../../docs/guides/postgres.md");
     let documented = page
         .split("```")
         .find_map(|block| block.strip_prefix("text\n"));

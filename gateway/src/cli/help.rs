@@ -281,7 +281,7 @@ Examples:
   hookgate plugin test calendly --vectors vectors.json
   hookgate plugin test github --vectors deliveries
 
-The fields of both files are described in docs/plugins.md.
+The fields of both files are described in docs/guides/plugins.md.
 
 Exit codes:
   0  all vectors came out as they say

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use data_encoding::HEXLOWER;
-use hookgate_build::BuildError;
 use hookgate_message::harmless;
+use hookgate_plugin_build::BuildError;
 
 use super::source::SourceError;
 use super::{ConfigFile, help};
@@ -85,7 +85,7 @@ pub enum PluginCommand {
         /// Where a preset's plugin is
         #[command(flatten)]
         upon: Upon,
-        /// The signatures, and what must come of each (see Vectors in docs/plugins.md): a file, or a directory of them
+        /// The signatures, and what must come of each (see Vectors in docs/guides/plugins.md): a file, or a directory of them
         #[arg(long, value_name = "PATH")]
         vectors: PathBuf,
         /// The configuration that has the sources of recorded deliveries
@@ -251,7 +251,7 @@ pub fn run(
             ..
         } => preset::make(&preset::Asked::new(name, request, secret, to, upon), out),
         PluginCommand::Build { directory, out: to } => {
-            let to = to.unwrap_or_else(|| hookgate_build::default_output(Path::new(".")));
+            let to = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
             build_plugins(&directory, &to, out, err)
         }
         PluginCommand::Export(command) => command.run(out),
@@ -393,7 +393,7 @@ fn build_plugins(
     err: &mut dyn Write,
 ) -> Result<Finding, PluginCommandError> {
     // Progress that cannot be shown is no reason not to build.
-    let built = hookgate_build::build(directory, to, None, |line| {
+    let built = hookgate_plugin_build::build(directory, to, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
     for plugin in built {

@@ -106,7 +106,7 @@ impl Default for EmbeddedQueue {
 }
 
 /// The listener for consumers of the embedded queue: SQS's own protocol and SDKs, with the queues `events.fifo` and
-/// `events-dead.fifo`. See [consuming](consuming.md).
+/// `events-dead.fifo`. See [consuming](../guides/consuming.md).
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Listen {

@@ -1,4 +1,4 @@
-//! `docs/configuration.md`, made from the fields' documentation, and the test that it is.
+//! `docs/reference/configuration.md`, made from the fields' documentation, and the test that it is.
 //!
 //! Reads the source's text, as the documentation stands nowhere else at run time: plain structs, each field
 //! on a line of its own. `UPDATE=1` writes the page anew.
@@ -26,7 +26,7 @@ file's directory. `hookgate check` tells every mistake at once.
 
 Where a file is unhandy, as in a container, `--config env:NAME` reads the same text from the environment variable
 `NAME`; paths then start at the working directory. So they do with `--config s3://BUCKET/KEY`. Wherever `\"file:PATH\"` names
-a secret, one in Secrets Manager or the Parameter Store can stand: [configuration and secrets from AWS](from-aws.md).
+a secret, one in Secrets Manager or the Parameter Store can stand: [configuration and secrets from AWS](../guides/from-aws.md).
 
 ```toml
 [tenants.acme.sources.github]
@@ -152,7 +152,7 @@ fn section(page: &mut String, all: &BTreeMap<String, Struct>, path: &str, name: 
 fn the_reference_is_made_of_the_fields_documentation() {
     let mut page = INTRO.to_owned();
     section(&mut page, &structs(), "", "Config");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/configuration.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, &page).unwrap();
@@ -160,7 +160,7 @@ fn the_reference_is_made_of_the_fields_documentation() {
     let stored = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         stored == page,
-        "docs/configuration.md is out of date: run this test with UPDATE=1"
+        "docs/reference/configuration.md is out of date: run this test with UPDATE=1"
     );
 }
 

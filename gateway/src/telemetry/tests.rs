@@ -87,7 +87,7 @@ fn the_list_of_metrics_in_the_docs_is_the_codes() {
             labels.join(", ")
         );
     }
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, &page).unwrap();
     }

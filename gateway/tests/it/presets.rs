@@ -393,10 +393,10 @@ fn the_readme_names_every_provider() {
     }
 }
 
-/// The rows of `docs/providers.md`, which `UPDATE=1` writes anew.
+/// The rows of `docs/reference/providers.md`, which `UPDATE=1` writes anew.
 #[test]
 fn the_list_of_providers_is_made_of_the_manifests() {
-    let path = workspace().join("docs/providers.md");
+    let path = workspace().join("docs/reference/providers.md");
     let stored = std::fs::read_to_string(&path).unwrap();
     let mut page = stored[..stored.find("| [`").unwrap()].to_owned();
     for name in SHIPPED.names() {
@@ -442,7 +442,7 @@ fn the_list_of_providers_is_made_of_the_manifests() {
     let stored = std::fs::read_to_string(&path).unwrap();
     assert!(
         stored == page,
-        "docs/providers.md is out of date: run this test with UPDATE=1"
+        "docs/reference/providers.md is out of date: run this test with UPDATE=1"
     );
 }
 

@@ -18,7 +18,7 @@ output "access_log_policy" {
   value       = module.hookgate.access_log_policy
 }
 
-# What docs/runbook.md works with.
+# What docs/operations/runbook.md works with.
 
 output "queue_url" {
   description = "The queue of events."

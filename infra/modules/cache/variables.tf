@@ -52,7 +52,7 @@ variable "parameter_family" {
 }
 
 variable "node_type" {
-  description = "The node type. A claim takes some 500 bytes; see docs/operate.md."
+  description = "The node type. A claim takes some 500 bytes; see docs/operations/aws.md."
   type        = string
   default     = "cache.t4g.small"
 }

@@ -1,5 +1,5 @@
 variable "tenants" {
-  description = "The sources of each tenant, by tenant and source. The keys are those of `[tenants.TENANT.sources.SOURCE]` in docs/configuration.md, except that `secrets` names environment variables without `env:`, and no files."
+  description = "The sources of each tenant, by tenant and source. The keys are those of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` names environment variables without `env:`, and no files."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -136,7 +136,7 @@ variable "drain_delay_seconds" {
 }
 
 variable "server" {
-  description = "Limits of `[server]`, as in docs/configuration.md."
+  description = "Limits of `[server]`, as in docs/reference/configuration.md."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -154,7 +154,7 @@ variable "server" {
 }
 
 variable "plugins" {
-  description = "Limits of `[plugins]`, as in docs/configuration.md."
+  description = "Limits of `[plugins]`, as in docs/reference/configuration.md."
   type = object({
     fuel             = optional(number)
     memory           = optional(string)

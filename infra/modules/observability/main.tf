@@ -1,4 +1,4 @@
-# Alarms, each of which docs/operate.md explains, and a dashboard.
+# Alarms, each of which docs/operations/aws.md explains, and a dashboard.
 #
 # There is none on a spill's age: the gateway has no spill yet, and an alarm on a metric that never comes guards nothing.
 
@@ -253,7 +253,7 @@ resource "aws_cloudwatch_metric_alarm" "this" {
   for_each = local.alarms
 
   alarm_name          = "${var.name}-${each.key}"
-  alarm_description   = "${each.value.what} What to do: docs/operate.md, ${each.key}."
+  alarm_description   = "${each.value.what} What to do: docs/operations/aws.md, ${each.key}."
   comparison_operator = "GreaterThanThreshold"
   threshold           = each.value.above
   evaluation_periods  = each.value.minutes

@@ -166,7 +166,7 @@ variable "cpu_target_percent" {
 }
 
 variable "requests_target_per_minute" {
-  description = "The deliveries a minute of each task that autoscaling aims at. See docs/operate.md for what a task carries."
+  description = "The deliveries a minute of each task that autoscaling aims at. See docs/operations/aws.md for what a task carries."
   type        = number
   default     = 30000
 }

@@ -1,4 +1,4 @@
-# Alarms, each of which docs/operate.md explains. Those on the queue ring earlier than modules/observability's, which are
+# Alarms, each of which docs/operations/aws.md explains. Those on the queue ring earlier than modules/observability's, which are
 # about whatever consumes: here a worker is known to be there.
 
 locals {
@@ -7,7 +7,7 @@ locals {
 
   alarms = merge(local.worker_alarms, local.circuit_alarms)
 
-  # An alarm: its heading in docs/operate.md, over how many minutes, beyond what, and what is computed from which metrics.
+  # An alarm: its heading in docs/operations/aws.md, over how many minutes, beyond what, and what is computed from which metrics.
   # `missing` is what counts where there is no data.
   worker_alarms = {
     worker-parked = {
@@ -113,7 +113,7 @@ resource "aws_cloudwatch_metric_alarm" "this" {
   for_each = local.alarms
 
   alarm_name          = "${var.name}-${each.key}"
-  alarm_description   = "${each.value.what} What to do: docs/operate.md, ${each.value.page}."
+  alarm_description   = "${each.value.what} What to do: docs/operations/aws.md, ${each.value.page}."
   comparison_operator = "GreaterThanThreshold"
   threshold           = each.value.above
   evaluation_periods  = each.value.minutes

@@ -1,7 +1,7 @@
 # As beside the gateways: a collector reads the worker's metrics every minute and writes those below to a log group,
 # from which CloudWatch takes them (embedded metric format).
 #
-# Each series costs: only what alarms and docs/operate.md need is kept. Every task tells how much is parked in the table
+# Each series costs: only what alarms and docs/operations/aws.md need is kept. Every task tells how much is parked in the table
 # that all of them see, so such metrics are read by their maximum.
 
 locals {

@@ -121,7 +121,7 @@ variable "dead_letter_arn" {
 }
 
 variable "destinations" {
-  description = "The destinations by name. The keys are those of `[destinations.NAME]` in docs/worker.md, except that `url` is https on port 443, and `secrets` names environment variables alone, without `env:`."
+  description = "The destinations by name. The keys are those of `[destinations.NAME]` in docs/reference/worker.md, except that `url` is https on port 443, and `secrets` names environment variables alone, without `env:`."
   type = map(object({
     url              = string
     secrets          = optional(list(string), [])
@@ -146,7 +146,7 @@ variable "destinations" {
 }
 
 variable "routes" {
-  description = "Which events go where. The keys are those of `[[routes]]` in docs/worker.md."
+  description = "Which events go where. The keys are those of `[[routes]]` in docs/reference/worker.md."
   type = list(object({
     tenant = optional(string)
     source = optional(string)
@@ -188,7 +188,7 @@ variable "secret_key_arns" {
 }
 
 variable "queue" {
-  description = "How messages are taken, as in `[queue]` of docs/worker.md."
+  description = "How messages are taken, as in `[queue]` of docs/reference/worker.md."
   type = object({
     visibility    = optional(string)
     max_in_flight = optional(number)
@@ -198,7 +198,7 @@ variable "queue" {
 }
 
 variable "retry" {
-  description = "When an event is tried again, as in `[retry]` of docs/worker.md."
+  description = "When an event is tried again, as in `[retry]` of docs/reference/worker.md."
   type = object({
     attempts = optional(number)
     first    = optional(string)

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use crate::queue::{Queue, Result};
 use crate::worker::Worker;
 
-const PAGE: &str = include_str!("../../../docs/guards.md");
+const PAGE: &str = include_str!("../../../docs/guides/guards.md");
 const TURN: u32 = 3_000;
 const TURNS: u32 = 5;
 

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::world::{self, blocks, port, until};
 
-const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/plugins.md");
+const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/plugins.md");
 
 async fn run(block: &str, directory: &Path) -> Output {
     let binaries = gateway::built("hookgate");

@@ -168,7 +168,7 @@ async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_
 
 #[tokio::test]
 async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
-    let page = include_str!("../../../../docs/postgres.md");
+    let page = include_str!("../../../../docs/guides/postgres.md");
     let take = page
         .split("```")
         .find_map(|block| block.strip_prefix("sql\nDELETE"));

@@ -71,7 +71,7 @@ pub enum PresetCommandError {
         "no way of signing that was tried fits {}: HMACs and digests of the body with time, headers, method and path, \
          in hexadecimal and base64, or the secret itself\n\
          hint: is it this request's secret, and the body to the byte? Signatures by private keys, of the whole URL, or \
-         of a body that is written anew need options by hand: docs/plugins.md", _0.display()
+         of a body that is written anew need options by hand: docs/guides/plugins.md", _0.display()
     )]
     NothingFits(PathBuf),
     /// The plugin does not take the request by what was written.
@@ -136,7 +136,7 @@ pub(super) fn make(asked: &Asked, out: &mut dyn Write) -> Result<Finding, Plugin
     writeln!(
         out,
         "\nWhat its retries change, how long they come, the documentation's address and the key of order are yours to\n\
-         say: docs/plugins.md"
+         say: docs/guides/plugins.md"
     )?;
     Ok(Finding::Good)
 }

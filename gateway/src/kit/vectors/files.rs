@@ -24,7 +24,7 @@ pub enum VectorsError {
     #[error("reading {}: {}", .0.display(), .1)]
     Encoding(PathBuf, NotUtf8),
     /// It is not what it should be.
-    #[error("reading {}: it is not {what}: {source}\nhint: docs/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
+    #[error("reading {}: it is not {what}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,

@@ -1,7 +1,7 @@
 //! Six ways to get a webhook wrong, each run the naive way and the right way, and printed beside reference figures.
 //! Exit code 0 if every outcome is the reference's, else 1.
 //!
-//! Standard output is Markdown: `docs/story.md` is one run. Each module but `naive`, `stage` and `table` is one row.
+//! Standard output is Markdown: `docs/guides/story.md` is one run. Each module but `naive`, `stage` and `table` is one row.
 
 mod late_replica;
 mod naive;
@@ -117,9 +117,9 @@ mod tests {
             agreeing(&mut table, &late_replica::ROW),
             format!("\n{}.", table.close().unwrap()),
         ];
-        let manual = include_str!("../../../../docs/story.md");
+        let manual = include_str!("../../../../docs/guides/story.md");
         let (manual, _) = manual.split_once(" This run took").unwrap_or_default();
-        let hint = "hint: `make story UPDATE=1` writes docs/story.md";
+        let hint = "hint: `make story UPDATE=1` writes docs/guides/story.md";
         assert_eq!(settled(manual), settled(&parts.join("\n")), "{hint}");
     }
 }

@@ -1,4 +1,4 @@
-//! The consumers of `docs/consuming.md`, run against the embedded queue and the stand-in for AWS.
+//! The consumers of `docs/guides/consuming.md`, run against the embedded queue and the stand-in for AWS.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -12,8 +12,14 @@ use super::python::{command, installed, python, run};
 use super::{Consumed, SECRET};
 use crate::world::until;
 
-const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/consumers/consume.py");
-const TYPESCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/consumers/consume.mts");
+const PYTHON: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../docs/guides/consumers/consume.py"
+);
+const TYPESCRIPT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../docs/guides/consumers/consume.mts"
+);
 const RUST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
 
 /// A source that takes any bytes.

@@ -13,7 +13,7 @@ use hookgate_tests::gateway::built;
 use super::*;
 use crate::consume::ENVIRONMENT;
 
-const PAGE: &str = include_str!("../../../../docs/postgres.md");
+const PAGE: &str = include_str!("../../../../docs/guides/postgres.md");
 
 /// Rows of `processed_events`, and the sum of all wallets.
 const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";

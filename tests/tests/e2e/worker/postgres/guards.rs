@@ -2,7 +2,7 @@
 
 use super::*;
 
-const PAGE: &str = include_str!("../../../../../docs/guards.md");
+const PAGE: &str = include_str!("../../../../../docs/guides/guards.md");
 
 /// The sequences of the key `a` that had their effect, in that order.
 const APPLIED: &str = "SELECT string_agg(context->>'sequence', ' ' ORDER BY position) FROM hookgate.webhook_events WHERE subject = 'a'";

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 
-const PAGE: &str = include_str!("../../../../../docs/warehouse.md");
+const PAGE: &str = include_str!("../../../../../docs/guides/warehouse.md");
 const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
 
 impl Shop {

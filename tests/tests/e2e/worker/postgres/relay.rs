@@ -5,7 +5,7 @@ use hookgate_message::Received;
 use super::*;
 use crate::consume::client::Consumer;
 
-const PAGE: &str = include_str!("../../../../../docs/outbox.md");
+const PAGE: &str = include_str!("../../../../../docs/guides/outbox.md");
 const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
 
 /// A shop with the manual's `relay.toml`, whose destinations are the site's and a queue of the stand-in for AWS.

@@ -1,0 +1,327 @@
+//! Times and failures, on a clock that the tests own. Reads of real tables are in `tests/it/projections.rs`.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+use prometheus_client::registry::Registry;
+use tokio::time::sleep;
+
+use super::*;
+
+/// An answer of the model: a version, or a lag in seconds.
+#[derive(Clone, Copy)]
+enum Step {
+    Is(u32),
+    Fails,
+    Hangs,
+    Panics,
+}
+
+use Step::{Fails, Hangs, Is, Panics};
+
+/// The answers of one function. The last is repeated.
+struct Script(Mutex<(VecDeque<Step>, usize)>);
+
+impl Script {
+    fn of(steps: &[Step]) -> Self {
+        Self(Mutex::new((steps.iter().copied().collect(), 0)))
+    }
+
+    fn calls(&self) -> usize {
+        self.0.lock().unwrap().1
+    }
+
+    async fn next(&self) -> Result<u32, &'static str> {
+        let step = {
+            let (steps, calls) = &mut *self.0.lock().unwrap();
+            *calls += 1;
+            let step = steps[0];
+            steps.drain(..usize::from(steps.len() > 1));
+            step
+        };
+        match step {
+            Is(number) => Ok(number),
+            Fails => Err("the store is away"),
+            Hangs => std::future::pending().await,
+            Panics => panic!("a fault of the model"),
+        }
+    }
+}
+
+struct Scripted {
+    projected: Script,
+    merged: Script,
+    lag: Script,
+}
+
+impl Model for Scripted {
+    type User = ();
+    type View = ();
+    type Error = &'static str;
+
+    async fn projected(&self, (): &()) -> Result<Versioned<()>, Self::Error> {
+        self.projected.next().await.map(at)
+    }
+
+    async fn lag(&self) -> Result<Duration, Self::Error> {
+        Ok(Duration::from_secs(self.lag.next().await?.into()))
+    }
+}
+
+impl Merge for Scripted {
+    async fn merged(&self, (): &(), _: &Versioned<()>) -> Result<Versioned<()>, Self::Error> {
+        self.merged.next().await.map(at)
+    }
+}
+
+fn at(version: u32) -> Versioned<()> {
+    let version = version.into();
+    Versioned { view: (), version }
+}
+
+fn fresh(version: u32) -> Reading<()> {
+    Reading::Fresh(at(version))
+}
+
+fn behind(version: u32) -> Reading<()> {
+    Reading::Behind(at(version))
+}
+
+fn model(projected: &[Step], merged: &[Step], lag: &[Step]) -> Scripted {
+    let [projected, merged, lag] = [projected, merged, lag].map(Script::of);
+    Scripted {
+        projected,
+        merged,
+        lag,
+    }
+}
+
+fn quiet() -> Scripted {
+    model(&[Is(0)], &[Is(0)], &[Is(0)])
+}
+
+fn start(model: Scripted) -> (Projection<Scripted>, Metrics) {
+    let metrics = Metrics::default();
+    let projection = Projection::start("p", model, Settings::default(), &metrics);
+    (projection.unwrap(), metrics)
+}
+
+fn scrape(metrics: &Metrics) -> String {
+    let (mut registry, mut text) = (Registry::default(), String::new());
+    metrics.register(&mut registry);
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    text
+}
+
+/// Returns the series that are not zero, without their prefix and the projection's name.
+fn raised(metrics: &Metrics) -> String {
+    let text = scrape(metrics).replace("projection=\"p\"", "");
+    let series = text.lines().filter_map(|line| {
+        let series = line.strip_prefix("hookgate_projection_")?;
+        let is_zero = series.ends_with(" 0") || series.ends_with(" 0.0");
+        (!is_zero).then(|| {
+            series
+                .replace(['{', ',', '"', '}'], "")
+                .replace("_total", " ")
+        })
+    });
+    series.collect::<Vec<_>>().join(", ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_ends_with_the_version_and_never_after_500_ms() {
+    let failed = "reads result=after-wait 1, failures call=projected 1";
+    for (looks, expected, ms, calls, counted) in [
+        (&[Is(5)][..], fresh(5), 0, 1, "reads result=projection 1"),
+        (&[Is(6)], fresh(6), 0, 1, "reads result=projection 1"),
+        (
+            &[Is(4), Is(5)],
+            fresh(5),
+            10,
+            2,
+            "reads result=after-wait 1",
+        ),
+        (&[Is(3), Fails, Is(5)], fresh(5), 30, 3, failed),
+        (&[Is(4)], behind(4), 450, 8, "reads result=behind 1"),
+        (
+            &[Is(3), Is(4), Is(2)],
+            behind(4),
+            450,
+            8,
+            "reads result=behind 1",
+        ),
+        (&[Is(4), Hangs], behind(4), 500, 2, "reads result=behind 1"),
+    ] {
+        let ((projection, metrics), begun) =
+            (start(model(looks, &[Is(9)], &[Is(0)])), Instant::now());
+        assert_eq!(projection.read_or_wait(&(), 5).await, Ok(expected));
+        let Scripted {
+            projected, merged, ..
+        } = projection.model();
+        assert_eq!(
+            (
+                begun.elapsed().as_millis(),
+                projected.calls(),
+                merged.calls()
+            ),
+            (ms, calls, 0)
+        );
+        assert_eq!(raised(&metrics), counted);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merge_is_at_once_and_one_that_fails_leaves_the_rest_of_the_wait() {
+    let after_wait = "reads result=after-wait 1, failures call=merged 1";
+    let in_vain = "reads result=behind 1, failures call=merged 1";
+    for (looks, merge, expected, ms, counted) in [
+        (
+            &[Is(5)][..],
+            Panics,
+            fresh(5),
+            0,
+            "reads result=projection 1",
+        ),
+        (&[Is(1)], Is(5), fresh(5), 0, "reads result=merged 1"),
+        (&[Is(1)], Is(4), behind(4), 0, "reads result=behind 1"),
+        (&[Is(1), Is(5)], Fails, fresh(5), 10, after_wait),
+        (&[Is(1)], Fails, behind(1), 450, in_vain),
+        (&[Is(1), Panics], Hangs, behind(1), 1000, in_vain),
+    ] {
+        let ((projection, metrics), begun) =
+            (start(model(looks, &[merge], &[Is(0)])), Instant::now());
+        assert_eq!(projection.read_or_merge(&(), 5).await, Ok(expected));
+        assert_eq!(
+            (begun.elapsed().as_millis(), &*raised(&metrics)),
+            (ms, counted)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_projection_that_cannot_be_read_is_an_error_and_no_load_for_the_write_model() {
+    let (projection, _) = start(model(&[Fails], &[Panics], &[Is(0)]));
+    assert_eq!(
+        projection.read_or_wait(&(), 5).await,
+        Err("the store is away")
+    );
+    assert_eq!(
+        projection.read_or_merge(&(), 5).await,
+        Err("the store is away")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn forged_versions_get_no_more_merges_than_their_share() {
+    let settings = Settings {
+        merge_share: 0.25,
+        merge_rate: 0,
+        ..Settings::default()
+    };
+    let projection = Projection::start("p", quiet(), settings, &Metrics::default()).unwrap();
+    for _ in 0..10_001 {
+        assert_eq!(projection.read_or_merge(&(), i64::MAX).await, Ok(behind(0)));
+    }
+    assert_eq!(projection.model().merged.calls(), 100 + 2500);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_alarm_is_raised_past_a_minute_without_a_read_and_ends_by_itself() {
+    let (projection, metrics) = start(model(&[Is(0)], &[Is(0)], &[Is(60), Is(180), Is(0)]));
+    sleep(Duration::from_millis(500)).await;
+    for (late_by, series) in [
+        (None, "lag_seconds 60.0"),
+        (Some(Duration::from_mins(3)), "lag_seconds 180.0, late 1"),
+        (None, ""),
+    ] {
+        assert_eq!(
+            (projection.late_by(), &*raised(&metrics)),
+            (late_by, series)
+        );
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lag_that_cannot_be_had_grows_until_it_raises_the_alarm() {
+    for broken in [Fails, Hangs, Panics] {
+        for (steps, due) in [(&[broken][..], 60), (&[Is(50), broken], 10)] {
+            let (projection, metrics) = start(model(&[Is(0)], &[Is(0)], steps));
+            sleep(Duration::from_secs(due - 1)).await;
+            assert_eq!(projection.late_by(), None);
+            sleep(Duration::from_secs(4)).await;
+            let series = raised(&metrics);
+            assert!(projection.late_by().is_some(), "{series}");
+            assert!(series.starts_with("failures call=lag") && series.ends_with("late 1"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn projections_share_their_metrics_by_name_and_take_gauges_and_polls_with_them() {
+    let (first, metrics) = start(quiet());
+    let named = |name| Projection::start(name, quiet(), Settings::default(), &metrics);
+    for name in ["p", "", "a\"b"] {
+        assert_eq!(
+            named(name).unwrap_err().to_string(),
+            "the projection's name is of no use\nhint: give each its own, of letters, digits and `-_.:`"
+        );
+    }
+    let _second = named("q").unwrap();
+    let count = |words| scrape(&metrics).matches(words).count();
+    assert_eq!(
+        (count("TYPE hookgate_projection_late "), count("_late{")),
+        (1, 2)
+    );
+    let manual = include_str!("../../../../docs/guides/freshness.md");
+    for series in scrape(&metrics)
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+    {
+        let (name, _) = series["hookgate_projection_".len()..]
+            .split_once('{')
+            .unwrap();
+        assert!(manual.contains(&format!("| `{name}{{projection")), "{name}");
+    }
+
+    let model = Arc::downgrade(&first.model);
+    drop(first);
+    assert_eq!((count("_late{"), count("_lag_seconds{")), (1, 1));
+    assert!(named("p").is_ok());
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(model.strong_count(), 0);
+}
+
+#[test]
+fn a_setting_out_of_its_range_is_refused_with_the_range() {
+    let refusal = |change: fn(&mut Settings)| {
+        let mut settings = Settings::default();
+        change(&mut settings);
+        let started = Projection::start("p", quiet(), settings, &Metrics::default());
+        started.unwrap_err().to_string()
+    };
+    let refusals = [
+        refusal(|settings| settings.max_wait = Duration::from_millis(501)),
+        refusal(|settings| settings.max_lag = Duration::from_hours(2)),
+        refusal(|settings| settings.poll_interval = Duration::ZERO),
+        refusal(|settings| settings.timeout = Duration::from_secs(61)),
+        refusal(|settings| settings.merge_share = 10.0),
+    ];
+    let expected = [
+        "`max_wait` is 501ms\nhint: choose from 0ns to 500ms",
+        "`max_lag` is 7200s\nhint: choose from 1ms to 3600s",
+        "`poll_interval` is 0ns\nhint: choose from 1ms to 60s",
+        "`timeout` is 61s\nhint: choose from 1ms to 60s",
+        "`merge_share` is 10.0\nhint: choose from 0.0 to 1.0",
+    ];
+    assert_eq!(refusals, expected);
+}
+
+#[test]
+fn a_version_is_read_as_it_travels_and_what_is_no_number_is_the_highest() {
+    let texts = ["7", " 7\r\n", "\"7\"", "007", "", " "];
+    assert_eq!(texts.map(min_version), [7, 7, 7, 7, 0, 0]);
+    for text in [&b"undefined"[..], b"7.5", b"9223372036854775808", b"\xff"] {
+        assert_eq!(min_version(text), i64::MAX);
+    }
+}

@@ -1,0 +1,108 @@
+#!/usr/bin/env bash
+# Installs gateway and worker as a user does, by `cargo install --git`, from a repository made of this checkout's files.
+# Then, with that repository gone, takes an event from an empty folder to an application.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+work=$(mktemp -d "${TMPDIR:-/tmp}/hookgate-installed-XXXXXX")
+name=$(basename "$work")
+repository=$work/$name
+started=()
+forget_sources() { rm -rf "$repository" "${CARGO_HOME:-$HOME/.cargo}"/git/{db,checkouts}/"$name"-*; }
+finish() {
+    [ ${#started[@]} = 0 ] || kill -KILL "${started[@]}" 2>/dev/null || true
+    forget_sources
+    rm -rf "$work"
+}
+trap finish EXIT
+fail() { printf 'installed: %s\n' "$1" >&2; tail -n 20 ./*.log >&2; exit 1; }
+# await WORDS FILE
+await() {
+    local deadline=$((SECONDS + 60))
+    until grep -qs "$1" "$2"; do
+        [ $SECONDS -lt $deadline ] || fail "$2 does not say \"$1\""
+        sleep 0.05
+    done
+}
+
+git init --quiet --initial-branch main "$repository"
+git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
+    tar --extract --directory "$repository"
+git -C "$repository" add --all --force
+git -C "$repository" -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit --quiet --message all
+
+# Dependencies that are built with the same features are taken as they are. The others are not optimised: one plugin is
+# compiled here, once. The programs go to a directory of their own, and leave those of the tests alone.
+unoptimised=()
+for crate in cranelift-codegen cranelift-frontend redb regalloc2 wasmtime wasmtime-environ wasmtime-internal-cranelift; do
+    unoptimised+=(--config "profile.dev.package.$crate.opt-level=0")
+done
+export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
+# Cargo holds files in its own checkouts never to change, and would take what an earlier run made of them. It builds the
+# workspace's crates anew for each path of a wrapper, and the plugins when they are gone.
+ln -s "$(command -v env)" "$work/env"
+export RUSTC_WORKSPACE_WRAPPER=$work/env
+rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
+# It yields to tests that run beside it. What it installs does not: that has deadlines.
+install=(nice -n 19 cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
+    --git "file://$repository")
+
+# A toolchain without the WebAssembly target: its compiler finds no library for it, and its cargo builds nothing.
+mkdir -p "$work/toolchain/bin"
+printf '#!/bin/sh\necho /nowhere\n' >"$work/toolchain/bin/rustc"
+printf '#!/bin/sh\n[ "$1" != build ] && unset RUSTC && exec "%s" "$@"\n' "$(command -v cargo)" >"$work/toolchain/bin/cargo"
+chmod +x "$work"/toolchain/bin/*
+scripts/timed.sh "the installed worker" "5 minutes" "${install[@]}" hookgate-consumer
+if HOOKGATE_PLUGIN_TOOLCHAIN=$work/toolchain "${install[@]}" hookgate 2>"$work/lacking.log" ||
+    ! grep -q '^error: .*: run `rustup target add wasm32-unknown-unknown`$' "$work/lacking.log"; then
+    cd "$work" && fail "a build without the WebAssembly target does not say how to add it"
+fi
+grep '^error: .*rustup' "$work/lacking.log"
+scripts/timed.sh "the installed gateway" "5 minutes" "${install[@]}" hookgate
+forget_sources
+
+read -r ingress admin queue of_worker app < <(scripts/free_ports.py 5)
+mkdir "$work/empty"
+cd "$work/empty"
+export PATH=$work/prefix/bin:$PATH
+
+hookgate init
+sed -i "s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:9324\b/:$queue/" hookgate.toml
+hookgate serve >gateway.log 2>&1 &
+started+=($!)
+await '^ready' gateway.log
+hookgate send | tee send.log
+grep -q '^202' send.log || fail "the delivery is not accepted"
+
+python3 -u - "$app" >app.log 2>&1 <<'PYTHON' &
+import http.server, sys
+
+
+class App(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response(204)
+        self.end_headers()
+        print("got", self.headers["ce-source"], self.headers["webhook-signature"])
+
+
+server = http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), App)
+print("ready")
+server.serve_forever()
+PYTHON
+started+=($!)
+await '^ready' app.log
+hookgate-worker init
+sed -i "s/:8090\b/:$of_worker/; s/:3000\b/:$app/" worker.toml
+hookgate-worker check 2>&1 | tee check.log
+[ "$(cat check.log)" = ok ] || fail "what init wrote has problems"
+hookgate-worker run >worker.log 2>&1 &
+started+=($!)
+await '^got /acme/github v1,' app.log
+
+kill "${started[2]}" && wait "${started[2]}" || fail "the worker does not stop well"
+kill "${started[0]}" && wait "${started[0]}" || fail "the gateway does not stop well"
+kill "${started[1]}"
+started=()
+echo "installed: an event went from hookgate send to the application, signed"

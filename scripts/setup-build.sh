@@ -1,0 +1,40 @@
+#!/bin/sh
+# Installs what building Hookgate and its plugins needs beyond cargo: a C compiler and the WebAssembly target.
+# And fetches the crates, so that a build needs no network. Does nothing that is done already, and says what it does.
+set -eu
+. "$(dirname "$0")/install.sh"
+
+target=wasm32-unknown-unknown
+wanted=1.95
+
+command -v cargo >/dev/null 2>&1 ||
+    fail "cargo is missing; install Rust $wanted or newer (https://rustup.rs), then run this again"
+
+found=$(rustc --version | cut -d' ' -f2)
+oldest=$(printf '%s\n%s\n' "$wanted" "$found" | sort -V | head -n1)
+[ "$oldest" = "$wanted" ] || fail "rustc is $found; Hookgate needs $wanted or newer (rustup update)"
+
+command -v cc >/dev/null 2>&1 || apt_install "which some crates build C code with" gcc libc6-dev
+
+# Asked of rustc, not of rustup: a distribution's Rust may have the target without rustup.
+if [ -d "$(rustc --print target-libdir --target $target)" ]; then
+    say "rustc $found and its target $target are here"
+elif command -v rustup >/dev/null 2>&1; then
+    say "adding the target $target to rustc $found"
+    try "$target (rustup; 'Toolchain' in CONTRIBUTING.md has other ways)" rustup target add "$target"
+else
+    fail "rustc has no target $target, and rustup is missing; see 'Toolchain' in CONTRIBUTING.md"
+fi
+
+# fetch LOCK_FILE ARGUMENTS...: for this machine alone, since crates for others are never built
+fetch() {
+    lock=$1
+    shift
+    set -- ${CI:+--locked} --target "$(rustc -vV | sed -n 's/^host: //p')" "$@"
+    if cargo fetch --offline "$@" >/dev/null 2>&1; then return; fi
+    say "fetching the crates of $lock"
+    try "the crates of $lock (cargo)" cargo fetch "$@"
+}
+cd "$(dirname "$0")/.."
+fetch Cargo.lock
+fetch plugins/Cargo.lock --target "$target" --manifest-path plugins/Cargo.toml
