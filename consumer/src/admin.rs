@@ -30,7 +30,7 @@ pub const COMMAND_HEADER: &str = "hookgate-command";
 /// The largest command.
 const MAX_COMMAND: usize = 64 << 10;
 
-type Answer = Response<Full<Bytes>>;
+type AdminResponse = Response<Full<Bytes>>;
 
 /// The listener.
 pub struct Admin<D, P> {
@@ -44,7 +44,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
         serve(listener, move |request| {
             let work = Arc::clone(&self.work);
             async move {
-                let status = Status {
+                let status = CommonRoutes {
                     stop: &work.stop,
                     telemetry: &work.telemetry,
                     destinations: &work.destinations,
@@ -79,7 +79,7 @@ pub(crate) async fn serve<F>(
     listener: TcpListener,
     answer: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
 ) where
-    F: Future<Output = Answer> + Send + 'static,
+    F: Future<Output = AdminResponse> + Send + 'static,
 {
     loop {
         let stream = match listener.accept().await {
@@ -99,7 +99,7 @@ pub(crate) async fn serve<F>(
 }
 
 /// What a worker and a relay both tell of.
-pub(crate) struct Status<'a, D> {
+pub(crate) struct CommonRoutes<'a, D> {
     pub stop: &'a CancellationToken,
     pub telemetry: &'a Telemetry,
     pub destinations: &'a Destinations<D>,
@@ -107,15 +107,15 @@ pub(crate) struct Status<'a, D> {
     pub source: &'static str,
 }
 
-impl<D: Deliver> Status<'_, D> {
+impl<D: Deliver> CommonRoutes<'_, D> {
     /// Answers a request. `command` gets path and body of the commands that are not about destinations.
     pub async fn answer<F>(
         &self,
         request: Request<Incoming>,
         command: impl FnOnce(String, Bytes) -> F,
-    ) -> Answer
+    ) -> AdminResponse
     where
-        F: Future<Output = Answer>,
+        F: Future<Output = AdminResponse>,
     {
         if request.headers().contains_key(header::ORIGIN) {
             return text(
@@ -160,7 +160,7 @@ impl<D: Deliver> Status<'_, D> {
         }
     }
 
-    fn destinations(&self) -> Answer {
+    fn destinations(&self) -> AdminResponse {
         let lines = self.destinations.iter().map(|(name, destination)| {
             let state = match &destination.breaker {
                 breaker if breaker.is_paused() => "paused",
@@ -172,7 +172,7 @@ impl<D: Deliver> Status<'_, D> {
         text(StatusCode::OK, lines.collect::<String>())
     }
 
-    fn resume(&self, name: &str) -> Answer {
+    fn resume(&self, name: &str) -> AdminResponse {
         let all = self.destinations;
         let Some(destination) = all.get(name) else {
             let hint = nearest(name, "destinations", all.keys().map(String::as_str));
@@ -187,7 +187,11 @@ impl<D: Deliver> Status<'_, D> {
     }
 }
 
-async fn parked(parking: &impl Parking, path: &str, body: &[u8]) -> serde_json::Result<Answer> {
+async fn parked(
+    parking: &impl Parking,
+    path: &str,
+    body: &[u8],
+) -> serde_json::Result<AdminResponse> {
     let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
         "/parked" => json(command()?.run(parking, wall_ms()).await),
@@ -197,18 +201,18 @@ async fn parked(parking: &impl Parking, path: &str, body: &[u8]) -> serde_json::
     })
 }
 
-pub(crate) fn not_found() -> Answer {
+pub(crate) fn not_found() -> AdminResponse {
     text(StatusCode::NOT_FOUND, "not found\n")
 }
 
-fn json(told: Result<impl serde::Serialize, ParkingError>) -> Answer {
+fn json(told: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
     match told.and_then(|told| Ok(serde_json::to_vec(&told)?)) {
         Ok(told) => text(StatusCode::OK, told),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
     }
 }
 
-fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
+fn text(status: StatusCode, body: impl Into<Bytes>) -> AdminResponse {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
     answer

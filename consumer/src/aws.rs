@@ -29,7 +29,7 @@ impl std::fmt::Debug for AccessKey {
 }
 
 /// Where a service is, and how it is called.
-pub struct Calls<'a> {
+pub struct ClientSettings<'a> {
     /// The region; none takes the environment's.
     pub region: Option<&'a str>,
     /// The endpoint; none takes AWS's own.
@@ -42,7 +42,7 @@ pub struct Calls<'a> {
     pub retry: RetryConfig,
 }
 
-impl Calls<'_> {
+impl ClientSettings<'_> {
     /// Reads the environment, and puts together what clients are made of.
     pub async fn config(self) -> SdkConfig {
         let client = Builder::new()
@@ -69,3 +69,7 @@ impl Calls<'_> {
         loader.load().await
     }
 }
+
+/// Former name of [`ClientSettings`].
+#[deprecated(note = "renamed to `ClientSettings`")]
+pub type Calls<'a> = ClientSettings<'a>;

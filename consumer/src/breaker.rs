@@ -61,7 +61,7 @@ pub struct Breaker {
 
 /// Leave for one attempt. Dropped without a word, as by a cancelled attempt, it counts as neither.
 #[derive(Debug)]
-pub struct Leave<'a> {
+pub struct AttemptPermit<'a> {
     breaker: &'a Breaker,
     is_probe: bool,
     is_told: bool,
@@ -98,13 +98,13 @@ impl Breaker {
     }
 
     /// Waits until an attempt may be made.
-    pub async fn leave(&self) -> Leave<'_> {
+    pub async fn leave(&self) -> AttemptPermit<'_> {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             let opens = {
                 let mut state = self.state();
-                let leave = |is_probe| Leave {
+                let leave = |is_probe| AttemptPermit {
                     breaker: self,
                     is_probe,
                     is_told: false,
@@ -140,7 +140,7 @@ impl Breaker {
     }
 }
 
-impl Leave<'_> {
+impl AttemptPermit<'_> {
     /// The destination answered as it should, or refused this event alone.
     pub fn succeeded(mut self) {
         self.is_told = true;
@@ -173,7 +173,7 @@ impl Leave<'_> {
     }
 }
 
-impl Drop for Leave<'_> {
+impl Drop for AttemptPermit<'_> {
     fn drop(&mut self) {
         if self.is_probe && !self.is_told {
             let until = Instant::now();
@@ -181,6 +181,10 @@ impl Drop for Leave<'_> {
         }
     }
 }
+
+/// Former name of [`AttemptPermit`].
+#[deprecated(note = "renamed to `AttemptPermit`")]
+pub type Leave<'a> = AttemptPermit<'a>;
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
 //! The commands. Exit codes as the gateway's: 0 well, 1 failed, 78 bad configuration.
 
-mod ask;
+mod admin_client;
 mod check;
 mod init;
 mod migrate;
@@ -18,13 +18,13 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config;
-use crate::destination::Configured;
+use crate::destination::ConfiguredDestination;
 use crate::signals::Signals;
 use crate::worker::StartError;
-use ask::{SOON, ask};
-use migrate::Migrate;
-use parked::{ParkedCommand, Replay};
-use source::{ConfigFile, Source};
+use admin_client::{SOON, ask};
+use migrate::MigrateCommand;
+use parked::{ParkedCommand, ReplayCommand};
+use source::{ConfigFile, ConfigSource};
 
 /// Well.
 pub const OK: u8 = 0;
@@ -70,13 +70,13 @@ enum Command {
     /// Tell everything that is wrong with the configuration, the queue and the databases
     Check {
         #[command(flatten)]
-        source: Source,
+        source: ConfigSource,
         /// Ask neither queue nor databases
         #[arg(long)]
         offline: bool,
     },
     /// Make Hookgate's tables in each database, or bring them to this release's version
-    Migrate(Migrate),
+    Migrate(MigrateCommand),
     /// Print the table and the MERGE of a destination with `merge`
     Statements {
         /// The destination's name
@@ -87,7 +87,7 @@ enum Command {
     },
     /// Work until told to stop
     #[command(after_help = EXAMPLES)]
-    Run(Source),
+    Run(ConfigSource),
     /// Publish the rows of the outbox to HTTP and SQS, until told to stop
     Relay {
         /// The configuration: a file, or an environment variable that holds its text, as env:NAME
@@ -104,7 +104,7 @@ enum Command {
     #[command(subcommand)]
     Parked(ParkedCommand),
     /// Send parked events again, in order within each key, and wait for the result
-    Replay(Replay),
+    Replay(ReplayCommand),
     /// Print what a shell needs to complete these commands
     Completions(hookgate_process::Completions),
     /// Print the manual page, or write those of all commands
@@ -182,13 +182,13 @@ impl Cli {
 }
 
 /// An exit code, and what to say.
-type Refusal = (u8, String);
+type CommandError = (u8, String);
 
-fn failed(error: impl std::fmt::Display) -> Refusal {
+fn failed(error: impl std::fmt::Display) -> CommandError {
     (FAILED, format!("error: {error}"))
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, Refusal> {
+fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -202,7 +202,7 @@ fn forward(
     path: &str,
     body: &str,
     out: &mut dyn Write,
-) -> Result<(), Refusal> {
+) -> Result<(), CommandError> {
     let (status, says) =
         runtime()?.block_on(ask(&file.listener()?, method, path, body.into(), SOON))?;
     match status.is_success() {
@@ -211,14 +211,14 @@ fn forward(
     }
 }
 
-fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let loaded = config::load(path).map_err(|problems| (CONFIG, problems.to_string()))?;
     let merges = loaded
         .settings
         .destinations
         .iter()
         .filter_map(|(name, to)| match &to.call {
-            Configured::Merge(merge) => Some((name.as_str(), merge)),
+            ConfiguredDestination::Merge(merge) => Some((name.as_str(), merge)),
             _ => None,
         });
     let Some((_, merge)) = merges.clone().find(|(other, _)| *other == name) else {
@@ -234,7 +234,7 @@ fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), Refusa
     write!(out, "{}", merge.statements()).map_err(failed)
 }
 
-fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
+fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let loaded = source.load()?;
     let (worker, stop, runtime) = (loaded.settings, CancellationToken::new(), runtime()?);
     warn_of(&loaded.problems);
@@ -255,7 +255,7 @@ fn run(source: &Source, out: &mut dyn Write) -> Result<(), Refusal> {
     until_signalled(runtime, &stop, running)
 }
 
-fn relay(path: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+fn relay(path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let loaded = config::load_relay(path).map_err(|problems| (CONFIG, problems.to_string()))?;
     warn_of(&loaded.problems);
     let stop = loaded.settings.stop.clone();
@@ -282,7 +282,7 @@ fn until_signalled(
     runtime: tokio::runtime::Runtime,
     stop: &CancellationToken,
     running: impl Future<Output = Result<(), StartError>>,
-) -> Result<(), Refusal> {
+) -> Result<(), CommandError> {
     let ended = runtime.block_on(async {
         let mut signals = Signals::new().map_err(failed)?;
         let twice = async {

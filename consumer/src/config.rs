@@ -7,8 +7,8 @@ pub(crate) mod database;
 mod destination;
 mod file;
 pub mod gateway;
+mod loader;
 mod merge;
-mod reading;
 #[cfg(test)]
 mod reference;
 mod relay;
@@ -26,7 +26,7 @@ use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
-use crate::destination::{Configured, Destinations};
+use crate::destination::{ConfiguredDestination, Destinations};
 use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
 use crate::postgres::DatabaseSettings;
@@ -34,10 +34,10 @@ use crate::relay::Relay;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
 use file::{File, Retry};
-use reading::Reading;
+use loader::Loader;
 
 /// A file without errors.
-pub struct Loaded<T = Worker<Configured>> {
+pub struct Loaded<T = Worker<ConfiguredDestination>> {
     /// The settings that come of it.
     pub settings: T,
     /// Its warnings.
@@ -48,13 +48,13 @@ pub struct Loaded<T = Worker<Configured>> {
 
 /// What a file describes.
 pub(crate) enum Program {
-    Worker(Box<Worker<Configured>>),
+    Worker(Box<Worker<ConfiguredDestination>>),
     Relay(Box<Relay>),
 }
 
 /// The way to a running worker.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct AdminEndpoint {
     /// The admin listener's address as configured.
     pub admin: SocketAddr,
     /// The directory of a parking file, in which its worker notes the real address.
@@ -63,7 +63,7 @@ pub(crate) struct Listener {
 
 /// Reads a file, or the environment variable that `env:NAME` names.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
-    Reading::load(path, |file: File, reading| {
+    Loader::load(path, |file: File, reading| {
         if file.outbox.is_some() {
             let what = "it makes this file a relay's\nhint: start it by `hookgate-worker relay`; a worker needs its own file";
             reading.error(KeyPath::new(&["outbox"]), what);
@@ -75,7 +75,7 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
 
 /// Reads a relay's file.
 pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
-    Reading::load(path, |file: File, reading| {
+    Loader::load(path, |file: File, reading| {
         let missing = "it is missing\nhint: give the relay a file of its own, with [outbox] and its `database`";
         let outbox = reading.take(
             &KeyPath::new(&["outbox"]),
@@ -87,7 +87,7 @@ pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
 
 /// Reads a worker's file or a relay's.
 pub(crate) fn load_either(path: &Path) -> Result<Loaded<Program>, Problems> {
-    Reading::load(path, |file: File, reading| {
+    Loader::load(path, |file: File, reading| {
         Some(match &file.outbox {
             Some(outbox) => Program::Relay(relay::read(&file, outbox, reading)?.into()),
             None => Program::Worker(worker(&file, reading)?.into()),
@@ -95,7 +95,7 @@ pub(crate) fn load_either(path: &Path) -> Result<Loaded<Program>, Problems> {
     })
 }
 
-fn worker(file: &File, reading: &mut Reading<'_>) -> Option<Worker<Configured>> {
+fn worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
     let (queue, at) = (&file.queue, KeyPath::new(&["queue"]));
     let limits = Limits {
         max_in_flight: queue.max_in_flight,
@@ -139,7 +139,7 @@ fn worker(file: &File, reading: &mut Reading<'_>) -> Option<Worker<Configured>> 
     })
 }
 
-fn backoff(retry: &Retry, reading: &mut Reading<'_>) -> Backoff {
+fn backoff(retry: &Retry, reading: &mut Loader<'_>) -> Backoff {
     reading.refuse(
         KeyPath::new(&["retry", "attempts"]),
         bounds::not_zero(&retry.attempts),
@@ -153,7 +153,7 @@ fn backoff(retry: &Retry, reading: &mut Reading<'_>) -> Backoff {
 
 /// Reads where the parking is, for which no secret is needed but that of its database.
 pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
-    let loaded = Reading::load(path, |file: File, reading| {
+    let loaded = Loader::load(path, |file: File, reading| {
         let what = "a relay has no parking\nhint: look at the table `outbox`, for rows whose `due_at` is null";
         reading.refuse(
             KeyPath::new(&["outbox"]),
@@ -165,8 +165,8 @@ pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
 }
 
 /// Reads where the running worker is, for which no secret is needed.
-pub(crate) fn load_listener(path: &Path) -> Result<Listener, Problems> {
-    let loaded = Reading::load(
+pub(crate) fn load_listener(path: &Path) -> Result<AdminEndpoint, Problems> {
+    let loaded = Loader::load(
         path,
         |File {
              parking,
@@ -177,7 +177,7 @@ pub(crate) fn load_listener(path: &Path) -> Result<Listener, Problems> {
          reading| {
             let is_file = parking.table.is_none() && parking.database.is_none() && outbox.is_none();
             let path = parking.path.unwrap_or(PARKING.into());
-            Some(Listener {
+            Some(AdminEndpoint {
                 admin: admin.listen,
                 directory: is_file.then(|| reading.directory.join(path)),
             })
@@ -188,7 +188,7 @@ pub(crate) fn load_listener(path: &Path) -> Result<Listener, Problems> {
 
 /// Reads the databases with their names, and nothing else.
 pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
-    let loaded = Reading::load(path, |file: File, reading| {
+    let loaded = Loader::load(path, |file: File, reading| {
         if file.databases.is_empty() {
             let what = "there are none\nhint: add [databases.NAME] with its `url`, or name one by `--to URL`";
             reading.error(KeyPath::new(&["databases"]), what);
@@ -204,7 +204,7 @@ pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSetting
     Ok(loaded?.settings)
 }
 
-fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configured> {
+fn destinations(file: &File, reading: &mut Loader<'_>) -> Destinations<ConfiguredDestination> {
     let destinations = file.destinations.iter().filter_map(|(name, written)| {
         let table = KeyPath::new(&["destinations", name]);
         let at = |key: &str| table.then(key);
@@ -229,7 +229,7 @@ fn destinations(file: &File, reading: &mut Reading<'_>) -> Destinations<Configur
     destinations
 }
 
-fn refuse_unused(file: &File, reading: &mut Reading<'_>) {
+fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
     let users = file.destinations.values().map(|written| &written.database);
     let used: Vec<_> = users
         .chain([&file.parking.database])
@@ -245,7 +245,7 @@ fn refuse_unused(file: &File, reading: &mut Reading<'_>) {
     }
 }
 
-fn parking(file: &File, reading: &mut Reading<'_>) -> Option<ParkingSettings> {
+fn parking(file: &File, reading: &mut Loader<'_>) -> Option<ParkingSettings> {
     let (written, at) = (&file.parking, |key| KeyPath::new(&["parking", key]));
     if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
         let what = "`parking.path` or `parking.table` stands beside it\nhint: keep one of them";
@@ -278,7 +278,7 @@ fn parking(file: &File, reading: &mut Reading<'_>) -> Option<ParkingSettings> {
     }))
 }
 
-fn routes(file: &File, reading: &mut Reading<'_>) -> Vec<Route> {
+fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
     let (at, names) = (
         KeyPath::new(&["routes"]),
         file.destinations.keys().map(String::as_str),
@@ -334,7 +334,7 @@ fn access_key(
     table: &KeyPath,
     id: Option<&str>,
     secret: Option<&SecretRef>,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) -> Option<AccessKey> {
     let at = |key| table.then(key);
     let (missing, given) = match (id, secret) {

@@ -17,7 +17,7 @@ use futures_util::FutureExt as _;
 use hookgate_message::Received;
 use tokio::sync::SemaphorePermit;
 
-use crate::breaker::{Breaker, Leave};
+use crate::breaker::{AttemptPermit, Breaker};
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
 use pace::Pace;
@@ -53,7 +53,7 @@ pub trait Deliver: Send + Sync + 'static {
 
 /// A destination of `worker.toml`.
 #[non_exhaustive]
-pub enum Configured {
+pub enum ConfiguredDestination {
     /// An endpoint.
     Http(Box<http::Http>),
     /// A database.
@@ -64,7 +64,7 @@ pub enum Configured {
     Queue(Box<sqs::Queue>),
 }
 
-impl Deliver for Configured {
+impl Deliver for ConfiguredDestination {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         match self {
             Self::Http(http) => http.deliver(event).await,
@@ -105,7 +105,7 @@ pub struct Destination<D> {
 
 impl<D: Deliver> Destination<D> {
     /// Waits until limits and breaker allow an attempt.
-    pub(crate) async fn turn(&self) -> (Leave<'_>, Option<SemaphorePermit<'_>>) {
+    pub(crate) async fn turn(&self) -> (AttemptPermit<'_>, Option<SemaphorePermit<'_>>) {
         match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker).await,
             None => (self.breaker.leave().await, None),
@@ -135,17 +135,17 @@ impl<D: Deliver> Destination<D> {
 }
 
 /// Tells the breaker how an attempt went. Returns the result's name in metrics.
-pub(crate) fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'static str {
+pub(crate) fn report(leave: AttemptPermit<'_>, outcome: &Result<(), Failure>) -> &'static str {
     let (tell, result): (fn(_), _) = match outcome {
-        Ok(()) => (Leave::succeeded, "done"),
+        Ok(()) => (AttemptPermit::succeeded, "done"),
         // The destination is well: it is this event that it refuses.
-        Err(Failure::Permanent(_)) => (Leave::succeeded, "permanent"),
-        Err(Failure::OutOfOrder(_)) => (Leave::succeeded, "out-of-order"),
-        Err(Failure::Conflict(_)) => (Leave::succeeded, "conflict"),
+        Err(Failure::Permanent(_)) => (AttemptPermit::succeeded, "permanent"),
+        Err(Failure::OutOfOrder(_)) => (AttemptPermit::succeeded, "out-of-order"),
+        Err(Failure::Conflict(_)) => (AttemptPermit::succeeded, "conflict"),
         Err(Failure::Transient { .. } | Failure::Unavailable { .. }) => {
-            (Leave::failed, "transient")
+            (AttemptPermit::failed, "transient")
         }
-        Err(Failure::Gone(_)) => (Leave::pause, "gone"),
+        Err(Failure::Gone(_)) => (AttemptPermit::pause, "gone"),
     };
     tell(leave);
     result
@@ -153,3 +153,7 @@ pub(crate) fn report(leave: Leave<'_>, outcome: &Result<(), Failure>) -> &'stati
 
 /// All destinations by their names.
 pub type Destinations<D> = BTreeMap<String, Destination<D>>;
+
+/// Former name of [`ConfiguredDestination`].
+#[deprecated(note = "renamed to `ConfiguredDestination`")]
+pub use ConfiguredDestination as Configured;

@@ -4,10 +4,10 @@
 //! The messages of a key that one pull brought share a lease, which heartbeats keep. Once it is lost another worker may
 //! have them, so none of them is started or acknowledged here any more: their next receive does the rest.
 
-mod dead;
+mod budget;
+mod dead_letters;
 mod lease;
 mod retry;
-mod room;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,9 +23,9 @@ use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::Parking;
 use crate::signals::Signals;
-use crate::work::{Hold as _, Work};
+use crate::work::{Work, WorkLease as _};
+use budget::{InFlightBudget, InFlightEvent};
 use lease::Lease;
-use room::{Held, Room};
 
 /// The most pulls at once. A pull that comes back full allows one more, any other ends that.
 const PULLS: usize = 8;
@@ -56,7 +56,7 @@ impl Default for Limits {
 
 /// The tasks that work on leases. Each ends with its key.
 #[derive(Default)]
-struct Keys {
+struct KeyTasks {
     tasks: JoinSet<String>,
     /// The end of each key's latest task, which the next one waits for.
     latest: HashMap<String, CancellationToken>,
@@ -69,7 +69,7 @@ pub struct Engine<B, D, P> {
     dead: Option<B>,
     work: Arc<Work<D, P>>,
     limits: Limits,
-    room: Arc<Room>,
+    room: Arc<InFlightBudget>,
     /// Ends attempts too, when the time to drain is over.
     cut: CancellationToken,
 }
@@ -80,7 +80,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         Arc::new(Self {
             broker: Arc::new(broker),
             dead,
-            room: Room::new(&limits, Arc::clone(&work.telemetry)),
+            room: InFlightBudget::new(&limits, Arc::clone(&work.telemetry)),
             work: Arc::new(work),
             limits,
             cut: CancellationToken::new(),
@@ -95,7 +95,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     pub async fn run(self: &Arc<Self>) {
         let stop = &self.work.stop;
         let queue = async {
-            let mut keys = Keys::default();
+            let mut keys = KeyTasks::default();
             stop.run_until_cancelled(self.pull_on(&mut keys)).await;
             while keys.tasks.join_next().await.is_some() {}
         };
@@ -115,7 +115,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let _ = timeout(REST, all).await;
     }
 
-    async fn pull_on(self: &Arc<Self>, keys: &mut Keys) {
+    async fn pull_on(self: &Arc<Self>, keys: &mut KeyTasks) {
         let (mut pulls, mut allowed, mut asked) = (JoinSet::new(), 1, 0);
         loop {
             tokio::select! {
@@ -153,11 +153,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Starts a task for each key of a pull.
-    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut Keys) {
+    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks) {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
-        let mut by_key: HashMap<String, (Vec<Held>, Vec<Receipt>)> = HashMap::new();
+        let mut by_key: HashMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = HashMap::new();
         for Pulled { mut event, receipt } in pulled {
             if let Some(place) = self.work.guarded_place(&event) {
                 event.sequence = place;
@@ -193,7 +193,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Works on a lease's events one after another, and never past one that is not acknowledged.
-    async fn in_order(&self, events: Vec<Held>, lease: &Lease<B>) {
+    async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Lease<B>) {
         for held in events {
             let (work, event) = (&self.work, &held.event);
             let effect = async {

@@ -90,7 +90,7 @@ pub enum ParkingError {
 
 /// How an event failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failed {
+pub struct FailureRecord {
     /// What the last attempt said.
     pub error: String,
     /// The destination that failed; empty where none was called.
@@ -105,13 +105,13 @@ pub struct Failed {
 
 /// A parked event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Parked {
+pub struct ParkedEvent {
     /// The event, whole.
     pub event: Event,
     /// When it was parked, in ms since 1970.
     pub parked_at: u64,
     /// How it failed; `None` where it only waits for one before it.
-    pub failed: Option<Failed>,
+    pub failed: Option<FailureRecord>,
     /// Destinations that are done.
     #[serde(default)]
     pub done: Vec<String>,
@@ -160,7 +160,7 @@ pub struct Key {
 
 /// How much is parked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Amount {
+pub struct ParkedTotals {
     /// Keys.
     pub keys: u64,
     /// Events.
@@ -169,7 +169,7 @@ pub struct Amount {
     pub oldest: Option<u64>,
 }
 
-impl Amount {
+impl ParkedTotals {
     /// Counts one more key.
     #[must_use]
     pub fn with(self, key: &Key) -> Self {
@@ -195,7 +195,7 @@ pub trait Parking: Send + Sync + 'static {
     /// as it is, and so does a retry that is under way.
     fn park(
         &self,
-        parked: &Parked,
+        parked: &ParkedEvent,
         now: u64,
     ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
@@ -223,7 +223,7 @@ pub trait Parking: Send + Sync + 'static {
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> impl Future<Output = Result<Vec<Parked>, ParkingError>> + Send;
+    ) -> impl Future<Output = Result<Vec<ParkedEvent>, ParkingError>> + Send;
 
     /// Takes a key that is to be tried again, or goes on having it, for [`TAKEN`]. Returns `None` if it is not to be
     /// tried again any more, or another worker has it.
@@ -244,7 +244,10 @@ pub trait Parking: Send + Sync + 'static {
     fn acknowledged(&self, event: &Event) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
     /// Notes that a parked event failed again, and stops the retry of its key. One that was dropped meanwhile stays away.
-    fn fail_again(&self, parked: &Parked) -> impl Future<Output = Result<(), ParkingError>> + Send;
+    fn fail_again(
+        &self,
+        parked: &ParkedEvent,
+    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
     /// Returns the destinations of an event that are done.
     fn done(
@@ -279,8 +282,8 @@ pub(crate) fn is_finished(done: &[String]) -> bool {
 pub(crate) async fn survey<F: Future<Output = ()>>(
     parking: &impl Parking,
     see: impl Fn(String, Key) -> F,
-) -> Result<Amount, ParkingError> {
-    let (mut amount, mut after) = (Amount::default(), None::<String>);
+) -> Result<ParkedTotals, ParkingError> {
+    let (mut amount, mut after) = (ParkedTotals::default(), None::<String>);
     loop {
         let page = parking.keys(after.as_deref(), KEYS_PAGE).await?;
         after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
@@ -296,7 +299,10 @@ pub(crate) async fn survey<F: Future<Output = ()>>(
 }
 
 /// Returns a key's first event.
-pub async fn first(parking: &impl Parking, group: &str) -> Result<Option<Parked>, ParkingError> {
+pub async fn first(
+    parking: &impl Parking,
+    group: &str,
+) -> Result<Option<ParkedEvent>, ParkingError> {
     Ok(parking.events(group, None, 1).await?.pop())
 }
 
@@ -306,7 +312,7 @@ pub(crate) async fn find(
     group: &str,
     mut after: Option<String>,
     mut is_wanted: impl FnMut(&Event) -> bool,
-) -> Result<Option<Parked>, ParkingError> {
+) -> Result<Option<ParkedEvent>, ParkingError> {
     loop {
         let page = parking.events(group, after.as_deref(), EVENTS_PAGE).await?;
         after = page
@@ -324,3 +330,15 @@ pub const TAKEN: Duration = Duration::from_secs(15);
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+/// Former name of [`FailureRecord`].
+#[deprecated(note = "renamed to `FailureRecord`")]
+pub type Failed = FailureRecord;
+
+/// Former name of [`ParkedEvent`].
+#[deprecated(note = "renamed to `ParkedEvent`")]
+pub type Parked = ParkedEvent;
+
+/// Former name of [`ParkedTotals`].
+#[deprecated(note = "renamed to `ParkedTotals`")]
+pub type Amount = ParkedTotals;

@@ -22,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::outcome::Failure;
 pub use schema::Migrated;
-pub(crate) use schema::Needs;
+pub(crate) use schema::RequiredVersion;
 pub use settings::{DatabaseSettings, UrlError};
 pub(crate) use settings::{function_name, is_plain, is_url, schema_name};
 
@@ -36,19 +36,19 @@ const IDLE: Duration = Duration::from_mins(1);
 pub(crate) const STATEMENT: Duration = Duration::from_secs(10);
 
 /// A connection, and the task that reads and writes its socket.
-struct Link {
+struct PooledClient {
     client: Client,
     _task: AbortOnDropHandle<Result<(), tokio_postgres::Error>>,
 }
 
 struct Connector {
     settings: DatabaseSettings,
-    needs: Needs,
+    needs: RequiredVersion,
     tls: MakeRustlsConnect,
 }
 
 impl Connector {
-    fn new(settings: DatabaseSettings, needs: Needs) -> Self {
+    fn new(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
         Self {
             needs,
             tls: MakeRustlsConnect::new(settings.tls()),
@@ -57,7 +57,7 @@ impl Connector {
     }
 
     /// Connects to the first host that takes writes. Each has its own time limit, or a frozen one would hide the others.
-    async fn connect(&self) -> Result<Link, Failure> {
+    async fn connect(&self) -> Result<PooledClient, Failure> {
         let mut refusals = Vec::new();
         for host in &self.settings.hosts {
             match self.connect_to(host).await {
@@ -71,13 +71,13 @@ impl Connector {
         )))
     }
 
-    async fn connect_to(&self, host: &Config) -> Result<Link, String> {
+    async fn connect_to(&self, host: &Config) -> Result<PooledClient, String> {
         let within = self.settings.connect_timeout;
         let (client, socket) = timeout(within, host.connect(self.tls.clone()))
             .await
             .map_err(|_| format!("no answer within {within:?}"))?
             .map_err(|error| failure::describe(&error))?;
-        Ok(Link {
+        Ok(PooledClient {
             client,
             _task: AbortOnDropHandle::new(tokio::spawn(socket)),
         })
@@ -85,10 +85,10 @@ impl Connector {
 }
 
 impl Manager for Connector {
-    type Type = Link;
+    type Type = PooledClient;
     type Error = Failure;
 
-    async fn create(&self) -> Result<Link, Failure> {
+    async fn create(&self) -> Result<PooledClient, Failure> {
         // Boxed, or the future of every statement would hold these rare and deep ones.
         let link = Box::pin(self.connect()).await?;
         within(
@@ -104,7 +104,7 @@ impl Manager for Connector {
         Ok(link)
     }
 
-    async fn recycle(&self, link: &mut Link, metrics: &Metrics) -> RecycleResult<Failure> {
+    async fn recycle(&self, link: &mut PooledClient, metrics: &Metrics) -> RecycleResult<Failure> {
         match link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE {
             true => Err(RecycleError::message("closed or old")),
             false => Ok(()),
@@ -118,10 +118,10 @@ pub(crate) struct Database(Pool<Connector>);
 
 impl Database {
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self::needing(settings, Needs::Inbox)
+        Self::needing(settings, RequiredVersion::Inbox)
     }
 
-    pub fn needing(settings: DatabaseSettings, needs: Needs) -> Self {
+    pub fn needing(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
         let size = settings.max_connections;
         let pool = Pool::builder(Connector::new(settings, needs)).max_size(size);
         Self(pool.build().expect("only a pool with timeouts is refused"))
@@ -195,7 +195,7 @@ impl Drop for Connection {
         };
         // After a failover the idle connections lead to the old primary too.
         pool.retain(|_, _| false);
-        let (token, link) = (link.client.cancel_token(), Doomed(Some(link)));
+        let (token, link) = (link.client.cancel_token(), DiscardedConnection(Some(link)));
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             // PostgreSQL goes on with a statement whose connection is closed, and holds its locks meanwhile.
             runtime.spawn(async move {
@@ -209,9 +209,9 @@ impl Drop for Connection {
 }
 
 /// A connection that is never used again, but has its place in the pool for as long as it is open.
-struct Doomed(Option<Object<Connector>>);
+struct DiscardedConnection(Option<Object<Connector>>);
 
-impl Drop for Doomed {
+impl Drop for DiscardedConnection {
     fn drop(&mut self) {
         drop(self.0.take().map(Object::take));
     }

@@ -14,17 +14,17 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::{self, Status};
+use crate::admin::{self, CommonRoutes};
 use crate::backoff::Backoff;
-use crate::destination::{Configured, Destination, Destinations, report};
+use crate::destination::{ConfiguredDestination, Destination, Destinations, report};
 use crate::engine::Limits;
 use crate::outcome::Failure;
 use crate::postgres::processed::Horizon;
 use crate::telemetry::Telemetry;
 use crate::worker::StartError;
 use crate::{failpoint, prune};
+use outbox::LeasedRow;
 pub(crate) use outbox::Outbox;
-use outbox::Row;
 
 /// The part of a lease that is for the wait for a turn. As much again is for its commit and the row's deletion.
 const SLACK: Duration = Duration::from_secs(3);
@@ -39,15 +39,15 @@ pub(crate) struct Relay {
     pub poll: Duration,
     pub backoff: Backoff,
     pub admin: SocketAddr,
-    pub destinations: Destinations<Configured>,
-    pub lanes: Vec<Lane>,
+    pub destinations: Destinations<ConfiguredDestination>,
+    pub lanes: Vec<DestinationLimits>,
     pub telemetry: Telemetry,
     /// Ends waiting, not attempts.
     pub stop: CancellationToken,
 }
 
 /// The limits of one destination's rows.
-pub(crate) struct Lane {
+pub(crate) struct DestinationLimits {
     pub name: Arc<str>,
     pub at_once: usize,
     /// The longest that an attempt takes.
@@ -63,7 +63,7 @@ impl Relay {
         tasks.spawn(admin::serve(listener, move |request| {
             let relay = Arc::clone(&served);
             async move {
-                let status = Status {
+                let status = CommonRoutes {
                     stop: &relay.stop,
                     telemetry: &relay.telemetry,
                     destinations: &relay.destinations,
@@ -88,7 +88,7 @@ impl Relay {
     }
 
     /// Publishes a destination's rows. The keys take turns, by their names.
-    async fn publish(self: &Arc<Self>, lane: &Lane) {
+    async fn publish(self: &Arc<Self>, lane: &DestinationLimits) {
         let (mut tasks, mut after) = (JoinSet::new(), String::new());
         while !self.stop.is_cancelled() {
             while tasks.try_join_next().is_some() {}
@@ -130,7 +130,7 @@ impl Relay {
     }
 
     /// Makes one attempt with a leased row, unless its turn comes too late for the lease, and notes the result.
-    async fn send(self: Arc<Self>, name: Arc<str>, row: Row, latest: Instant) {
+    async fn send(self: Arc<Self>, name: Arc<str>, row: LeasedRow, latest: Instant) {
         let destination = &self.destinations[&*name];
         let turn = self
             .stop
@@ -165,8 +165,8 @@ impl Relay {
     /// Has a row wait for its next attempt, or parks it.
     async fn fail(
         &self,
-        (name, destination): (&str, &Destination<Configured>),
-        row: &Row,
+        (name, destination): (&str, &Destination<ConfiguredDestination>),
+        row: &LeasedRow,
         failure: &Failure,
     ) -> Result<(), Failure> {
         let attempts = row

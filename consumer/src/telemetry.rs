@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::breaker::Breaker;
-use crate::parking::Amount;
+use crate::parking::ParkedTotals;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OutcomeLabels {
@@ -263,7 +263,7 @@ impl Telemetry {
     }
 
     /// So much is parked.
-    pub fn parked(&self, amount: Amount, now: u64) {
+    pub fn parked(&self, amount: ParkedTotals, now: u64) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         self.parked_keys.set(number(amount.keys));
         self.parked_events.set(number(amount.events));

@@ -19,7 +19,7 @@ use crate::destination::{Deliver, Destination, Destinations, report};
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
-use crate::parking::{Failed, Parked, Parking, ParkingError, is_finished};
+use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError, is_finished};
 use crate::route::{self, Route};
 use crate::telemetry::Telemetry;
 
@@ -30,7 +30,7 @@ const PARKING_REST: Duration = Duration::from_secs(10);
 const MAX_ERROR: usize = 16 << 10;
 
 /// The right to work on an event. Its end stops waiting, not an attempt that has begun.
-pub(crate) trait Hold: Sync {
+pub(crate) trait WorkLease: Sync {
     /// Returns a token that is cancelled soon after the end.
     fn over(&self) -> &CancellationToken;
 
@@ -56,7 +56,7 @@ pub struct Work<D, P> {
 
 /// Why an event is not to be acknowledged.
 #[derive(Debug, thiserror::Error)]
-pub enum Left {
+pub enum WorkError {
     /// The worker stops, or the message is not its own any more.
     #[error("the work on it was called off")]
     Stopping,
@@ -67,7 +67,7 @@ pub enum Left {
 
 /// What an event came to, after which its message may be deleted.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum WorkOutcome {
     /// It has its effects.
     Done {
         /// The destinations; empty where no route wants it.
@@ -80,9 +80,9 @@ pub enum Ended {
 }
 
 /// What an event's deliveries came to.
-enum Delivered {
+enum DeliveryResult {
     Done(Vec<String>),
-    Dead(Failed, Vec<String>),
+    Dead(FailureRecord, Vec<String>),
 }
 
 impl<D: Deliver, P: Parking> Work<D, P> {
@@ -91,9 +91,9 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     pub(crate) async fn event(
         &self,
         event: &Event,
-        given_up: Option<Failed>,
-        hold: &impl Hold,
-    ) -> Result<Ended, Left> {
+        given_up: Option<FailureRecord>,
+        hold: &impl WorkLease,
+    ) -> Result<WorkOutcome, WorkError> {
         if self
             .insist(event, hold, || self.parking.follow(event, wall_ms()))
             .await?
@@ -103,41 +103,41 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             self.insist(event, hold, || Box::pin(self.resume(event, is_itself)))
                 .await?;
             self.telemetry.event("followed");
-            return Ok(Ended::Parked);
+            return Ok(WorkOutcome::Parked);
         }
         let done = self
             .insist(event, hold, || self.parking.done(event.known_by()))
             .await?;
         let was_noted = !done.is_empty();
         let delivered = match given_up {
-            Some(failed) if !is_finished(&done) => Delivered::Dead(failed, done),
+            Some(failed) if !is_finished(&done) => DeliveryResult::Dead(failed, done),
             _ => self.deliver(event, done, hold).await?,
         };
         match delivered {
-            Delivered::Done(at) => {
+            DeliveryResult::Done(at) => {
                 let outcome = if at.is_empty() { "dropped" } else { "done" };
                 self.telemetry.event(outcome);
                 let is_noted = was_noted || at.len() > 1;
-                Ok(Ended::Done { at, is_noted })
+                Ok(WorkOutcome::Done { at, is_noted })
             }
-            Delivered::Dead(failed, done) => {
+            DeliveryResult::Dead(failed, done) => {
                 self.insist(event, hold, || {
                     self.park(event, failed.clone(), done.clone())
                 })
                 .await?;
-                Ok(Ended::Parked)
+                Ok(WorkOutcome::Parked)
             }
         }
     }
 
     /// Remembers what is done of an event for as long as its message may come again, and no longer.
-    pub(crate) async fn note(&self, event: &Event, ended: Ended, is_deleted: bool) {
+    pub(crate) async fn note(&self, event: &Event, ended: WorkOutcome, is_deleted: bool) {
         let (parking, known_by) = (&self.parking, event.known_by());
         let noted = match ended {
-            Ended::Parked if is_deleted => parking.acknowledged(event).await,
-            Ended::Done { at, .. } if !is_deleted => parking.progress(known_by, &at).await,
-            Ended::Done { is_noted: true, .. } => parking.forget(known_by).await,
-            Ended::Parked | Ended::Done { .. } => Ok(()),
+            WorkOutcome::Parked if is_deleted => parking.acknowledged(event).await,
+            WorkOutcome::Done { at, .. } if !is_deleted => parking.progress(known_by, &at).await,
+            WorkOutcome::Done { is_noted: true, .. } => parking.forget(known_by).await,
+            WorkOutcome::Parked | WorkOutcome::Done { .. } => Ok(()),
         };
         if let Err(error) = noted {
             self.telemetry.parking_failed();
@@ -149,11 +149,11 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     pub async fn park(
         &self,
         event: &Event,
-        failed: Failed,
+        failed: FailureRecord,
         done: Vec<String>,
     ) -> Result<(), ParkingError> {
         let now = wall_ms();
-        let parked = Parked {
+        let parked = ParkedEvent {
             event: event.clone(),
             parked_at: now,
             failed: Some(failed.clone()),
@@ -177,14 +177,18 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     }
 
     /// Tries a parked event again: whether its key goes on with the next one.
-    pub(crate) async fn again(&self, parked: Parked, hold: &impl Hold) -> Result<bool, Left> {
+    pub(crate) async fn again(
+        &self,
+        parked: ParkedEvent,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
         // A retry that was killed may have come further than what was parked.
         let mut done = self.parking.done(parked.event.known_by()).await?;
         done.extend(parked.done.iter().cloned());
         done.sort_unstable();
         done.dedup();
         match self.deliver(&parked.event, done, hold).await? {
-            Delivered::Done(_) => {
+            DeliveryResult::Done(_) => {
                 failpoint::here(failpoint::AFTER_RETRY);
                 let (group, sequence) = (parked.event.group(), &parked.event.sequence);
                 let finish = || self.parking.finish(group, sequence);
@@ -193,7 +197,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 self.telemetry.event("retried");
                 Ok(!unparked)
             }
-            Delivered::Dead(failed, done) => {
+            DeliveryResult::Dead(failed, done) => {
                 tracing::error!(
                     id = parked.event.id(),
                     key = parked.event.group(),
@@ -201,7 +205,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                     "a parked event failed again"
                 );
                 let before = parked.failed.clone().unwrap_or_default();
-                let failed = Failed {
+                let failed = FailureRecord {
                     attempts: before.attempts + failed.attempts,
                     first_at: if before.first_at == 0 {
                         failed.first_at
@@ -210,7 +214,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                     },
                     ..failed
                 };
-                let parked = Parked {
+                let parked = ParkedEvent {
                     failed: Some(failed),
                     done,
                     ..parked
@@ -233,27 +237,27 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         &self,
         event: &Event,
         mut done: Vec<String>,
-        hold: &impl Hold,
-    ) -> Result<Delivered, Left> {
+        hold: &impl WorkLease,
+    ) -> Result<DeliveryResult, WorkError> {
         if is_finished(&done) {
-            return Ok(Delivered::Done(done));
+            return Ok(DeliveryResult::Done(done));
         }
         let now = wall_ms();
-        let never = |error: String| Failed {
+        let never = |error: String| FailureRecord {
             error,
             first_at: now,
             last_at: now,
-            ..Failed::default()
+            ..FailureRecord::default()
         };
         let whole = event.whole();
         let received = match Event::read(&whole) {
             Ok(received) => received,
-            Err(error) => return Ok(Delivered::Dead(never(error.to_string()), done)),
+            Err(error) => return Ok(DeliveryResult::Dead(never(error.to_string()), done)),
         };
         let (tenant, source) = (received.tenant, received.source);
         let Some(names) = route::destinations(&self.routes, tenant, source, received.kind) else {
             let error = "no route fits it: add one, with `to = []` where it is not wanted";
-            return Ok(Delivered::Dead(never(error.into()), done));
+            return Ok(DeliveryResult::Dead(never(error.into()), done));
         };
         for (n, name) in names.iter().enumerate() {
             if done.iter().any(|done| done == name) {
@@ -261,7 +265,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             }
             let Some(destination) = self.destinations.get(*name) else {
                 let error = format!("there is no destination `{name}` any more");
-                return Ok(Delivered::Dead(never(error), done));
+                return Ok(DeliveryResult::Dead(never(error), done));
             };
             match self.attempts(name, destination, &received, hold).await {
                 Ok(()) => {
@@ -276,11 +280,11 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                         failpoint::here(failpoint::AFTER_PROGRESS);
                     }
                 }
-                Err(None) => return Err(Left::Stopping),
-                Err(Some(failed)) => return Ok(Delivered::Dead(failed, done)),
+                Err(None) => return Err(WorkError::Stopping),
+                Err(Some(failed)) => return Ok(DeliveryResult::Dead(failed, done)),
             }
         }
-        Ok(Delivered::Done(done))
+        Ok(DeliveryResult::Done(done))
     }
 
     /// Calls one destination until the event has its effect there, or fails for good. `None` where it is called off.
@@ -289,8 +293,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         name: &str,
         destination: &Destination<D>,
         event: &Received<'_>,
-        hold: &impl Hold,
-    ) -> Result<(), Option<Failed>> {
+        hold: &impl WorkLease,
+    ) -> Result<(), Option<FailureRecord>> {
         let first_at = wall_ms();
         let (mut attempts, mut conflicts) = (0, 0);
         loop {
@@ -338,7 +342,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             if !failure.may_pass() || is_stuck || attempts >= self.backoff.attempts {
                 let mut error = failure.to_string();
                 error.truncate(error.floor_char_boundary(MAX_ERROR));
-                return Err(Some(Failed {
+                return Err(Some(FailureRecord {
                     error,
                     destination: name.to_owned(),
                     attempts,
@@ -356,7 +360,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     async fn insist<T, F>(
         &self,
         event: &Event,
-        hold: &impl Hold,
+        hold: &impl WorkLease,
         call: impl Fn() -> F,
     ) -> Result<T, ParkingError>
     where
@@ -387,3 +391,11 @@ pub fn wall_ms() -> u64 {
     let now = now.unwrap_or(Duration::ZERO);
     u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
+
+/// Former name of [`WorkError`].
+#[deprecated(note = "renamed to `WorkError`")]
+pub use WorkError as Left;
+
+/// Former name of [`WorkOutcome`].
+#[deprecated(note = "renamed to `WorkOutcome`")]
+pub use WorkOutcome as Ended;

@@ -4,9 +4,9 @@
 //! connection is closed must not arrive later than the timeout, so unacknowledged bytes are given up by then
 //! (TCP_USER_TIMEOUT); the SDK's own connections offer no such bound, which is why there are others here.
 
+pub mod reader;
 pub mod s3;
 pub mod secrets;
-pub mod signed;
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -35,8 +35,11 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 
 use crate::clock::SharedClock;
-use crate::clock::skew::Skew;
+use crate::clock::skew::ClockSkew;
 use crate::inspect::Finding;
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::aws";
 
 /// The resolution of HTTP's `Date`.
 const DATE: Duration = Duration::from_secs(1);
@@ -59,7 +62,7 @@ pub struct AwsSettings {
 
 /// What a failed call says of its request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum CallFailure {
     /// It was refused: nothing has changed, and the next one fares no better.
     Refused(String),
     /// It was refused for now: nothing has changed.
@@ -68,7 +71,7 @@ pub enum Failure {
     Ambiguous(String),
 }
 
-impl Failure {
+impl CallFailure {
     /// Returns what an error's status and code say of its request.
     fn answered(status: u16, code: &str, text: String) -> Self {
         match status {
@@ -118,7 +121,7 @@ impl Failure {
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for CallFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
         f.write_str(text)
@@ -126,7 +129,7 @@ impl fmt::Display for Failure {
 }
 
 /// Returns what could not be done, and what to do about it.
-pub fn unusable(what: &str, failure: &Failure) -> Finding {
+pub fn unusable(what: &str, failure: &CallFailure) -> Finding {
     let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
     match failure.passes() {
         true => finding.passing(),
@@ -146,7 +149,7 @@ pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConf
         .retry_config(RetryConfig::disabled())
         .timeout_config(timeouts)
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-        .http_client(Connections::client(timeout, None));
+        .http_client(AwsHttpClient::client(timeout, None));
     if let Some(region) = &settings.region {
         loader = loader.region(Region::new(region.clone()));
     }
@@ -157,7 +160,7 @@ pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConf
 }
 
 /// Returns what the error of a call says of its request.
-pub fn failure<E>(error: &SdkError<E, HttpResponse>) -> Failure
+pub fn failure<E>(error: &SdkError<E, HttpResponse>) -> CallFailure
 where
     E: ProvideErrorMetadata + Error + 'static,
 {
@@ -166,18 +169,18 @@ where
             let meta = refusal.err().meta();
             let code = meta.code().unwrap_or("an unknown error");
             let text = format!("{code}: {}", meta.message().unwrap_or("no message"));
-            Failure::answered(refusal.raw().status().as_u16(), code, text)
+            CallFailure::answered(refusal.raw().status().as_u16(), code, text)
         }
-        SdkError::ConstructionFailure(_) => Failure::Refused(shown(error)),
+        SdkError::ConstructionFailure(_) => CallFailure::Refused(shown(error)),
         SdkError::DispatchFailure(failure) => {
             let source = failure.as_connector_error().and_then(Error::source);
-            if source.is_some_and(<dyn Error>::is::<Lost>) {
-                Failure::Ambiguous(shown(error))
+            if source.is_some_and(<dyn Error>::is::<ResponseLost>) {
+                CallFailure::Ambiguous(shown(error))
             } else {
-                Failure::Refused(shown(error))
+                CallFailure::Refused(shown(error))
             }
         }
-        _ => Failure::Ambiguous(shown(error)),
+        _ => CallFailure::Ambiguous(shown(error)),
     }
 }
 
@@ -215,15 +218,15 @@ pub fn is_throttle(code: &str) -> bool {
 
 /// The request may have been sent.
 #[derive(Debug)]
-struct Lost(Box<dyn Error + Send + Sync>);
+struct ResponseLost(Box<dyn Error + Send + Sync>);
 
-impl fmt::Display for Lost {
+impl fmt::Display for ResponseLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the connection ended before the answer")
     }
 }
 
-impl Error for Lost {
+impl Error for ResponseLost {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         Some(self.0.as_ref())
     }
@@ -232,42 +235,42 @@ impl Error for Lost {
 /// The answer did not come in time.
 #[derive(Debug, thiserror::Error)]
 #[error("no answer in time")]
-struct Late;
+struct ResponseTimeout;
 
 type HyperClient = Client<HttpsConnector<TcpConnector>, SdkBody>;
 type Timeouts = (Option<Duration>, Option<Duration>);
 
 /// Whose time answers tell, and the clock it is compared with.
-pub type Compared = (Arc<Skew>, SharedClock);
+pub type SkewMonitor = (Arc<ClockSkew>, SharedClock);
 
 /// Connections to AWS, kept for later requests.
-pub struct Connections {
+pub struct AwsHttpClient {
     /// When unacknowledged bytes are given up.
     timeout: Duration,
-    compared: Option<Compared>,
+    compared: Option<SkewMonitor>,
     tls: ClientConfig,
     /// The SDK asks for connections with one of very few pairs of timeouts.
     made: Mutex<HashMap<Timeouts, SharedHttpConnector>>,
 }
 
-impl fmt::Debug for Connections {
+impl fmt::Debug for AwsHttpClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connections").finish_non_exhaustive()
     }
 }
 
-impl Connections {
+impl AwsHttpClient {
     /// Connections that give unacknowledged bytes up after `timeout`.
-    pub fn client(timeout: Duration, compared: Option<Compared>) -> SharedHttpClient {
+    pub fn client(timeout: Duration, compared: Option<SkewMonitor>) -> SharedHttpClient {
         SharedHttpClient::new(Self::new(timeout, compared))
     }
 
-    fn new(timeout: Duration, compared: Option<Compared>) -> Self {
+    fn new(timeout: Duration, compared: Option<SkewMonitor>) -> Self {
         let tls = match client_config().with_native_roots() {
             Ok(builder) => builder.with_no_client_auth(),
             // Every connection with TLS fails then, and says why.
             Err(error) => {
-                tracing::warn!(%error, "no certificates of authorities were found: TLS to AWS will fail");
+                tracing::warn!(target: LOG_TARGET, %error, "no certificates of authorities were found: TLS to AWS will fail");
                 client_config()
                     .with_root_certificates(rustls::RootCertStore::empty())
                     .with_no_client_auth()
@@ -281,7 +284,7 @@ impl Connections {
         }
     }
 
-    fn connector(&self, connect: Option<Duration>, read: Option<Duration>) -> Connector {
+    fn connector(&self, connect: Option<Duration>, read: Option<Duration>) -> AwsConnector {
         let mut tcp = TcpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
@@ -297,7 +300,7 @@ impl Connections {
         builder
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE);
-        Connector {
+        AwsConnector {
             client: builder.build(https),
             read,
             compared: self.compared.clone(),
@@ -312,7 +315,7 @@ fn client_config() -> rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>
         .expect("ring has the default protocol versions")
 }
 
-impl HttpClient for Connections {
+impl HttpClient for AwsHttpClient {
     fn http_connector(
         &self,
         settings: &HttpConnectorSettings,
@@ -328,26 +331,26 @@ impl HttpClient for Connections {
 }
 
 #[derive(Clone)]
-struct Connector {
+struct AwsConnector {
     client: HyperClient,
     read: Option<Duration>,
-    compared: Option<Compared>,
+    compared: Option<SkewMonitor>,
 }
 
-impl fmt::Debug for Connector {
+impl fmt::Debug for AwsConnector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connector").finish_non_exhaustive()
     }
 }
 
-impl HttpConnector for Connector {
+impl HttpConnector for AwsConnector {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
         let connector = self.clone();
         HttpConnectorFuture::new(async move { connector.send(request).await })
     }
 }
 
-impl Connector {
+impl AwsConnector {
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, ConnectorError> {
         let request = request
             .try_into_http1x()
@@ -355,16 +358,16 @@ impl Connector {
         let asked = self.compared.as_ref().map(|(_, clock)| clock.wall_ms());
         let sent = self.client.request(request);
         let sent = match self.read {
-            Some(read) => tokio::time::timeout(read, sent)
-                .await
-                .map_err(|_| ConnectorError::timeout(Lost(Late.into()).into()))?,
+            Some(read) => tokio::time::timeout(read, sent).await.map_err(|_| {
+                ConnectorError::timeout(ResponseLost(ResponseTimeout.into()).into())
+            })?,
             None => sent.await,
         };
         let response = sent.map_err(|error| {
             if error.is_connect() {
                 ConnectorError::io(error.into()).never_connected()
             } else {
-                ConnectorError::io(Lost(error.into()).into())
+                ConnectorError::io(ResponseLost(error.into()).into())
             }
         })?;
         if let (Some((skew, clock)), Some(asked)) = (&self.compared, asked)
@@ -373,7 +376,7 @@ impl Connector {
             skew.observe(asked, clock.wall_ms(), stamp, DATE);
         }
         HttpResponse::try_from(response.map(SdkBody::from_body_1_x))
-            .map_err(|error| ConnectorError::other(Lost(error.into()).into(), None))
+            .map_err(|error| ConnectorError::other(ResponseLost(error.into()).into(), None))
     }
 }
 

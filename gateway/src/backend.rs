@@ -10,11 +10,11 @@ use crate::delivery::Message;
 use crate::queue::memory::MemoryQueue;
 use crate::queue::{Browse, EventQueue};
 use crate::store::memory::MemoryStore;
-use crate::store::{Claim, ClaimStore, Reopening, StoreError, Token};
+use crate::store::{Claim, ClaimStore, ClaimToken, ReopenRequest, StoreError};
 
 /// A claim as accepted, and its message: one transaction, or nothing.
 #[derive(Debug, Clone)]
-pub struct Acceptance {
+pub struct AcceptRequest {
     /// The claim's key.
     pub key: String,
     /// The record as it is to stand.
@@ -22,12 +22,12 @@ pub struct Acceptance {
     /// The message.
     pub message: Message,
     /// The open record that this acceptance closes, by its token, where one was found before.
-    pub closes: Option<Token>,
+    pub closes: Option<ClaimToken>,
 }
 
 /// What an acceptance finds inside its transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Accepted {
+pub enum AcceptResult {
     /// Nothing: claim and message are durable now.
     New,
     /// The event was accepted before. Nothing has changed.
@@ -42,18 +42,18 @@ pub enum Accepted {
 ///
 /// A call that is dropped was perhaps done, but never by halves: once handed over, its transaction goes on. The next
 /// acceptance of the event finds either claim and message, or neither.
-pub trait Accept: Send + Sync + 'static {
-    /// Accepts an event unless it is a duplicate. Durable once it returns [`Accepted::New`].
+pub trait AtomicAccept: Send + Sync + 'static {
+    /// Accepts an event unless it is a duplicate. Durable once it returns [`AcceptResult::New`].
     fn accept(
         &self,
-        acceptance: Acceptance,
-    ) -> impl Future<Output = Result<Accepted, StoreError>> + Send;
+        acceptance: AcceptRequest,
+    ) -> impl Future<Output = Result<AcceptResult, StoreError>> + Send;
 
     /// Works as [`ClaimStore::forget`].
     fn forget(
         &self,
         key: &str,
-        asked: &Reopening,
+        asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
     /// Works as [`ClaimStore::look`].
@@ -63,12 +63,12 @@ pub trait Accept: Send + Sync + 'static {
     fn queue_name(&self) -> &str;
 }
 
-impl Accept for Infallible {
-    async fn accept(&self, _: Acceptance) -> Result<Accepted, StoreError> {
+impl AtomicAccept for Infallible {
+    async fn accept(&self, _: AcceptRequest) -> Result<AcceptResult, StoreError> {
         match *self {}
     }
 
-    async fn forget(&self, _: &str, _: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, _: &str, _: &ReopenRequest) -> Result<bool, StoreError> {
         match *self {}
     }
 
@@ -93,7 +93,7 @@ pub trait Backend: Send + Sync + 'static {
     /// Its queue.
     type Queue: EventQueue;
     /// What it is where both are one.
-    type Fused: Accept;
+    type Fused: AtomicAccept;
 
     /// Returns its claim store.
     fn store(&self) -> &Self::Store;

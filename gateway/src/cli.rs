@@ -2,6 +2,7 @@
 //!
 //! Commands write to what they are given and return an exit code; only `main` prints and exits.
 
+mod admin_client;
 mod check;
 mod claims;
 mod cursor;
@@ -10,10 +11,9 @@ mod events;
 mod health;
 mod help;
 mod init;
-mod lines;
 mod listen;
 pub mod log;
-mod operator;
+mod output;
 pub mod plugin;
 mod providers;
 mod queue;
@@ -31,8 +31,8 @@ use std::path::PathBuf;
 
 use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 
-pub use lines::JsonLines;
-use lines::Unread;
+use output::IgnoreBrokenPipe;
+pub use output::JsonLines;
 
 /// Everything went well.
 pub const OK: u8 = 0;
@@ -150,7 +150,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let out: &mut dyn Write = if is_endless {
         out
     } else {
-        &mut Unread::of(out)
+        &mut IgnoreBrokenPipe::of(out)
     };
     match command {
         Command::Init { config } => init::run(&config, out, err),
@@ -170,7 +170,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Completions(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
         Command::Man(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
         Command::Plugin(command) => told(
-            plugin::run(command, out, err).map(plugin::Finding::exit_code),
+            plugin::run(command, out, err).map(plugin::CommandOutcome::exit_code),
             err,
         ),
     }

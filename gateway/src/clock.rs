@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 ///
 /// # What this does not do
 ///
-/// It does not correct the wall clock. [`skew`] measures how far it is from others', and [`Span`] holds what must not be
+/// It does not correct the wall clock. [`skew`] measures how far it is from others', and [`Deadline`] holds what must not be
 /// stretched against both.
 pub trait Clock: Send + Sync {
     /// Returns the ms since 1970. May jump in either direction.
@@ -99,14 +99,14 @@ impl Clock for ManualClock {
 /// A span that is over as soon as either clock says so: a process that was stopped, or a machine that slept,
 /// must not believe that no time went by, and a wall clock that steps back must not lengthen it.
 #[derive(Clone)]
-pub struct Span {
+pub struct Deadline {
     clock: SharedClock,
     wall_start: u64,
     monotonic_start: Duration,
     length: Duration,
 }
 
-impl Span {
+impl Deadline {
     /// Begins now.
     pub fn start(clock: &SharedClock, length: Duration) -> Self {
         Self {
@@ -180,9 +180,9 @@ mod tests {
 
     use crate::testing::NOON;
 
-    fn span(clock: &Arc<ManualClock>) -> Span {
+    fn span(clock: &Arc<ManualClock>) -> Deadline {
         let shared: SharedClock = Arc::<ManualClock>::clone(clock);
-        Span::start(&shared, Duration::from_secs(5))
+        Deadline::start(&shared, Duration::from_secs(5))
     }
 
     #[test]

@@ -9,16 +9,16 @@
 
 pub mod admin;
 mod aws;
+pub mod aws_environment;
 mod fetch;
-pub mod fetched;
 pub mod listen;
-mod machine;
-pub mod object;
+mod local_files;
 mod policy;
 mod queue;
 #[cfg(test)]
 mod reference;
 pub mod retention;
+pub mod s3_cache;
 pub mod secret;
 pub mod settings;
 mod sizes;
@@ -39,14 +39,14 @@ use serde::Deserialize;
 use crate::crypto::KeyForm;
 use crate::delivery::Ordering;
 use crate::plugin::SignedBody;
-use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
+use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 
 use aws::Aws;
-use fetched::Fetched;
+use aws_environment::AwsEnvironment;
 pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
 use queue::Queue;
-use secret::{SecretRef, SecretRefs, Surroundings};
+use secret::{Environment, SecretRef, SecretRefs};
 pub use settings::Settings;
 use store::Store;
 use units::{Rate, Size, Time, Ttl};
@@ -124,14 +124,14 @@ pub(crate) struct Server {
 impl Server {
     /// Returns the largest body, in bytes.
     fn max_body(&self) -> usize {
-        let default = crate::http::Limits::default().max_body;
+        let default = crate::http::ConnectionLimits::default().max_body;
         self.max_body.map_or(default, |size| size.0)
     }
 }
 
 impl Default for Server {
     fn default() -> Self {
-        let limits = crate::http::Limits::default();
+        let limits = crate::http::ConnectionLimits::default();
         Self {
             listen: "127.0.0.1:8080".into(),
             tls_certificate: None,
@@ -220,7 +220,7 @@ pub(crate) struct Plugins {
 
 impl Default for Plugins {
     fn default() -> Self {
-        let limits = crate::plugin::Limits::default();
+        let limits = crate::plugin::SandboxLimits::default();
         Self {
             directory: None,
             cache: None,
@@ -312,11 +312,11 @@ pub(crate) struct Source {
     /// What another content under a known id is: `"distinct"`: another event; `"duplicate"`: the same one, which is not
     /// sent. Default: another event, whose message is flagged `same-id`; with `"distinct"`, and where the plugin says
     /// that retries carry the same bytes, no flag is needed: id and content are the key of each event.
-    pub same_id_other_body: Option<SameId>,
+    pub same_id_other_body: Option<SameIdPolicy>,
     /// What a delivery is that equals an earlier one: `"duplicate"`: a copy of it; `"deliver"`: another event, whatever
     /// came before, flagged `possible-duplicate`. For providers that only say that something changed. Default: as the
     /// plugin says, else `"duplicate"`.
-    pub repeat: Option<Repeat>,
+    pub repeat: Option<RepeatPolicy>,
     /// What a delivery does about one of the same event that is still at work: `"wait"`, then tell the provider
     /// to come again, or `"take_over"`. Default `"take_over"` where the provider retries at most once or too
     /// soon, else `"wait"`.
@@ -353,7 +353,7 @@ impl Shape for Config {
 }
 
 /// A file that is well formed: what it says, and what may be said about it.
-pub struct Loaded {
+pub struct LoadedConfig {
     /// What the gateway is to do.
     pub settings: Settings,
     /// What is wrong with it: of a file that was loaded, warnings alone.
@@ -361,7 +361,7 @@ pub struct Loaded {
     document: Document,
 }
 
-impl std::fmt::Debug for Loaded {
+impl std::fmt::Debug for LoadedConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Loaded")
             .field("settings", &self.settings)
@@ -370,7 +370,7 @@ impl std::fmt::Debug for Loaded {
     }
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Problems with the lines of what they are about.
     #[must_use]
     pub fn located(&self, mut problems: Problems) -> Problems {
@@ -380,13 +380,13 @@ impl Loaded {
 }
 
 /// Loads the configuration that a command names, wherever it is. Blocks while S3 is asked.
-pub fn open(file: &Path) -> Result<Loaded, Problems> {
-    load(file, &Fetched::text_of(file))
+pub fn open(file: &Path) -> Result<LoadedConfig, Problems> {
+    load(file, &AwsEnvironment::text_of(file))
 }
 
 /// Reads a file and checks all that it says by itself, without plugins or secrets. Fails with every problem
 /// that was found: such a file is malformed, and nothing can be started from it.
-pub fn load(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Problems> {
+pub fn load(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
     match read(file, surroundings) {
         Ok(loaded) if loaded.problems.has_errors() => Err(loaded.problems),
         read => read,
@@ -399,7 +399,7 @@ pub fn load(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
 ///
 /// `env:NAME` in the place of a path is that environment variable, which holds the text itself: a container
 /// then needs no file. Paths in it start at the working directory. A file of such a name is `./env:NAME`.
-pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Problems> {
+pub fn read(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
     let mut problems = Problems::of(file);
     let Some((document, config)) = Document::read(file, surroundings, &mut problems) else {
         return Err(problems);
@@ -407,7 +407,7 @@ pub fn read(file: &Path, surroundings: &impl Surroundings) -> Result<Loaded, Pro
     let directory = directory_of(file);
     let settings = validate::validate(&config, directory, &mut problems);
     document.locate(&mut problems);
-    Ok(Loaded {
+    Ok(LoadedConfig {
         settings,
         problems,
         document,

@@ -401,7 +401,7 @@ impl Keyring {
 
 /// A piece of a message.
 #[derive(Debug, Clone, Copy)]
-pub enum Piece<'a> {
+pub enum MessagePart<'a> {
     /// These bytes.
     Bytes(&'a [u8]),
     /// The key that is being tried. In plain digests only.
@@ -414,12 +414,12 @@ pub enum Piece<'a> {
 pub fn verify_mac(
     mac: Mac,
     keys: &[Key],
-    message: &[Piece<'_>],
+    message: &[MessagePart<'_>],
     signature: &[u8],
 ) -> Option<usize> {
     keys.iter().position(|key| match (mac, message) {
         // The commonest form needs one pass and no second comparison.
-        (Mac::Hmac(hash), [Piece::Bytes(whole)]) => {
+        (Mac::Hmac(hash), [MessagePart::Bytes(whole)]) => {
             hmac::verify(key.hmac(hash), whole, signature).is_ok()
         }
         _ => equal(&compute_mac(mac, key, message), signature),
@@ -437,15 +437,15 @@ pub fn show_token(key: &Key) -> Vec<u8> {
 }
 
 /// Returns the MAC of a message. For who signs as a provider would; verification never takes this way.
-pub fn sign(mac: Mac, key: &Key, message: &[Piece<'_>]) -> Vec<u8> {
+pub fn sign(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> Vec<u8> {
     compute_mac(mac, key, message)
 }
 
-fn compute_mac(mac: Mac, key: &Key, message: &[Piece<'_>]) -> Vec<u8> {
+fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> Vec<u8> {
     let pieces = message.iter().map(|piece| match piece {
-        Piece::Bytes(bytes) => bytes,
-        Piece::ThisKey => &**key.bytes,
-        Piece::Key(other) => &**other.bytes,
+        MessagePart::Bytes(bytes) => bytes,
+        MessagePart::ThisKey => &**key.bytes,
+        MessagePart::Key(other) => &**other.bytes,
     });
     match mac {
         Mac::Hmac(hash) => {

@@ -5,8 +5,8 @@
 
 pub mod identity;
 pub mod message;
+pub mod redact;
 pub mod url;
-pub mod withheld;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub use hookgate_message::{
     EventId, Fingerprint, Identity, MAX_MESSAGE, Message, MessageError, Name,
 };
-pub use identity::{EventKey, Label, Ordering};
+pub use identity::{EventKey, EventPart, Ordering};
 
 /// One HTTP request from a provider, read whole. The bytes are the bytes received.
 #[derive(Debug, Clone)]
@@ -77,30 +77,30 @@ pub struct Event {
 
 /// What the host saw of how a delivery was authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Verified {
+pub struct Verification {
     /// The digest of what stands in the body's place, where the plugin named it and it was verified.
     pub content: Option<[u8; 32]>,
     /// Whether what was verified held the body, or a digest of it.
     pub holds_body: bool,
     /// The tokens that the delivery proved itself by: secrets, which travel nowhere.
-    pub tokens: Vec<Secret>,
+    pub tokens: Vec<CarriedSecret>,
     /// The body without its content coding, where it had one that was undone: what events are told apart by.
     pub decoded: Option<Bytes>,
 }
 
-impl Verified {
+impl Verification {
     /// Returns whether all of the body was verified. Where fields of it were, only the plugin's manifest knows whether it
     /// may hold others.
-    pub fn covers_body(&self, unsigned: &[Label]) -> bool {
-        self.holds_body || (self.content.is_some() && !unsigned.contains(&Label::Body))
+    pub fn covers_body(&self, unsigned: &[EventPart]) -> bool {
+        self.holds_body || (self.content.is_some() && !unsigned.contains(&EventPart::Body))
     }
 }
 
 /// A secret that a delivery carried. Never shown, and gone from memory after it.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret(pub zeroize::Zeroizing<Vec<u8>>);
+pub struct CarriedSecret(pub zeroize::Zeroizing<Vec<u8>>);
 
-impl std::fmt::Debug for Secret {
+impl std::fmt::Debug for CarriedSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("…")
     }

@@ -18,9 +18,9 @@ mod compaction;
 mod consume;
 mod file;
 mod index;
-mod moves;
 mod processing;
 mod record;
+mod redrive;
 mod reserve;
 mod writer;
 
@@ -33,26 +33,26 @@ use arc_swap::ArcSwapOption;
 use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::backend::{Accept, Acceptance, Accepted};
+use crate::backend::{AcceptRequest, AcceptResult, AtomicAccept};
 use crate::clock::millis;
-use crate::clock::{SharedClock, Span};
+use crate::clock::{Deadline, SharedClock};
 use crate::delivery::Message;
 use crate::inspect::{Inspect, Inspection, QueueFacts};
-use crate::queue::consume::Policy;
-use crate::queue::{EventQueue, QueueError, Sent};
+use crate::queue::consume::QueuePolicy;
+use crate::queue::{EventQueue, QueueError, SendResult};
 use crate::store::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
-    Token,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
 };
-use consume::Queues;
-use file::Opened;
-use moves::Moves;
-use processing::Processing;
-use record::{Encoded, RecordError, encode_claim};
-use reserve::{Reserve, lacks_room};
+use consume::SharedQueues;
+use file::OpenDatabase;
+use processing::InFlightClaims;
+use record::{EncodedMessage, RecordError, encode_claim};
+use redrive::MoveTasks;
+use reserve::{DiskReserve, lacks_room};
 use writer::Writer;
 
-pub use file::{OpenError, last_sequence, try_directory};
+pub use file::{DatabaseOpenError, last_sequence, try_directory};
 
 /// Requests that may wait for the writer; more wait in their own tasks.
 const WAITING: usize = 1024;
@@ -61,44 +61,44 @@ const WAITING: usize = 1024;
 pub const QUEUE_NAME: &str = "embedded";
 
 /// The database, open as long as it works. The writer closes it after a failed commit and opens it anew.
-type Shared = Arc<ArcSwapOption<Database>>;
+type SharedDatabase = Arc<ArcSwapOption<Database>>;
 
 /// Opens the database, checked.
-type Opener = Box<dyn Fn() -> Result<Opened, OpenError> + Send>;
+type Opener = Box<dyn Fn() -> Result<OpenDatabase, DatabaseOpenError> + Send>;
 
 /// The embedded store and queue.
 pub struct Embedded {
-    database: Shared,
-    processing: Arc<Processing>,
-    queues: Arc<Queues>,
-    moves: Arc<Moves>,
+    database: SharedDatabase,
+    processing: Arc<InFlightClaims>,
+    queues: Arc<SharedQueues>,
+    moves: Arc<MoveTasks>,
     clock: SharedClock,
-    writer: mpsc::Sender<Request>,
+    writer: mpsc::Sender<WriteRequest>,
     thread: Option<JoinHandle<()>>,
 }
 
 /// What the writer is asked for, and where its result goes.
-struct Request {
-    ask: Ask,
-    result: oneshot::Sender<Result<Done, StoreError>>,
+struct WriteRequest {
+    ask: WriteOperation,
+    result: oneshot::Sender<Result<WriteResult, StoreError>>,
 }
 
 /// What takes a transaction. Records are written by those who ask, many at once, and not by the one writer.
-enum Ask {
-    Accept(Box<(Acceptance, Vec<u8>, Encoded)>),
+enum WriteOperation {
+    Accept(Box<(AcceptRequest, Vec<u8>, EncodedMessage)>),
     Settle(Box<(Settlement, Vec<u8>)>),
-    Forget(String, Reopening),
+    Forget(String, ReopenRequest),
     /// By deduplication id.
-    Send(String, Encoded, Span),
+    Send(String, EncodedMessage, Deadline),
     /// To open the database again, if it is closed after an error.
     Open,
     /// On behalf of a consumer.
-    Consume(consume::Asked),
+    Consume(consume::ConsumeOperation),
     /// To give space back, if that is due.
     Tidy,
 }
 
-impl Ask {
+impl WriteOperation {
     /// Returns the most disk space that its new message takes.
     fn disk_space(&self) -> u64 {
         match self {
@@ -110,24 +110,28 @@ impl Ask {
 }
 
 /// What came of it, durably.
-enum Done {
-    Accepted(Accepted),
+enum WriteResult {
+    Accepted(AcceptResult),
     Settled,
     Forgotten(bool),
-    Sent(Sent),
+    Sent(SendResult),
     LeaseEnded,
     /// Nothing was written. The writer answers this as a refusal.
     DiskFull,
     Opened,
-    Consumed(consume::Told),
+    Consumed(consume::ConsumeResult),
 }
 
 impl Embedded {
     /// Opens the database in this directory, or makes it where there has never been one, and checks all of
     /// it: what is damaged is an error, never a smaller database. `window` is how long a deduplication id is
     /// remembered beyond its claim.
-    pub fn open(directory: &Path, clock: SharedClock, window: Duration) -> Result<Self, OpenError> {
-        Self::open_with(directory, clock, window, Policy::default())
+    pub fn open(
+        directory: &Path,
+        clock: SharedClock,
+        window: Duration,
+    ) -> Result<Self, DatabaseOpenError> {
+        Self::open_with(directory, clock, window, QueuePolicy::default())
     }
 
     /// Works as [`Self::open`], with another policy for consumers.
@@ -135,11 +139,11 @@ impl Embedded {
         directory: &Path,
         clock: SharedClock,
         window: Duration,
-        policy: Policy,
-    ) -> Result<Self, OpenError> {
+        policy: QueuePolicy,
+    ) -> Result<Self, DatabaseOpenError> {
         let opened = match file::open(directory) {
-            Err(OpenError::Io { reason, .. })
-                if lacks_room(&reason) && Reserve::remove(directory) =>
+            Err(DatabaseOpenError::Io { reason, .. })
+                if lacks_room(&reason) && DiskReserve::remove(directory) =>
             {
                 file::open(directory)?
             }
@@ -147,7 +151,7 @@ impl Embedded {
         };
         let reserve = policy
             .is_consumed
-            .then(|| Reserve::open(directory))
+            .then(|| DiskReserve::open(directory))
             .transpose();
         let reserve = reserve.unwrap_or_else(|error| {
             tracing::warn!(%error, "no disk space is set aside: a full disk will stop consumers too");
@@ -159,19 +163,19 @@ impl Embedded {
     }
 
     fn start(
-        opened: Opened,
+        opened: OpenDatabase,
         opener: Opener,
-        reserve: Option<Reserve>,
+        reserve: Option<DiskReserve>,
         clock: SharedClock,
         window: Duration,
-        policy: Policy,
-    ) -> Result<Self, OpenError> {
-        let queues = Arc::new(Queues::new(policy));
+        policy: QueuePolicy,
+    ) -> Result<Self, DatabaseOpenError> {
+        let queues = Arc::new(SharedQueues::new(policy));
         let loaded = queues.load(&opened.database, clock.wall_ms());
-        loaded.map_err(|error| OpenError::Unreadable(error.to_string()))?;
-        let database: Shared = Arc::new(ArcSwapOption::from_pointee(opened.database));
+        loaded.map_err(|error| DatabaseOpenError::Unreadable(error.to_string()))?;
+        let database: SharedDatabase = Arc::new(ArcSwapOption::from_pointee(opened.database));
         let (writer, requests) = mpsc::channel(WAITING);
-        let processing = Arc::new(Processing::new(millis(window)));
+        let processing = Arc::new(InFlightClaims::new(millis(window)));
         let mut thread = Writer {
             opener,
             database: Arc::clone(&database),
@@ -201,14 +205,14 @@ impl Embedded {
 
     /// Lets the database give space back if that is due, and does not wait for it. To be called every few seconds.
     pub fn tidy(&self) {
-        let (ask, (result, _)) = (Ask::Tidy, oneshot::channel());
+        let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
         // A writer with that much to do has no time for it.
-        let _ = self.writer.try_send(Request { ask, result });
+        let _ = self.writer.try_send(WriteRequest { ask, result });
     }
 
-    async fn ask(&self, ask: Ask) -> Result<Done, StoreError> {
+    async fn ask(&self, ask: WriteOperation) -> Result<WriteResult, StoreError> {
         let (result, answer) = oneshot::channel();
-        let request = Request { ask, result };
+        let request = WriteRequest { ask, result };
         self.writer.send(request).await.map_err(|_| ended())?;
         answer.await.map_err(|_| ended())?
     }
@@ -219,7 +223,7 @@ impl Embedded {
             if let Some(database) = self.database.load_full() {
                 return Ok(database);
             }
-            self.ask(Ask::Open).await?;
+            self.ask(WriteOperation::Open).await?;
         }
     }
 }
@@ -249,18 +253,18 @@ impl Drop for Embedded {
     }
 }
 
-impl Accept for Embedded {
-    async fn accept(&self, acceptance: Acceptance) -> Result<Accepted, StoreError> {
+impl AtomicAccept for Embedded {
+    async fn accept(&self, acceptance: AcceptRequest) -> Result<AcceptResult, StoreError> {
         let claim = encode_claim(&acceptance.claim)?;
-        let message = Encoded::of(&acceptance.message)?;
-        let ask = Ask::Accept(Box::new((acceptance, claim, message)));
+        let message = EncodedMessage::of(&acceptance.message)?;
+        let ask = WriteOperation::Accept(Box::new((acceptance, claim, message)));
         match self.ask(ask).await? {
-            Done::Accepted(accepted) => Ok(accepted),
+            WriteResult::Accepted(accepted) => Ok(accepted),
             _ => Err(ended()),
         }
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         ClaimStore::forget(self, key, asked).await
     }
 
@@ -288,29 +292,32 @@ impl Inspect for Embedded {
 }
 
 impl ClaimStore for Embedded {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let (database, now) = (self.database().await?, self.clock.wall_ms());
         self.processing
             .claim(request, now, || read_claim(&database, &request.key))
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let claim = encode_claim(&settlement.claim)?;
-        let ask = Ask::Settle(Box::new((settlement.clone(), claim)));
+        let ask = WriteOperation::Settle(Box::new((settlement.clone(), claim)));
         match self.ask(ask).await? {
-            Done::Settled => Ok(Kept::Safely),
+            WriteResult::Settled => Ok(Replication::Safely),
             _ => Err(ended()),
         }
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         self.processing.release(key, token, how);
         Ok(())
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
-        match self.ask(Ask::Forget(key.to_owned(), asked.clone())).await? {
-            Done::Forgotten(forgotten) => Ok(forgotten),
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+        match self
+            .ask(WriteOperation::Forget(key.to_owned(), asked.clone()))
+            .await?
+        {
+            WriteResult::Forgotten(forgotten) => Ok(forgotten),
             _ => Err(ended()),
         }
     }
@@ -323,13 +330,13 @@ impl ClaimStore for Embedded {
 }
 
 impl EventQueue for Embedded {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
-        let encoded = Encoded::of(message);
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
+        let encoded = EncodedMessage::of(message);
         let encoded = encoded.map_err(|error| QueueError::Refused(error.to_string()))?;
-        let ask = Ask::Send(message.deduplication_id.clone(), encoded, lease.clone());
+        let ask = WriteOperation::Send(message.deduplication_id.clone(), encoded, lease.clone());
         match self.ask(ask).await {
-            Ok(Done::Sent(sent)) => Ok(sent),
-            Ok(Done::LeaseEnded) => Err(QueueError::LeaseEnded),
+            Ok(WriteResult::Sent(sent)) => Ok(sent),
+            Ok(WriteResult::LeaseEnded) => Err(QueueError::LeaseEnded),
             Ok(_) => Err(QueueError::Ambiguous(ended().to_string())),
             Err(StoreError::Refused(reason)) => Err(QueueError::Refused(reason)),
             Err(StoreError::Busy(reason)) => Err(QueueError::Busy(reason)),

@@ -2,13 +2,13 @@
 
 mod activity;
 pub mod admin;
-mod answer;
 mod budget;
 pub mod client;
-mod ended;
+mod connection_log;
 mod ingress;
 mod peers;
 pub mod recorder;
+mod response_body;
 pub mod sqs;
 pub mod tls;
 
@@ -34,10 +34,10 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::telemetry::SharedTelemetry;
 
-use activity::{Activity, Connections, Over, Watched};
-pub use budget::Part;
+use activity::{CloseReason, ConnectionActivity, ConnectionRegistry, WatchedStream};
+pub use budget::MemoryAccount;
 pub use ingress::{Ingress, route};
-use peers::Peers;
+use peers::PeerConnections;
 
 /// Streams that an HTTP/2 connection may have at once.
 const MAX_STREAMS: u32 = 128;
@@ -49,7 +49,7 @@ const STREAM_WINDOW: u32 = 256 << 10;
 
 /// What a connection may cost.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
+pub struct ConnectionLimits {
     /// The largest body, in bytes.
     pub max_body: usize,
     /// The largest head of a request, in bytes.
@@ -76,7 +76,7 @@ pub struct Limits {
     pub memory_budget: usize,
 }
 
-impl Default for Limits {
+impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
             max_body: 1 << 20,
@@ -146,9 +146,9 @@ fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Res
 ///
 /// # Cancel safety
 ///
-/// The future of [`Handle::handle`] is dropped at any `await` if the client closes its connection or resets its stream.
+/// The future of [`RequestHandler::handle`] is dropped at any `await` if the client closes its connection or resets its stream.
 /// A handler gives work that must be finished to a task or thread that outlives the request.
-pub trait Handle: Send + Sync + 'static {
+pub trait RequestHandler: Send + Sync + 'static {
     /// The body of its answers.
     type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;
 
@@ -156,21 +156,21 @@ pub trait Handle: Send + Sync + 'static {
     fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        connection: &Arc<Part>,
+        connection: &Arc<MemoryAccount>,
     ) -> impl Future<Output = Response<Self::Body>> + Send;
 }
 
 /// Accepts connections until `stop` resolves, then closes idle ones and waits for the others.
-pub async fn serve<H: Handle>(
+pub async fn serve<H: RequestHandler>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
     handler: Arc<H>,
-    limits: Limits,
+    limits: ConnectionLimits,
     telemetry: SharedTelemetry,
     stop: impl Future<Output = ()>,
 ) {
     let most = limits.max_connections.min(Semaphore::MAX_PERMITS);
-    let server = Arc::new(Server {
+    let server = Arc::new(ConnectionServer {
         http1: http1(&limits),
         http2: http2(&limits),
         tls,
@@ -178,7 +178,9 @@ pub async fn serve<H: Handle>(
         places: Arc::new(Semaphore::new(most)),
         connections: Arc::default(),
     });
-    let peers = Arc::new(Peers::new(server.limits.max_connections_per_address));
+    let peers = Arc::new(PeerConnections::new(
+        server.limits.max_connections_per_address,
+    ));
     let (ending, ended) = watch::channel(());
     let mut stop = pin!(stop);
     loop {
@@ -187,7 +189,7 @@ pub async fn serve<H: Handle>(
             // Closed without a word: an answer would cost what the limit is to save.
             let Some(of_peer) = peers.place(from.ip()) else {
                 telemetry.connection_refused();
-                ended::tell_crowded(from, &server.limits, &telemetry);
+                connection_log::tell_crowded(from, &server.limits, &telemetry);
                 return Ok(None);
             };
             let places = (of_peer, server.place().await);
@@ -207,7 +209,7 @@ pub async fn serve<H: Handle>(
                     let served = server.connection(stream, &open.activity, handler, ended);
                     if let Err(error) = served.await {
                         let read = open.activity.head_bytes();
-                        ended::tell(&*error, from, read, &server.limits, &telemetry);
+                        connection_log::tell(&*error, from, read, &server.limits, &telemetry);
                     }
                     telemetry.connections().dec();
                     drop((open, places));
@@ -226,7 +228,7 @@ pub async fn serve<H: Handle>(
     ending.closed().await;
 }
 
-fn http1(limits: &Limits) -> http1::Builder {
+fn http1(limits: &ConnectionLimits) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -237,7 +239,7 @@ fn http1(limits: &Limits) -> http1::Builder {
     builder
 }
 
-fn http2(limits: &Limits) -> http2::Builder<TokioExecutor> {
+fn http2(limits: &ConnectionLimits) -> http2::Builder<TokioExecutor> {
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let header_bytes = u32::try_from(limits.max_header_bytes).unwrap_or(u32::MAX);
     builder
@@ -257,19 +259,19 @@ fn http2(limits: &Limits) -> http2::Builder<TokioExecutor> {
 }
 
 /// What every connection of a listener is served with.
-struct Server {
+struct ConnectionServer {
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
     tls: Option<TlsAcceptor>,
-    limits: Limits,
+    limits: ConnectionLimits,
     /// A permit for each connection that there may be.
     places: Arc<Semaphore>,
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionRegistry>,
 }
 
 type ConnectionError = Box<dyn Error + Send + Sync>;
 
-impl Server {
+impl ConnectionServer {
     /// Returns the place of one more connection. Where there is none, the longest idle make room.
     async fn place(&self) -> OwnedSemaphorePermit {
         loop {
@@ -282,10 +284,10 @@ impl Server {
         }
     }
 
-    async fn connection<H: Handle>(
+    async fn connection<H: RequestHandler>(
         &self,
         stream: TcpStream,
-        activity: &Arc<Activity>,
+        activity: &Arc<ConnectionActivity>,
         handler: Arc<H>,
         mut ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
@@ -312,16 +314,16 @@ impl Server {
             .await
     }
 
-    async fn requests<H: Handle>(
+    async fn requests<H: RequestHandler>(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        activity: &Arc<Activity>,
+        activity: &Arc<ConnectionActivity>,
         is_http2: bool,
         handler: Arc<H>,
         ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         activity.rests();
-        let (part, running) = (Arc::<Part>::default(), Arc::clone(activity));
+        let (part, running) = (Arc::<MemoryAccount>::default(), Arc::clone(activity));
         let service = service_fn(move |request| {
             let (handler, part) = (Arc::clone(&handler), Arc::clone(&part));
             let at_work = running.begins();
@@ -334,14 +336,14 @@ impl Server {
             let connection = pin!(self.http2.serve_connection(TokioIo::new(stream), service));
             self.keep(connection, activity, ended).await
         } else {
-            let stream = TokioIo::new(Watched::new(stream, Arc::clone(activity)));
+            let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
             let connection = pin!(self.http1.serve_connection(stream, service));
             self.keep(connection, activity, ended).await
         }
     }
 
     /// Resolves once a connection is not worth keeping.
-    async fn over(&self, activity: &Activity) -> Over {
+    async fn over(&self, activity: &ConnectionActivity) -> CloseReason {
         let limits = &self.limits;
         activity
             .over(limits.idle_timeout, limits.header_timeout)
@@ -352,17 +354,17 @@ impl Server {
     async fn keep<C: GracefulConnection<Error = hyper::Error>>(
         &self,
         mut connection: Pin<&mut C>,
-        activity: &Activity,
+        activity: &ConnectionActivity,
         mut ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         let header_timeout = self.limits.header_timeout;
         let over = tokio::select! {
             over = connection.as_mut() => return Ok(over?),
             over = self.over(activity) => over,
-            _ = ended.changed() => Over::Idle,
+            _ = ended.changed() => CloseReason::Idle,
         };
-        if over == Over::SlowHead {
-            return Err(ended::SlowHead.into());
+        if over == CloseReason::SlowHead {
+            return Err(connection_log::HeaderTimeout.into());
         }
         connection.as_mut().graceful_shutdown();
         activity.rests();

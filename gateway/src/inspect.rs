@@ -66,7 +66,7 @@ impl Retention {
 
 /// The gravity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Gravity {
+pub enum FindingSeverity {
     /// Good to know.
     Note,
     /// It works, with a consequence.
@@ -79,7 +79,7 @@ pub enum Gravity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The finding's gravity.
-    pub gravity: Gravity,
+    pub gravity: FindingSeverity,
     /// The description for the operator.
     pub what: String,
     /// The remedy; empty if the operator need do nothing.
@@ -91,21 +91,21 @@ pub struct Finding {
 impl Finding {
     /// Events would be lost, doubled or refused.
     pub fn error(what: impl Into<String>) -> Self {
-        Self::new(Gravity::Error, what)
+        Self::new(FindingSeverity::Error, what)
     }
 
     /// It works, with a consequence.
     pub fn warning(what: impl Into<String>) -> Self {
-        Self::new(Gravity::Warning, what)
+        Self::new(FindingSeverity::Warning, what)
     }
 
     /// Good to know.
     pub fn note(what: impl Into<String>) -> Self {
-        Self::new(Gravity::Note, what)
+        Self::new(FindingSeverity::Note, what)
     }
 
     /// Something of that gravity.
-    pub fn new(gravity: Gravity, what: impl Into<String>) -> Self {
+    pub fn new(gravity: FindingSeverity, what: impl Into<String>) -> Self {
         Self {
             gravity,
             what: what.into(),
@@ -130,7 +130,7 @@ impl Finding {
 
     /// Returns whether it is an error.
     pub fn is_error(&self) -> bool {
-        self.gravity == Gravity::Error
+        self.gravity == FindingSeverity::Error
     }
 }
 

@@ -4,7 +4,7 @@
 //! plugin runs anew. Only URLs that the manifest names and the operator approved are asked, by HTTPS. What a
 //! sender may name at will costs one small request at most, its answer, good or bad, is remembered, and a few
 //! are on their way at once. All of that is by source: what one source is flooded with delays, drives out and
-//! costs nothing of another's. Knows no plugin's runtime and no HTTP client: [`Fetch`] is the seam.
+//! costs nothing of another's. Knows no plugin's runtime and no HTTP client: [`DocumentFetcher`] is the seam.
 
 mod host;
 pub mod https;
@@ -32,6 +32,9 @@ use crate::telemetry::SharedTelemetry;
 
 pub use host::HostPattern;
 
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::keys";
+
 /// The largest document that is read, in bytes.
 pub const MAX_DOCUMENT: usize = 256 << 10;
 /// Documents kept at once for one source, failures among them.
@@ -57,7 +60,7 @@ const KEEP_SET: Duration = Duration::from_mins(1);
 
 /// A document as it was fetched.
 #[derive(Debug, Clone)]
-pub struct Fetched {
+pub struct FetchedDocument {
     /// Its bytes, at most [`MAX_DOCUMENT`].
     pub body: Bytes,
     /// How long it may be kept, where the answer says.
@@ -76,7 +79,8 @@ pub enum FetchError {
 }
 
 /// A request on its way.
-pub type Fetching<'a> = Pin<Box<dyn Future<Output = Result<Fetched, FetchError>> + Send + 'a>>;
+pub type FetchFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<FetchedDocument, FetchError>> + Send + 'a>>;
 
 /// What asks hosts: one GET by HTTPS, without redirects.
 ///
@@ -87,9 +91,9 @@ pub type Fetching<'a> = Pin<Box<dyn Future<Output = Result<Fetched, FetchError>>
 /// # What this does not do
 ///
 /// It does not know which hosts a source may ask, keep a document, or judge what is in it.
-pub trait Fetch: Send + Sync {
+pub trait DocumentFetcher: Send + Sync {
     /// Returns the document at a URL.
-    fn get<'a>(&'a self, url: &'a str) -> Fetching<'a>;
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a>;
 }
 
 /// What a certificate by URL must be.
@@ -105,18 +109,18 @@ pub struct CertificateSpec {
 
 /// A document that is wanted, and as what.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Wanted {
+pub struct DocumentKey {
     url: String,
-    kind: Kind,
+    kind: DocumentKind,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Kind {
+enum DocumentKind {
     Certificate(CertificateSpec),
     KeySet,
 }
 
-impl fmt::Display for Wanted {
+impl fmt::Display for DocumentKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.url)
     }
@@ -124,9 +128,9 @@ impl fmt::Display for Wanted {
 
 /// Why there is no key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NoKey {
+pub enum KeyLookupError {
     /// It has to be fetched first.
-    Needed(Wanted),
+    Needed(DocumentKey),
     /// What claims to be signed with it is not authentic: the reason.
     Refused(String),
     /// Nobody can tell for now: the reason.
@@ -134,14 +138,14 @@ pub enum NoKey {
 }
 
 /// A document, read.
-enum Document {
+enum KeyDocument {
     Certificate(Certificate),
     KeySet(KeySet),
 }
 
 /// A key of a document.
 pub struct KeyRef {
-    document: Arc<Document>,
+    document: Arc<KeyDocument>,
     id: String,
 }
 
@@ -149,15 +153,15 @@ impl KeyRef {
     /// Returns the key.
     pub fn key(&self) -> Option<&PublicKey> {
         match &*self.document {
-            Document::Certificate(certificate) => Some(&certificate.key),
-            Document::KeySet(set) => set.find(&self.id),
+            KeyDocument::Certificate(certificate) => Some(&certificate.key),
+            KeyDocument::KeySet(set) => set.find(&self.id),
         }
     }
 }
 
 /// What came of a document, and until when, by the monotonic clock, that holds.
-struct Held {
-    document: Result<Arc<Document>, FetchError>,
+struct CacheEntry {
+    document: Result<Arc<KeyDocument>, FetchError>,
     /// What it was made of, in bytes.
     bytes: usize,
     fetched: Duration,
@@ -169,24 +173,24 @@ struct Held {
 }
 
 /// What came of a request, what it holds in bytes, and for how long to keep it.
-type Read = (Result<Document, FetchError>, usize, Duration);
+type FetchResult = (Result<KeyDocument, FetchError>, usize, Duration);
 
 #[derive(Default)]
-struct Slot {
-    held: ArcSwapOption<Held>,
+struct CacheSlot {
+    held: ArcSwapOption<CacheEntry>,
     /// Held by the one that fetches, so that it is fetched once.
     turn: Mutex<()>,
 }
 
 /// The documents of one source, and its requests.
-struct Lane {
-    slots: DashMap<Wanted, Arc<Slot>>,
+struct SourceCache {
+    slots: DashMap<DocumentKey, Arc<CacheSlot>>,
     /// Permits for those on their way and for those that wait.
     room: Semaphore,
     at_once: Semaphore,
 }
 
-impl Default for Lane {
+impl Default for SourceCache {
     fn default() -> Self {
         Self {
             slots: DashMap::new(),
@@ -196,8 +200,8 @@ impl Default for Lane {
     }
 }
 
-impl Lane {
-    fn held(&self, wanted: &Wanted) -> Option<Arc<Held>> {
+impl SourceCache {
+    fn held(&self, wanted: &DocumentKey) -> Option<Arc<CacheEntry>> {
         self.slots.get(wanted)?.held.load_full()
     }
 
@@ -208,7 +212,7 @@ impl Lane {
     }
 
     /// Returns the place of a document; `None` where too many are kept.
-    fn slot(&self, wanted: &Wanted, now: Duration) -> Option<Arc<Slot>> {
+    fn slot(&self, wanted: &DocumentKey, now: Duration) -> Option<Arc<CacheSlot>> {
         if let Some(slot) = self.slots.get(wanted) {
             return Some(Arc::clone(&slot));
         }
@@ -223,13 +227,14 @@ impl Lane {
 
     /// Forgets refusals, which anybody can cause: keys that are in use stay, and are fetched anew in time.
     fn tidy(&self, now: Duration) {
-        let is_of_use = |held: &Held| held.document.is_ok() && now < held.fetched + KEEP_STALE;
-        let stays = |slot: &Slot| slot.held.load().as_deref().is_none_or(is_of_use);
+        let is_of_use =
+            |held: &CacheEntry| held.document.is_ok() && now < held.fetched + KEEP_STALE;
+        let stays = |slot: &CacheSlot| slot.held.load().as_deref().is_none_or(is_of_use);
         self.slots.retain(|_, slot| stays(slot));
     }
 
     /// Returns whether so many bytes may be kept in the place of what is there for that document.
-    fn has_room(&self, wanted: &Wanted, bytes: usize, now: Duration) -> bool {
+    fn has_room(&self, wanted: &DocumentKey, bytes: usize, now: Duration) -> bool {
         let fits = || bytes + wanted.url.len() + self.bytes_but(wanted) <= MAX_KEPT_BYTES;
         fits() || {
             self.tidy(now);
@@ -237,7 +242,7 @@ impl Lane {
         }
     }
 
-    fn bytes_but(&self, wanted: &Wanted) -> usize {
+    fn bytes_but(&self, wanted: &DocumentKey) -> usize {
         let others = self.slots.iter().filter(|slot| slot.key() != wanted);
         let bytes = others.map(|slot| {
             slot.key().url.len() + slot.held.load().as_ref().map_or(0, |held| held.bytes)
@@ -247,19 +252,19 @@ impl Lane {
 }
 
 /// All documents of the gateway.
-pub struct Keys {
-    fetch: Box<dyn Fetch>,
+pub struct KeyCache {
+    fetch: Box<dyn DocumentFetcher>,
     roots: Arc<RootCertStore>,
     clock: SharedClock,
     telemetry: SharedTelemetry,
     /// By source. They outlive reloads of the configuration.
-    lanes: DashMap<String, Arc<Lane>>,
+    lanes: DashMap<String, Arc<SourceCache>>,
 }
 
-impl Keys {
+impl KeyCache {
     /// Makes none yet. `roots` vouch for certificates whose manifest demands a chain.
     pub fn new(
-        fetch: Box<dyn Fetch>,
+        fetch: Box<dyn DocumentFetcher>,
         roots: RootCertStore,
         clock: SharedClock,
         telemetry: SharedTelemetry,
@@ -273,27 +278,33 @@ impl Keys {
         })
     }
 
-    fn lane(&self, source: &str) -> Arc<Lane> {
+    fn lane(&self, source: &str) -> Arc<SourceCache> {
         Arc::clone(&self.lanes.entry(source.to_owned()).or_default())
     }
 
-    fn look(&self, lane: &Lane, wanted: &Wanted) -> Result<Arc<Document>, NoKey> {
+    fn look(
+        &self,
+        lane: &SourceCache,
+        wanted: &DocumentKey,
+    ) -> Result<Arc<KeyDocument>, KeyLookupError> {
         match lane.held(wanted) {
             Some(held) if self.clock.monotonic() < held.until => match &held.document {
                 Ok(document) => Ok(Arc::clone(document)),
-                Err(FetchError::Refused(reason)) => Err(NoKey::Refused(reason.clone())),
-                Err(FetchError::Unavailable(reason)) => Err(NoKey::Unavailable(reason.clone())),
+                Err(FetchError::Refused(reason)) => Err(KeyLookupError::Refused(reason.clone())),
+                Err(FetchError::Unavailable(reason)) => {
+                    Err(KeyLookupError::Unavailable(reason.clone()))
+                }
             },
-            _ => Err(NoKey::Needed(wanted.clone())),
+            _ => Err(KeyLookupError::Needed(wanted.clone())),
         }
     }
 
     /// Fetches a document, or waits for whoever does. Never fails: what came of it is found by the next look.
-    async fn fetch(&self, lane: &Lane, wanted: &Wanted) {
+    async fn fetch(&self, lane: &SourceCache, wanted: &DocumentKey) {
         let Some(slot) = lane.slot(wanted, self.clock.monotonic()) else {
             if let Some(line) = self.telemetry.key_line() {
                 let left_out = line.left_out;
-                tracing::warn!(url = %wanted, kept = MAX_KEPT, left_out, "too many keys by URL: not fetched");
+                tracing::warn!(target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out, "too many keys by URL: not fetched");
             }
             return;
         };
@@ -313,11 +324,12 @@ impl Keys {
         } else {
             if let Some(line) = self.telemetry.key_line() {
                 tracing::warn!(
-                    url = %wanted, left_out = line.left_out,
+                    target: LOG_TARGET,
+                     url = %wanted, left_out = line.left_out,
                     "too many keys are being fetched for this source: not fetched"
                 );
             }
-            let is_empty = |slot: &Slot| slot.held.load().is_none();
+            let is_empty = |slot: &CacheSlot| slot.held.load().is_none();
             lane.slots.remove_if(wanted, |_, slot| is_empty(slot));
             return;
         };
@@ -332,7 +344,13 @@ impl Keys {
     }
 
     /// Keeps what came of a request, or what was there before where that serves on.
-    fn keep(&self, slot: &Slot, wanted: &Wanted, before: Option<Arc<Held>>, read: Read) {
+    fn keep(
+        &self,
+        slot: &CacheSlot,
+        wanted: &DocumentKey,
+        before: Option<Arc<CacheEntry>>,
+        read: FetchResult,
+    ) {
         let (result, bytes, keep) = read;
         let now = self.clock.monotonic();
         self.telemetry.key_fetched(match &result {
@@ -343,7 +361,7 @@ impl Keys {
         if let Err(error) = &result
             && let Some(line) = self.telemetry.key_line()
         {
-            tracing::warn!(url = %wanted, %error, left_out = line.left_out, "no key could be fetched");
+            tracing::warn!(target: LOG_TARGET, url = %wanted, %error, left_out = line.left_out, "no key could be fetched");
         }
         let trouble = match &result {
             Err(FetchError::Unavailable(reason)) => Some(reason.clone()),
@@ -361,7 +379,7 @@ impl Keys {
             (result, _) => (result.map(Arc::new), bytes, now),
         };
         let until = now + keep;
-        slot.held.store(Some(Arc::new(Held {
+        slot.held.store(Some(Arc::new(CacheEntry {
             document,
             bytes,
             fetched,
@@ -371,7 +389,7 @@ impl Keys {
         })));
     }
 
-    async fn read(&self, wanted: &Wanted) -> Read {
+    async fn read(&self, wanted: &DocumentKey) -> FetchResult {
         let failed = |error: FetchError, keep| {
             let bytes = error.to_string().len();
             (Err(error), bytes, keep)
@@ -390,12 +408,12 @@ impl Keys {
         }
     }
 
-    fn document(&self, kind: &Kind, body: &[u8]) -> Result<Document, String> {
+    fn document(&self, kind: &DocumentKind, body: &[u8]) -> Result<KeyDocument, String> {
         match kind {
-            Kind::KeySet => KeySet::read(body)
-                .map(Document::KeySet)
+            DocumentKind::KeySet => KeySet::read(body)
+                .map(KeyDocument::KeySet)
                 .ok_or_else(|| "it is not a JSON Web Key Set".into()),
-            Kind::Certificate(spec) => {
+            DocumentKind::Certificate(spec) => {
                 let certificate = Certificate::read(body).map_err(|error| error.to_string())?;
                 let patterns: Vec<_> = spec
                     .names
@@ -411,15 +429,15 @@ impl Keys {
                     let checked = certificate.check_chain(&self.roots, &name, now);
                     checked.map_err(|error| error.to_string())?;
                 }
-                Ok(Document::Certificate(certificate))
+                Ok(KeyDocument::Certificate(certificate))
             }
         }
     }
 }
 
 /// The keys by URL of a source.
-pub struct Remote {
-    origin: Origin,
+pub struct RemoteKeys {
+    origin: KeyOrigin,
     /// By the operator.
     approved: Vec<HostPattern>,
     /// By the plugin's manifest.
@@ -427,13 +445,13 @@ pub struct Remote {
     certificates: Option<CertificateSpec>,
 }
 
-enum Origin {
-    Keys(Arc<Keys>, Arc<Lane>),
+enum KeyOrigin {
+    Keys(Arc<KeyCache>, Arc<SourceCache>),
     /// One certificate, whatever the URL, never mind its names and when it was valid: for tests of signatures.
-    Certificate(Arc<Document>),
+    Certificate(Arc<KeyDocument>),
 }
 
-impl fmt::Debug for Remote {
+impl fmt::Debug for RemoteKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Remote")
             .field("approved", &self.approved)
@@ -441,10 +459,10 @@ impl fmt::Debug for Remote {
     }
 }
 
-impl Remote {
+impl RemoteKeys {
     /// Documents for a source, at URLs that both its operator approved and its plugin's manifest names.
     pub fn new(
-        keys: Arc<Keys>,
+        keys: Arc<KeyCache>,
         source: &str,
         approved: Vec<HostPattern>,
         named: Vec<HostPattern>,
@@ -452,7 +470,7 @@ impl Remote {
     ) -> Self {
         let lane = keys.lane(source);
         Self {
-            origin: Origin::Keys(keys, lane),
+            origin: KeyOrigin::Keys(keys, lane),
             approved,
             named,
             certificates,
@@ -463,7 +481,7 @@ impl Remote {
     pub fn of_certificate(pem: &[u8], approved: Vec<HostPattern>) -> Result<Self, String> {
         let certificate = Certificate::read(pem).map_err(|error| error.to_string())?;
         Ok(Self {
-            origin: Origin::Certificate(Arc::new(Document::Certificate(certificate))),
+            origin: KeyOrigin::Certificate(Arc::new(KeyDocument::Certificate(certificate))),
             named: approved.clone(),
             approved,
             certificates: Some(CertificateSpec::default()),
@@ -471,17 +489,20 @@ impl Remote {
     }
 
     /// Returns the key of the certificate at this URL, which must be valid at `now`, in ms since 1970.
-    pub fn certificate(&self, url: &str, now: u64) -> Result<KeyRef, NoKey> {
+    pub fn certificate(&self, url: &str, now: u64) -> Result<KeyRef, KeyLookupError> {
         self.check(url)?;
         let spec = self.certificates.clone().unwrap_or_default();
         let document = match &self.origin {
-            Origin::Certificate(document) => Arc::clone(document),
-            Origin::Keys(keys, lane) => {
+            KeyOrigin::Certificate(document) => Arc::clone(document),
+            KeyOrigin::Keys(keys, lane) => {
                 let url = url.to_owned();
-                let kind = Kind::Certificate(spec);
-                let document = keys.look(lane, &Wanted { url, kind })?;
-                if matches!(&*document, Document::Certificate(found) if !found.is_valid_at(now)) {
-                    return Err(NoKey::Refused("its certificate is not valid now".into()));
+                let kind = DocumentKind::Certificate(spec);
+                let document = keys.look(lane, &DocumentKey { url, kind })?;
+                if matches!(&*document, KeyDocument::Certificate(found) if !found.is_valid_at(now))
+                {
+                    return Err(KeyLookupError::Refused(
+                        "its certificate is not valid now".into(),
+                    ));
                 }
                 document
             }
@@ -491,13 +512,13 @@ impl Remote {
     }
 
     /// Returns the key of that id of the JSON Web Key Set at this URL.
-    pub fn of_set(&self, url: &str, id: &str) -> Result<KeyRef, NoKey> {
+    pub fn of_set(&self, url: &str, id: &str) -> Result<KeyRef, KeyLookupError> {
         self.check(url)?;
-        let Origin::Keys(keys, lane) = &self.origin else {
-            return Err(NoKey::Refused("there is no key set".into()));
+        let KeyOrigin::Keys(keys, lane) = &self.origin else {
+            return Err(KeyLookupError::Refused("there is no key set".into()));
         };
-        let (url, kind) = (url.to_owned(), Kind::KeySet);
-        let wanted = Wanted { url, kind };
+        let (url, kind) = (url.to_owned(), DocumentKind::KeySet);
+        let wanted = DocumentKey { url, kind };
         let key = KeyRef {
             document: keys.look(lane, &wanted)?,
             id: id.to_owned(),
@@ -508,19 +529,21 @@ impl Remote {
         // It may have been published since; where nobody can tell, the sender comes again.
         let held = lane
             .held(&wanted)
-            .ok_or_else(|| NoKey::Needed(wanted.clone()))?;
+            .ok_or_else(|| KeyLookupError::Needed(wanted.clone()))?;
         let again = if held.trouble.is_some() {
             KEEP_FAILED
         } else {
             KEEP_SET
         };
         if keys.clock.monotonic() >= held.asked + again {
-            return Err(NoKey::Needed(wanted));
+            return Err(KeyLookupError::Needed(wanted));
         }
         if let Some(reason) = &held.trouble {
-            return Err(NoKey::Unavailable(reason.clone()));
+            return Err(KeyLookupError::Unavailable(reason.clone()));
         }
-        Err(NoKey::Refused("the key set has no key of that id".into()))
+        Err(KeyLookupError::Refused(
+            "the key set has no key of that id".into(),
+        ))
     }
 
     /// Returns whether this URL may be asked.
@@ -528,8 +551,8 @@ impl Remote {
         self.check(url).is_ok()
     }
 
-    fn check(&self, url: &str) -> Result<(), NoKey> {
-        let place = host::of_url(url).map_err(|reason| NoKey::Refused(reason.into()))?;
+    fn check(&self, url: &str) -> Result<(), KeyLookupError> {
+        let place = host::of_url(url).map_err(|reason| KeyLookupError::Refused(reason.into()))?;
         let has = |patterns: &[HostPattern]| patterns.iter().any(|pattern| pattern.is_of(&place));
         if has(&self.approved) && has(&self.named) {
             return Ok(());
@@ -546,12 +569,12 @@ impl Remote {
             "`key_hosts` does not approve of {:?}",
             what.escape_debug().to_string()
         );
-        Err(NoKey::Refused(reason))
+        Err(KeyLookupError::Refused(reason))
     }
 
     /// Fetches what was found to be needed. Cancel safe: it goes on by itself.
-    pub async fn fetch(&self, wanted: Wanted) {
-        let Origin::Keys(keys, lane) = &self.origin else {
+    pub async fn fetch(&self, wanted: DocumentKey) {
+        let KeyOrigin::Keys(keys, lane) = &self.origin else {
             return;
         };
         let (keys, lane) = (Arc::clone(keys), Arc::clone(lane));
@@ -562,14 +585,14 @@ impl Remote {
     /// Asks this URL, whose answer nobody reads.
     pub async fn confirm(&self, url: &str) -> Result<(), FetchError> {
         match &self.origin {
-            Origin::Keys(keys, lane) => {
+            KeyOrigin::Keys(keys, lane) => {
                 let Some(_place) = lane.place().await else {
                     let full = "too many requests are on their way for this source";
                     return Err(FetchError::Unavailable(full.into()));
                 };
                 keys.fetch.get(url).await.map(|_| ())
             }
-            Origin::Certificate(_) => Ok(()),
+            KeyOrigin::Certificate(_) => Ok(()),
         }
     }
 }

@@ -39,7 +39,7 @@
 //! | [`config`] | what the operator wrote, and everything that is wrong with it |
 //! | [`telemetry`] | every metric, as a typed function |
 //! | [`service`] | the running gateway: one staged start for serve, check and reload; backends; the monitor |
-//! | [`kit`] | the plugin author's tools: scaffold, published signatures, recorded deliveries |
+//! | [`plugin_tools`] | the plugin author's tools: scaffold, published signatures, recorded deliveries |
 //! | [`failpoint`] | where tests stop or kill the process |
 //! | [`cli`] | the commands: parse, print, exit |
 //!
@@ -93,10 +93,10 @@ pub mod failpoint;
 pub mod http;
 pub mod inspect;
 pub mod keys;
-pub mod kit;
 pub mod outcome;
 pub mod pipeline;
 pub mod plugin;
+pub mod plugin_tools;
 pub mod pressure;
 pub mod queue;
 pub mod readiness;

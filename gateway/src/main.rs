@@ -52,15 +52,15 @@ fn write_json(text: &str) {
 
 fn start_log(format: LogFormat) {
     let (filter, wrong) = log::filter(std::env::var("RUST_LOG"));
-    let log = tracing_subscriber::registry().with(log::Filter::from(filter));
+    let log = tracing_subscriber::registry().with(log::LogFilter::from(filter));
     let lines = tracing_subscriber::fmt::layer()
         .log_internal_errors(true)
         .with_writer(io::stderr)
         .with_ansi(io::stderr().is_terminal());
     match format {
-        LogFormat::Text => log.with(lines.event_format(log::Text)).init(),
+        LogFormat::Text => log.with(lines.event_format(log::TextFormat)).init(),
         LogFormat::Json => {
-            log.with(lines.json().event_format(log::Json)).init();
+            log.with(lines.json().event_format(log::JsonFormat)).init();
             // A panic's own words would be no JSON.
             panic::set_hook(Box::new(|what| write_json(&format!("error: {what}"))));
         }

@@ -46,7 +46,7 @@ pub enum Outcome {
 
 /// An answer, ready to be written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status.
     pub status: u16,
     /// Headers beside the content's and the delivery's.
@@ -83,7 +83,7 @@ impl Outcome {
 
     /// Returns the answer. The table's status is used for a temporary outcome only where the provider retries on
     /// it; a provider that takes it as final (some take any 4xx so) gets 503, or another that it does retry on.
-    pub fn answer(self, manifest: Option<&Manifest>) -> Answer {
+    pub fn answer(self, manifest: Option<&Manifest>) -> HttpResponse {
         let temporary = |status: u16| {
             let is_retried = |status: &u16| manifest.is_none_or(|it| it.retries_on(*status));
             [status, 503, 500, 429]
@@ -111,17 +111,19 @@ impl Outcome {
             Self::Rejected(kind @ RejectKind::MissingSignature)
                 if manifest.is_some_and(|it| it.retry_unsigned) =>
             {
-                Answer {
+                HttpResponse {
                     status: temporary(503),
                     ..rejected(kind)
                 }
             }
             Self::Rejected(kind) => match rejected(kind) {
-                Answer { status: 401, .. } if manifest.is_some_and(|it| it.empty_401) => Answer {
-                    status: 401,
-                    headers: Vec::new(),
-                    body: Bytes::new(),
-                },
+                HttpResponse { status: 401, .. } if manifest.is_some_and(|it| it.empty_401) => {
+                    HttpResponse {
+                        status: 401,
+                        headers: Vec::new(),
+                        body: Bytes::new(),
+                    }
+                }
                 answer => answer,
             },
             Self::UnknownSource => error(404, "no such source"),
@@ -144,7 +146,7 @@ impl Outcome {
     }
 }
 
-impl Answer {
+impl HttpResponse {
     /// Asks for Basic credentials in a 401, if a source's options take them: some senders send them only then.
     #[must_use]
     pub fn asking_for(mut self, options: &BTreeMap<String, String>) -> Self {
@@ -157,7 +159,7 @@ impl Answer {
     }
 }
 
-fn rejected(kind: RejectKind) -> Answer {
+fn rejected(kind: RejectKind) -> HttpResponse {
     match kind {
         RejectKind::MissingSignature => error(401, "signature missing"),
         RejectKind::BadSignature => error(401, "signature does not match"),
@@ -171,29 +173,29 @@ fn rejected(kind: RejectKind) -> Answer {
 
 /// Returns a stored answer again. A status that was asked for is kept, also for duplicates; its body is empty where
 /// the status allows none.
-fn replay(response: Response, status: u16) -> Answer {
+fn replay(response: Response, status: u16) -> HttpResponse {
     let status = response.status.unwrap_or(status);
     let body = if status == 204 {
         Bytes::new()
     } else {
         response.body
     };
-    Answer {
+    HttpResponse {
         status,
         headers: response.headers,
         body,
     }
 }
 
-fn error(status: u16, text: &str) -> Answer {
-    Answer {
+fn error(status: u16, text: &str) -> HttpResponse {
+    HttpResponse {
         status,
         headers: vec![("content-type".into(), "application/json".into())],
         body: format!("{{\"error\":\"{text}\"}}").into(),
     }
 }
 
-fn later(status: u16, text: &str, seconds: u64) -> Answer {
+fn later(status: u16, text: &str, seconds: u64) -> HttpResponse {
     let mut answer = error(status, text);
     answer
         .headers

@@ -4,19 +4,19 @@
 //! while it waits, and its end cancels nothing: the work goes on in a task of its own. Generic over the seams:
 //! nothing here knows a plugin's runtime, a backend or an HTTP server. The parts of the story are one file each.
 //!
-//! Log lines here name no tenant, source or delivery: [`About`](crate::telemetry::About) adds those to each.
+//! Log lines here name no tenant, source or delivery: [`About`](crate::telemetry::LogContext) adds those to each.
 
-mod apart;
+mod atomic;
 mod authenticate;
 mod detached;
-mod fused;
 mod identify;
-mod later;
-mod running;
+mod offload;
+mod reject_log;
 mod settler;
-mod split;
+mod singleflight;
 mod timing;
-mod unstable;
+mod two_step;
+mod unstable_ids;
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -33,29 +33,30 @@ use crate::clock::SharedClock;
 use crate::clock::{Rest, millis};
 use crate::delivery::message::{Envelope, Flags};
 use crate::delivery::{
-    Delivery, Event, EventKey, Fingerprint, MAX_MESSAGE, Message, MessageError, Name, Response,
-    Secret,
+    CarriedSecret, Delivery, Event, EventKey, Fingerprint, MAX_MESSAGE, Message, MessageError,
+    Name, Response,
 };
 use crate::inspect::Retention;
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
-use crate::rejects::Rejects;
+use crate::rejects::RejectLog;
 use crate::store::{
-    Claim, Content, Grant, RECORD_VERSION, State, StoreError, Token, whole_seconds_up,
+    Claim, ClaimState, ClaimToken, ContentDigests, Grant, RECORD_VERSION, StoreError,
+    whole_seconds_up,
 };
 use crate::telemetry::{SharedTelemetry, target};
-use crate::tenants::{ClaimOutage, SameId, Source, Tenants};
-use apart::Apart;
-use detached::Detached;
-use identify::{Authenticated, Known};
-use running::{Entered, Other, Place, Progress, Running, Who};
-use settler::Unsettled;
-use unstable::Recent;
+use crate::tenants::{ClaimOutage, SameIdPolicy, Source, Tenants};
+use detached::DetachOnDrop;
+use identify::{AuthenticatedDelivery, Recurrence};
+use offload::OffloadPool;
+use settler::PendingSettlements;
+use singleflight::{FlightRole, LeaderGuard, LeaderHandle, LeaderId, LeaderProgress, SingleFlight};
+use unstable_ids::RecentBodies;
 
 pub use timing::Timing;
 
 /// A resource that a delivery holds until its task ends, such as its share of the memory budget.
-pub type Hold = Box<dyn Send + Sync>;
+pub type DeliveryResource = Box<dyn Send + Sync>;
 
 /// The gateway: everything that deliveries share.
 pub struct Gateway<B> {
@@ -76,14 +77,14 @@ pub struct Gateway<B> {
     /// True while this machine's clock is known to be wrong: signed times prove nothing by it.
     pub clock_is_wrong: AtomicBool,
     /// The newest refusals of each source.
-    pub rejects: Rejects,
-    recent: Recent,
+    pub rejects: RejectLog,
+    recent: RecentBodies,
     /// The rate limit on each source's handshakes, which anybody can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
     /// Plugins that take long.
-    apart: Apart,
-    running: Running,
-    unsettled: Unsettled,
+    apart: OffloadPool,
+    running: SingleFlight,
+    unsettled: PendingSettlements,
     /// True if the queue answered the last send.
     queue_answers: AtomicBool,
     /// The claim store, for sources that do without it where it is out of reach.
@@ -114,7 +115,7 @@ impl Default for QueueLimits {
 }
 
 /// An authenticated event on its way into the queue.
-struct Work {
+struct PendingEvent {
     source: Arc<Source>,
     delivery: Arc<Delivery>,
     event: Event,
@@ -123,7 +124,7 @@ struct Work {
     /// The digest of the event's content.
     fingerprint: Fingerprint,
     /// The same, as records have it.
-    content: Content,
+    content: ContentDigests,
     /// True if nothing but its content tells the event from others.
     by_content: bool,
     /// True if each delivery is an event of its own, whatever came before.
@@ -132,15 +133,15 @@ struct Work {
     flags: Flags,
     /// True if the signature covers all of the body.
     is_body_signed: bool,
-    tokens: Vec<Secret>,
+    tokens: Vec<CarriedSecret>,
     response: Response,
     ttl: Duration,
     deadline: Instant,
-    _hold: Hold,
+    _hold: DeliveryResource,
 }
 
 /// The result of one step of the work.
-enum Flow {
+enum StepResult {
     /// It goes on.
     Goes,
     /// It is over.
@@ -163,13 +164,13 @@ const HANDSHAKES: Quota = match (NonZeroU32::new(5), NonZeroU32::new(20)) {
 impl<B: Backend> Gateway<B> {
     /// Makes a gateway without tenants yet.
     pub fn new(backend: B, clock: SharedClock, telemetry: SharedTelemetry, timing: Timing) -> Self {
-        let limits = pressure::Limits::default();
+        let limits = pressure::PressureLimits::default();
         let pressure = Pressure::new(limits, Arc::clone(&clock), Arc::clone(&telemetry));
-        let running = Running::new(Arc::clone(pressure.load()));
+        let running = SingleFlight::new(Arc::clone(pressure.load()));
         Self {
             clock_is_wrong: AtomicBool::new(false),
-            rejects: Rejects::default(),
-            recent: Recent::default(),
+            rejects: RejectLog::default(),
+            recent: RecentBodies::default(),
             handshakes: RateLimiter::keyed(HANDSHAKES),
             tenants: ArcSwap::default(),
             backend,
@@ -177,9 +178,9 @@ impl<B: Backend> Gateway<B> {
             pressure,
             timing,
             queue_limits: ArcSwap::default(),
-            apart: Apart::default(),
+            apart: OffloadPool::default(),
             running,
-            unsettled: Unsettled::default(),
+            unsettled: PendingSettlements::default(),
             telemetry,
             queue_answers: AtomicBool::new(true),
             store_rest: Rest::default(),
@@ -197,7 +198,7 @@ impl<B: Backend> Gateway<B> {
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
         arrived: Instant,
-        hold: Hold,
+        hold: DeliveryResource,
     ) -> Outcome {
         let ready = match &source.state {
             Ok(ready) => ready,
@@ -210,7 +211,7 @@ impl<B: Backend> Gateway<B> {
             Ok(authenticated) => authenticated,
             Err(outcome) => return outcome,
         };
-        let authenticated = Authenticated {
+        let authenticated = AuthenticatedDelivery {
             delivery,
             event,
             verified,
@@ -231,28 +232,28 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Shares the outcome of a delivery of the same event that is at work here, or begins the work.
-    async fn join(self: &Arc<Self>, source: &Source, work: Work) -> Outcome {
+    async fn join(self: &Arc<Self>, source: &Source, work: PendingEvent) -> Outcome {
         let deadline = work.deadline;
         loop {
             let (place, outcome) = match self.running.enter(&work.who()) {
-                Entered::Follower(other) if is_apart(&work, &other) => {
+                FlightRole::Follower(other) if is_apart(&work, &other) => {
                     // Another event: its own place is free once that one's is.
                     if other.leaves(deadline).await {
                         continue;
                     }
                     return self.told(source, &work.delivery, Outcome::InFlight);
                 }
-                Entered::Follower(other) => {
+                FlightRole::Follower(other) => {
                     // Not held while it waits: a flood of copies must not hold a body each.
                     let arrival = (work.delivery.id, work.delivery.received_at);
                     drop(work);
                     return self.told_copy(source, arrival, shared(other, deadline).await);
                 }
-                Entered::Leader { place, outcome } => (place, outcome),
+                FlightRole::Leader { place, outcome } => (place, outcome),
             };
             let delivery = Arc::clone(&work.delivery);
             let (gateway, counted) = (Arc::clone(self), self.tasks.token());
-            let mut work = Detached::new(async move {
+            let mut work = DetachOnDrop::new(async move {
                 gateway.work(work, place).await;
                 drop(counted);
             });
@@ -264,27 +265,27 @@ impl<B: Backend> Gateway<B> {
                 outcome = &mut outcome => outcome,
             };
             let outcome = match outcome {
-                Some(Progress::Ended(outcome)) => outcome,
-                Some(Progress::Waiting) => Outcome::InFlight,
+                Some(LeaderProgress::Ended(outcome)) => outcome,
+                Some(LeaderProgress::Waiting) => Outcome::InFlight,
                 // Its task goes on: the provider's next attempt finds what came of it.
-                Some(Progress::Working) | None => Outcome::Unavailable,
+                Some(LeaderProgress::Working) | None => Outcome::Unavailable,
             };
             return self.told(source, &delivery, outcome);
         }
     }
 
-    async fn work(self: &Arc<Self>, mut work: Work, mut place: Place) {
+    async fn work(self: &Arc<Self>, mut work: PendingEvent, mut place: LeaderGuard) {
         if work.is_single {
             return self.send_single(&work, &place).await;
         }
         loop {
             let other_event = match self.backend.fused() {
                 Some(fused) => match self.accept(fused, &work).await {
-                    Flow::Ended(outcome) => {
+                    StepResult::Ended(outcome) => {
                         self.watch_ids(&work, &outcome);
                         return place.publish(outcome);
                     }
-                    Flow::Goes | Flow::OtherEvent => work,
+                    StepResult::Goes | StepResult::OtherEvent => work,
                 },
                 None => match self.claim_and_send(work, &place).await {
                     Ok(()) => return,
@@ -304,7 +305,7 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Ids that change with each retry make a new event of each: all that shows is one content under two ids.
-    fn watch_ids(&self, work: &Work, outcome: &Outcome) {
+    fn watch_ids(&self, work: &PendingEvent, outcome: &Outcome) {
         let is_new = matches!(outcome, Outcome::Accepted(_)) && !work.by_content;
         let (of, now) = (work.source.names(), self.clock.wall_ms());
         let (content, id) = (&work.fingerprint.0, work.key.claim_key());
@@ -315,7 +316,7 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Returns whether the delivery's content came under another id minutes before.
-    fn is_under_other_id(&self, work: &Work) -> bool {
+    fn is_under_other_id(&self, work: &PendingEvent) -> bool {
         let (of, now) = (work.source.names(), self.clock.wall_ms());
         let (content, id) = (&work.fingerprint.0, work.key.claim_key());
         !work.by_content && self.recent.is_of_other(of, content, id, now)
@@ -323,39 +324,46 @@ impl<B: Backend> Gateway<B> {
 
     /// Asks whether a new event may begin. Under pressure the store is only read: what is known already is answered or
     /// finished, and nothing new is begun.
-    async fn admit<L>(&self, look: impl FnOnce() -> L, work: &Work) -> Flow
+    async fn admit<L>(&self, look: impl FnOnce() -> L, work: &PendingEvent) -> StepResult
     where
         L: Future<Output = Result<Option<Claim>, StoreError>>,
     {
         if self.pressure.takes(&work.source.tenant) {
-            return Flow::Goes;
+            return StepResult::Goes;
         }
         let now = self.clock.wall_ms();
         let claim = match timeout(self.timing.claim_timeout, look()).await {
             Ok(Ok(claim)) => claim,
             // The claim finds out whether the source has to do without the store.
-            _ if work.source.policy.claim_outage == ClaimOutage::Forward => return Flow::Goes,
-            Ok(Err(error)) => return Flow::Ended(store_failed(&error)),
-            Err(_) => return Flow::Ended(Outcome::Unavailable),
+            _ if work.source.policy.claim_outage == ClaimOutage::Forward => {
+                return StepResult::Goes;
+            }
+            Ok(Err(error)) => return StepResult::Ended(store_failed(&error)),
+            Err(_) => return StepResult::Ended(Outcome::Unavailable),
         };
         match claim {
-            Some(claim) if claim.state == State::Accepted => match self.known(work, &claim) {
-                Known::Copy => Flow::Ended(self.duplicate(work, claim)),
-                Known::OtherEvent => Flow::OtherEvent,
-                Known::Redelivery => Flow::Ended(overloaded()),
+            Some(claim) if claim.state == ClaimState::Accepted => match self.known(work, &claim) {
+                Recurrence::Copy => StepResult::Ended(self.duplicate(work, claim)),
+                Recurrence::OtherEvent => StepResult::OtherEvent,
+                Recurrence::Redelivery => StepResult::Ended(overloaded()),
             },
-            Some(claim) if work.is_other_than(&claim) => Flow::OtherEvent,
+            Some(claim) if work.is_other_than(&claim) => StepResult::OtherEvent,
             Some(claim)
                 if claim.lease_left(now).is_some()
                     || now < claim.first_at.saturating_add(millis(self.timing.window)) =>
             {
-                Flow::Goes
+                StepResult::Goes
             }
-            _ => Flow::Ended(overloaded()),
+            _ => StepResult::Ended(overloaded()),
         }
     }
 
-    fn message(&self, work: &Work, grant: &Grant, is_late: bool) -> Result<Message, Outcome> {
+    fn message(
+        &self,
+        work: &PendingEvent,
+        grant: &Grant,
+        is_late: bool,
+    ) -> Result<Message, Outcome> {
         let message = work.envelope(grant, is_late).message();
         match message.check(self.queue_limits.load().max_message) {
             Ok(()) => Ok(message),
@@ -377,11 +385,11 @@ impl<B: Backend> Gateway<B> {
         age + lease_left + self.timing.enqueue_timeout + 2 * self.timing.skew >= self.timing.window
     }
 
-    fn accepted_claim(&self, work: &Work, grant: &Grant, token: Token) -> Claim {
+    fn accepted_claim(&self, work: &PendingEvent, grant: &Grant, token: ClaimToken) -> Claim {
         let now = self.clock.wall_ms();
         Claim {
             version: RECORD_VERSION,
-            state: State::Accepted,
+            state: ClaimState::Accepted,
             token,
             lease_until: 0,
             first_at: grant.first_at,
@@ -397,8 +405,8 @@ impl<B: Backend> Gateway<B> {
 }
 
 /// Returns whether a delivery is another event than the one at work under its key. Then it waits, and the record tells.
-fn is_apart(work: &Work, other: &Other) -> bool {
-    other.fingerprint != work.fingerprint && work.source.policy.same_id != SameId::Alone
+fn is_apart(work: &PendingEvent, other: &LeaderHandle) -> bool {
+    other.fingerprint != work.fingerprint && work.source.policy.same_id != SameIdPolicy::Alone
 }
 
 /// Returns what a sender is told whose event is not begun because too much waits.
@@ -409,17 +417,17 @@ fn overloaded() -> Outcome {
 }
 
 /// Returns the outcome of the delivery that works on the same event.
-async fn shared(other: Other, deadline: Instant) -> Outcome {
+async fn shared(other: LeaderHandle, deadline: Instant) -> Outcome {
     match other.outcome.by(deadline).await {
-        Some(Progress::Ended(outcome)) => outcome.shared(),
-        Some(Progress::Working | Progress::Waiting) => Outcome::InFlight,
+        Some(LeaderProgress::Ended(outcome)) => outcome.shared(),
+        Some(LeaderProgress::Working | LeaderProgress::Waiting) => Outcome::InFlight,
         None => Outcome::Unavailable,
     }
 }
 
-impl Work {
-    fn who(&self) -> Who<'_> {
-        Who {
+impl PendingEvent {
+    fn who(&self) -> LeaderId<'_> {
+        LeaderId {
             key: self.key.claim_key(),
             fingerprint: self.fingerprint,
         }
@@ -439,7 +447,7 @@ impl Work {
     fn envelope<'a>(&'a self, grant: &'a Grant, is_late: bool) -> Envelope<'a> {
         let ready = self.source.state.as_ref().ok();
         let manifest = ready.map(|ready| ready.plugin.manifest());
-        let counts = self.source.policy.same_id != SameId::Alone || self.by_content;
+        let counts = self.source.policy.same_id != SameIdPolicy::Alone || self.by_content;
         Envelope {
             delivery: &self.delivery,
             event: &self.event,

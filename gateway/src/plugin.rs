@@ -1,9 +1,10 @@
 //! The plugin seam: what authenticates a delivery, and what it is told.
 //!
 //! A plugin is a pure function of the delivery, the source's setup and the keys that it names but never sees.
-//! Its "no" is a verdict; a [`Fault`] is the plugin's or the host's own failure. Only the modules below name
+//! Its "no" is a verdict; a [`PluginFault`] is the plugin's or the host's own failure. Only the modules below name
 //! wasmtime; the pipeline knows this file alone.
 
+mod diagnose;
 pub mod file;
 pub mod grammar;
 #[cfg(test)]
@@ -12,27 +13,26 @@ mod host;
 pub mod json;
 mod limits;
 pub mod manifest;
-mod nearly;
-pub mod otherwise;
 mod preset;
 pub mod registry;
 pub mod sample;
 mod sandbox;
 pub mod shipped;
+pub mod variants;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::crypto::Keyring;
-use crate::delivery::{Delivery, RejectKind, Rejection, Verdict, Verified};
-use crate::keys::{Remote, Wanted};
-use crate::telemetry::{Line, Place};
+use crate::delivery::{Delivery, RejectKind, Rejection, Verdict, Verification};
+use crate::keys::{DocumentKey, RemoteKeys};
+use crate::telemetry::{LogLimiter, LogPermit};
 
-pub use host::{Asked, Said};
-pub use limits::Limits;
+pub use diagnose::Explanation;
+pub use host::{SignedSegment, VerifyRequest};
+pub use limits::SandboxLimits;
 pub use manifest::{ChallengeSpec, Manifest, SignedBody};
-pub use nearly::Explanation;
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
 /// The most that is read of a coded body outside of a delivery, in bytes.
@@ -45,7 +45,7 @@ pub fn without_coding(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<
 
 /// What a plugin is told of a source.
 #[derive(Debug, Default)]
-pub struct Setup {
+pub struct SourceSetup {
     /// `/tenant/source`, for log lines.
     pub label: String,
     /// The source's keys, which stay in the host.
@@ -57,32 +57,32 @@ pub struct Setup {
     /// The URL that the provider is told to call, verbatim.
     pub public_url: Option<String>,
     /// The keys by URL; `None` where the source fetches none.
-    pub remote: Option<Remote>,
+    pub remote: Option<RemoteKeys>,
     /// Of a body with a content coding: what is signed.
     pub signed_body: SignedBody,
     /// What may be signed as a challenge, where the answer to a handshake may hold a MAC.
     pub challenge: Option<ChallengeSpec>,
     /// The bound on lines about the source's deliveries, which may be any stranger's; `None` where nobody else delivers.
-    pub lines: Option<Place>,
+    pub lines: Option<LogLimiter>,
 }
 
-impl Setup {
+impl SourceSetup {
     /// Returns whether a line may be logged now, and how many were left out before it.
-    fn line(&self) -> Option<Line> {
+    fn line(&self) -> Option<LogPermit> {
         match &self.lines {
             Some(place) => place.line(),
-            None => Some(Line { left_out: None }),
+            None => Some(LogPermit { left_out: None }),
         }
     }
 }
 
 /// What came of a call.
 #[derive(Debug)]
-pub struct Handled {
+pub struct CallResult {
     /// The verdict.
     pub verdict: Verdict,
     /// How the delivery was authenticated.
-    pub verified: Verified,
+    pub verified: Verification,
     /// Which active value of which secret matched last, by its place.
     pub key: Option<(String, usize)>,
     /// The URL to ask before a handshake is answered.
@@ -91,12 +91,12 @@ pub struct Handled {
     pub fuel: u64,
 }
 
-impl Handled {
+impl CallResult {
     /// Returns a refusal before the plugin was asked.
     fn malformed(reason: String) -> Self {
         Self {
             verdict: Verdict::Reject(Rejection::new(RejectKind::Malformed, reason)),
-            verified: Verified::default(),
+            verified: Verification::default(),
             key: None,
             confirm: None,
             fuel: 0,
@@ -119,23 +119,27 @@ pub trait Plugin: Send + Sync {
     fn manifest(&self) -> &Manifest;
 
     /// Decides about a delivery. Blocks for at most a few milliseconds: computation is bounded by fuel.
-    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault>;
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault>;
 
     /// Looks for the cause of a signature that does not match, whose refusal took so much fuel, for about a
     /// millisecond at most. For the operator's log: never told to a sender.
-    fn explain(&self, _: &Arc<Delivery>, _: &Arc<Setup>, _fuel: u64) -> Explanation {
+    fn explain(&self, _: &Arc<Delivery>, _: &Arc<SourceSetup>, _fuel: u64) -> Explanation {
         Explanation::default()
     }
 
     /// Tries a source's setup with a delivery that the gateway makes itself.
-    fn try_out(&self, _: &Arc<Setup>) -> TriedOut {
-        TriedOut::Unknown
+    fn try_out(&self, _: &Arc<SourceSetup>) -> TrialResult {
+        TrialResult::Unknown
     }
 }
 
 /// What came of trying a source out.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TriedOut {
+pub enum TrialResult {
     /// The sample, signed with the source's secrets, is accepted.
     Fits,
     /// Nothing can be said: only the provider can sign it, or it would be another request for these options.
@@ -147,7 +151,7 @@ pub enum TriedOut {
     /// The sample, with its signature or without, is taken for a handshake: the option that says so.
     Handshake(&'static str),
     /// The plugin fails on the sample, and would do so again.
-    Failed(Fault),
+    Failed(PluginFault),
 }
 
 /// The options of generic plugins that say what is a handshake.
@@ -163,7 +167,7 @@ pub fn misconfigured(reason: &str) -> Option<&str> {
 
 /// Why there is no verdict. Whose fault it is decides the answer: see [`crate::outcome`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum PluginFault {
     /// More computation than a delivery may take.
     #[error("the plugin used up its fuel of {limit} units")]
     OutOfFuel {
@@ -194,7 +198,7 @@ pub enum Fault {
     },
     /// A key by URL is not at hand: once it is fetched, the same call gets further.
     #[error("the plugin needs the key at {0}, which is not at hand")]
-    KeyNeeded(Wanted),
+    KeyNeeded(DocumentKey),
     /// A key by URL cannot be had. The same delivery may succeed later.
     #[error("a key by URL cannot be had: {reason}")]
     KeyUnavailable {
@@ -228,7 +232,7 @@ pub enum Fault {
     },
 }
 
-impl Fault {
+impl PluginFault {
     /// Returns the fault's name in metrics.
     pub fn kind(&self) -> &'static str {
         match self {

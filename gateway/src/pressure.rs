@@ -13,7 +13,7 @@ use dashmap::DashMap;
 
 use crate::clock::SharedClock;
 use crate::delivery::Name;
-use crate::queue::{Depth, QueueError};
+use crate::queue::{QueueDepth, QueueError};
 use crate::telemetry::SharedTelemetry;
 
 /// A reading this many polls old is stale.
@@ -21,7 +21,7 @@ const STALE_AFTER: u32 = 6;
 
 /// When new events are refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
+pub struct PressureLimits {
     /// The depth from which on nobody's new events are taken.
     pub high_water: u64,
     /// The depth from which on only those of tenants within their fair share are.
@@ -36,7 +36,7 @@ pub struct Limits {
     pub memory_budget: usize,
 }
 
-impl Default for Limits {
+impl Default for PressureLimits {
     fn default() -> Self {
         Self {
             high_water: 100_000,
@@ -51,7 +51,7 @@ impl Default for Limits {
 
 /// Whose new events are taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
+pub enum PressureLevel {
     /// Everybody's.
     Open,
     /// Those of tenants within their fair share.
@@ -60,7 +60,7 @@ pub enum Level {
     Full,
 }
 
-impl Level {
+impl PressureLevel {
     /// Returns its name in metrics and in `/readyz`.
     pub fn name(self) -> &'static str {
         match self {
@@ -73,12 +73,12 @@ impl Level {
 
 /// What this process has taken on.
 #[derive(Debug, Default)]
-pub struct Load {
+pub struct LocalLoad {
     running: AtomicUsize,
     bytes: AtomicUsize,
 }
 
-impl Load {
+impl LocalLoad {
     /// One more event is being worked on.
     pub fn begins(&self) {
         self.running.fetch_add(1, Ordering::Relaxed);
@@ -112,11 +112,11 @@ impl Load {
 
 /// A queue's pressure.
 pub struct Pressure {
-    limits: Limits,
-    load: Arc<Load>,
+    limits: PressureLimits,
+    load: Arc<LocalLoad>,
     clock: SharedClock,
     telemetry: SharedTelemetry,
-    /// What the last reading said, as a [`Level`].
+    /// What the last reading said, as a [`PressureLevel`].
     by_depth: AtomicU8,
     /// When that was, in ms of the monotonic clock.
     read_at: AtomicU64,
@@ -135,13 +135,13 @@ pub struct Pressure {
 
 impl Pressure {
     /// Makes no pressure yet.
-    pub fn new(limits: Limits, clock: SharedClock, telemetry: SharedTelemetry) -> Self {
+    pub fn new(limits: PressureLimits, clock: SharedClock, telemetry: SharedTelemetry) -> Self {
         Self {
             limits,
             load: Arc::default(),
             clock,
             telemetry,
-            by_depth: AtomicU8::new(Level::Open as u8),
+            by_depth: AtomicU8::new(PressureLevel::Open as u8),
             read_at: AtomicU64::new(0),
             send_us: AtomicU64::new(0),
             sends: AtomicU64::new(0),
@@ -153,12 +153,12 @@ impl Pressure {
     }
 
     /// Replaces the limits.
-    pub fn limit(&mut self, limits: Limits) {
+    pub fn limit(&mut self, limits: PressureLimits) {
         self.limits = limits;
     }
 
     /// Returns what this process has taken on: counted by whoever takes it on.
-    pub fn load(&self) -> &Arc<Load> {
+    pub fn load(&self) -> &Arc<LocalLoad> {
         &self.load
     }
 
@@ -175,11 +175,11 @@ impl Pressure {
     /// Returns whether a tenant's new event may be taken now. If so it counts as taken.
     pub fn takes(&self, tenant: &Name) -> bool {
         let level = self.level();
-        if level == Level::Full {
+        if level == PressureLevel::Full {
             return false;
         }
         let fair = match level {
-            Level::Shared => self.fair.load(Ordering::Relaxed),
+            PressureLevel::Shared => self.fair.load(Ordering::Relaxed),
             _ => u64::MAX,
         };
         let take = |taken: &mut u64| {
@@ -194,26 +194,26 @@ impl Pressure {
     }
 
     /// Returns whose new events are taken now.
-    pub fn level(&self) -> Level {
+    pub fn level(&self) -> PressureLevel {
         let running = self.load.running();
         if running >= self.limits.max_running {
-            return Level::Full;
+            return PressureLevel::Full;
         }
         let by_depth = match self.by_depth.load(Ordering::Relaxed) {
-            full if full == Level::Full as u8 => Level::Full,
-            shared if shared == Level::Shared as u8 => Level::Shared,
-            _ => Level::Open,
+            full if full == PressureLevel::Full as u8 => PressureLevel::Full,
+            shared if shared == PressureLevel::Shared as u8 => PressureLevel::Shared,
+            _ => PressureLevel::Open,
         };
         let by_depth = if self.is_stale() {
-            Level::Open
+            PressureLevel::Open
         } else {
             by_depth
         };
         let is_crowded = running >= self.limits.max_running / 4 * 3;
         by_depth.max(if is_crowded || self.feels_pressed() {
-            Level::Shared
+            PressureLevel::Shared
         } else {
-            Level::Open
+            PressureLevel::Open
         })
     }
 
@@ -247,7 +247,7 @@ impl Pressure {
     }
 
     /// Ends an interval with a new reading of the depth, or none where the queue tells none.
-    pub fn poll(&self, read: Option<Result<Depth, QueueError>>) {
+    pub fn poll(&self, read: Option<Result<QueueDepth, QueueError>>) {
         self.reckon_shares();
         match read {
             Some(Ok(depth)) => self.observe(depth),
@@ -258,10 +258,10 @@ impl Pressure {
             .pressure(self.level() as i64, self.is_stale());
     }
 
-    fn observe(&self, depth: Depth) {
+    fn observe(&self, depth: QueueDepth) {
         let (low, high) = (self.limits.low_water, self.limits.high_water);
         let total = depth.total().saturating_sub(depth.exempt);
-        let was_full = self.by_depth.load(Ordering::Relaxed) == Level::Full as u8;
+        let was_full = self.by_depth.load(Ordering::Relaxed) == PressureLevel::Full as u8;
         // Halfway down, or a depth at the mark would open and close the gate with every reading.
         let closes_at = if was_full {
             low + (high - low) / 2
@@ -269,11 +269,11 @@ impl Pressure {
             high
         };
         let level = if total >= closes_at.max(1) {
-            Level::Full
+            PressureLevel::Full
         } else if total >= low {
-            Level::Shared
+            PressureLevel::Shared
         } else {
-            Level::Open
+            PressureLevel::Open
         };
         if level as u8 != self.by_depth.swap(level as u8, Ordering::Relaxed) {
             tracing::info!(

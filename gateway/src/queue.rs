@@ -9,12 +9,12 @@ use std::future::Future;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Span;
+use crate::clock::Deadline;
 use crate::delivery::Message;
 
 /// What a queue says of a message that it holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Sent {
+pub enum SendResult {
     /// It holds this copy.
     New,
     /// It held an equal one already, and keeps that.
@@ -67,8 +67,8 @@ pub trait EventQueue: Send + Sync + 'static {
     fn send(
         &self,
         message: &Message,
-        lease: &Span,
-    ) -> impl Future<Output = Result<Sent, QueueError>> + Send;
+        lease: &Deadline,
+    ) -> impl Future<Output = Result<SendResult, QueueError>> + Send;
 
     /// Works as [`Self::send`], to the queue that a claim recorded: where that is another one, an earlier owner may have
     /// sent to it, and only there does the broker know the copy. [`QueueError::Gone`] where it is there no more.
@@ -76,8 +76,8 @@ pub trait EventQueue: Send + Sync + 'static {
         &self,
         queue: &str,
         message: &Message,
-        lease: &Span,
-    ) -> impl Future<Output = Result<Sent, QueueError>> + Send {
+        lease: &Deadline,
+    ) -> impl Future<Output = Result<SendResult, QueueError>> + Send {
         let is_own = queue == self.name();
         async move {
             if is_own {
@@ -95,7 +95,7 @@ pub trait EventQueue: Send + Sync + 'static {
 
 /// How many messages a queue holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Depth {
+pub struct QueueDepth {
     /// To be received.
     pub visible: u64,
     /// Received, and not deleted yet.
@@ -106,7 +106,7 @@ pub struct Depth {
     pub exempt: u64,
 }
 
-impl Depth {
+impl QueueDepth {
     /// Returns all of them.
     pub fn total(self) -> u64 {
         self.visible + self.in_flight + self.delayed
@@ -115,7 +115,7 @@ impl Depth {
 
 /// A message as a queue that can be looked into holds it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct StoredMessage {
     /// Its place in the queue.
     pub sequence: u64,
     /// When it was sent, in ms since 1970.
@@ -132,7 +132,7 @@ pub struct Held {
 
 /// The state of a queue in this process, as the admin listener tells it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Summary {
+pub struct QueueSummary {
     /// Messages that wait.
     pub visible: u64,
     /// Messages that were received and not deleted yet.
@@ -142,7 +142,7 @@ pub struct Summary {
     /// Messages in the dead-letter queue.
     pub dead_letters: u64,
     /// The standing of retention and water marks.
-    pub limits: Limits,
+    pub limits: LimitsStatus,
     /// True while new events are refused for lack of disk space.
     pub disk_full: bool,
 }
@@ -150,7 +150,7 @@ pub struct Summary {
 /// The standing of retention and water marks in a queue of this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Limits {
+pub enum LimitsStatus {
     /// They never begin: nobody can consume.
     Off,
     /// They begin with the first receive.
@@ -166,13 +166,13 @@ pub enum Limits {
 /// It hides, counts as received and deletes nothing. Two looks may see different messages: there is no snapshot.
 pub trait Browse: Send + Sync {
     /// Returns at most `limit` messages after the place `after`, in their order.
-    fn list(&self, after: u64, limit: usize) -> Result<Vec<Held>, QueueError>;
+    fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError>;
 
     /// Counts the messages that stand in it.
     fn count(&self) -> Result<u64, QueueError>;
 
     /// Sums it up, or returns `None` if no consumer could ever take from such a queue.
-    fn summary(&self) -> Option<Summary> {
+    fn summary(&self) -> Option<QueueSummary> {
         None
     }
 }

@@ -10,14 +10,14 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 #[derive(Debug, Default)]
 pub struct Readiness {
     wanted: AtomicBool,
-    troubles: ArcSwap<Troubles>,
-    refresh: ArcSwap<Troubles>,
+    troubles: ArcSwap<HealthProblems>,
+    refresh: ArcSwap<HealthProblems>,
     refused: ArcSwapOption<String>,
 }
 
 /// What an operator should know of a gateway that may be of no use.
 #[derive(Debug, Default)]
-pub struct Troubles {
+pub struct HealthProblems {
     /// Each in a sentence.
     pub all: Vec<String>,
     /// Whether they make deliveries useless here, while another gateway may take them.
@@ -31,22 +31,22 @@ impl Readiness {
     }
 
     /// Sets what is in trouble.
-    pub fn trouble(&self, troubles: Troubles) {
+    pub fn trouble(&self, troubles: HealthProblems) {
         self.troubles.store(Arc::new(troubles));
     }
 
     /// Returns what is in trouble.
-    pub fn troubles(&self) -> Arc<Troubles> {
+    pub fn troubles(&self) -> Arc<HealthProblems> {
         self.troubles.load_full()
     }
 
     /// Sets what cannot be renewed from AWS.
-    pub fn refresh_trouble(&self, troubles: Troubles) {
+    pub fn refresh_trouble(&self, troubles: HealthProblems) {
         self.refresh.store(Arc::new(troubles));
     }
 
     /// Returns what cannot be renewed from AWS.
-    pub fn refresh_troubles(&self) -> Arc<Troubles> {
+    pub fn refresh_troubles(&self) -> Arc<HealthProblems> {
         self.refresh.load_full()
     }
 

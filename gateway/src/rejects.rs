@@ -19,7 +19,7 @@ use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::tenants::Source;
 
-pub use request::Request;
+pub use request::RedactedRequest;
 
 /// The most refusals that are kept of one source, and of all requests that name none.
 const OF_ONE: usize = 50;
@@ -44,7 +44,7 @@ const HASHED: Quota = match NonZeroU32::new(16 << 10) {
 
 /// A refused delivery, without a secret and without its body.
 #[derive(Debug, Serialize)]
-pub struct Reject {
+pub struct RejectedDelivery {
     /// The id that its sender was told.
     pub delivery: Uuid,
     /// When it came, in ms since 1970.
@@ -55,28 +55,28 @@ pub struct Reject {
     pub status: u16,
     /// Why it was refused.
     #[serde(flatten)]
-    pub cause: Cause,
+    pub cause: RejectCause,
     /// `None` in a flood, and of a copy that gave its request up to wait for another delivery of its event.
-    pub request: Option<Request>,
+    pub request: Option<RedactedRequest>,
 }
 
 /// Why a delivery was refused.
 #[derive(Debug, Serialize)]
-pub struct Cause {
+pub struct RejectCause {
     kind: &'static str,
     reason: String,
     /// `None` where too many came to look for it.
-    explanation: Option<Clues>,
+    explanation: Option<RejectHints>,
 }
 
-impl Cause {
+impl RejectCause {
     /// Makes a cause that its reason tells all of.
     pub fn new(kind: &'static str, reason: &str) -> Self {
-        Self::explained(kind, reason, Some(Clues::default()))
+        Self::explained(kind, reason, Some(RejectHints::default()))
     }
 
     /// Makes a cause with its clues, if they were looked for.
-    pub fn explained(kind: &'static str, reason: &str, explanation: Option<Clues>) -> Self {
+    pub fn explained(kind: &'static str, reason: &str, explanation: Option<RejectHints>) -> Self {
         Self {
             kind,
             reason: request::cut(reason, MAX_REASON),
@@ -92,7 +92,7 @@ impl Cause {
 
 /// What is known of a refusal beside the plugin's reason.
 #[derive(Debug, Default, Serialize)]
-pub struct Clues {
+pub struct RejectHints {
     /// The URL or the path that the signature was tried with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
@@ -113,14 +113,14 @@ pub struct Clues {
     pub near: Option<String>,
 }
 
-impl Reject {
+impl RejectedDelivery {
     /// Makes the record of the delivery with this id and time of arrival.
     pub fn new(
         (delivery, received_at): (Uuid, u64),
         source: Option<&Source>,
         outcome: &Outcome,
-        cause: Cause,
-        request: Option<Request>,
+        cause: RejectCause,
+        request: Option<RedactedRequest>,
     ) -> Self {
         let ready = source.and_then(|source| source.state.as_ref().ok());
         let manifest = ready.map(|ready| ready.plugin.manifest());
@@ -141,20 +141,20 @@ impl Reject {
 }
 
 /// The refusals that are kept. They outlast a reload of the configuration, but not the process.
-pub struct Rejects {
-    kept: Mutex<Kept>,
+pub struct RejectLog {
+    kept: Mutex<RejectBuffers>,
     detailed: DefaultDirectRateLimiter,
     hashed: DefaultDirectRateLimiter,
 }
 
 #[derive(Default)]
-struct Kept {
+struct RejectBuffers {
     /// Oldest first; none is empty.
-    by_source: HashMap<Option<String>, VecDeque<Arc<Reject>>>,
+    by_source: HashMap<Option<String>, VecDeque<Arc<RejectedDelivery>>>,
     count: usize,
 }
 
-impl Default for Rejects {
+impl Default for RejectLog {
     fn default() -> Self {
         Self {
             kept: Mutex::default(),
@@ -164,16 +164,28 @@ impl Default for Rejects {
     }
 }
 
-impl Rejects {
+impl RejectLog {
     /// Keeps the refusal of a delivery that was read whole.
     #[cold]
-    pub fn keep_read(&self, source: &Source, delivery: &Delivery, outcome: &Outcome, cause: Cause) {
+    pub fn keep_read(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        outcome: &Outcome,
+        cause: RejectCause,
+    ) {
         let arrival = (delivery.id, delivery.received_at);
         if cause.explanation.is_none() && self.detailed.check().is_err() {
-            return self.keep(Reject::new(arrival, Some(source), outcome, cause, None));
+            return self.keep(RejectedDelivery::new(
+                arrival,
+                Some(source),
+                outcome,
+                cause,
+                None,
+            ));
         }
-        let request = Request::read(delivery, source);
-        let reject = Reject::new(arrival, Some(source), outcome, cause, Some(request));
+        let request = RedactedRequest::read(delivery, source);
+        let reject = RejectedDelivery::new(arrival, Some(source), outcome, cause, Some(request));
         let reject = Arc::new(reject);
         self.hash(&reject, &delivery.body);
         self.lock().add(reject);
@@ -181,19 +193,19 @@ impl Rejects {
 
     /// Keeps a refusal whose body is not at hand.
     #[cold]
-    pub fn keep(&self, reject: Reject) {
+    pub fn keep(&self, reject: RejectedDelivery) {
         self.lock().add(Arc::new(reject));
     }
 
     /// Returns all that are kept, the newest first.
-    pub fn newest(&self) -> Vec<Arc<Reject>> {
+    pub fn newest(&self) -> Vec<Arc<RejectedDelivery>> {
         let mut all: Vec<_> = self.lock().by_source.values().flatten().cloned().collect();
         all.sort_by_key(|reject| reject.age());
         all
     }
 
     /// Gives a refusal its body's digest: a large body's on another thread, and only while few come.
-    fn hash(&self, reject: &Arc<Reject>, body: &Bytes) {
+    fn hash(&self, reject: &Arc<RejectedDelivery>, body: &Bytes) {
         let (reject, body) = (Arc::clone(reject), body.clone());
         let size = body.len();
         let hash = move || {
@@ -210,13 +222,13 @@ impl Rejects {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, RejectBuffers> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn add(&mut self, reject: Arc<Reject>) {
+impl RejectBuffers {
+    fn add(&mut self, reject: Arc<RejectedDelivery>) {
         let own = self.by_source.entry(reject.source.clone()).or_default();
         own.push_back(reject);
         if own.len() > OF_ONE {
@@ -237,7 +249,7 @@ impl Kept {
 }
 
 /// Drops the oldest of the commonest class. Explained refusals are a class apart: a flood leaves some of them.
-fn make_room(kept: &mut VecDeque<Arc<Reject>>) {
+fn make_room(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
     // Each class with the place of its oldest, and its count.
     let mut classes = Vec::new();
     for (place, reject) in kept.iter().enumerate() {
@@ -259,8 +271,8 @@ fn make_room(kept: &mut VecDeque<Arc<Reject>>) {
 mod tests {
     use super::*;
 
-    fn reject(source: &str, at: usize, cause: Cause) -> Reject {
-        Reject {
+    fn reject(source: &str, at: usize, cause: RejectCause) -> RejectedDelivery {
+        RejectedDelivery {
             delivery: Uuid::nil(),
             received_at: at as u64,
             source: Some(source.into()),
@@ -270,7 +282,7 @@ mod tests {
         }
     }
 
-    fn times(rejects: &Rejects, is: impl Fn(&Reject) -> bool) -> Vec<u64> {
+    fn times(rejects: &RejectLog, is: impl Fn(&RejectedDelivery) -> bool) -> Vec<u64> {
         let all = rejects.newest().into_iter();
         let fitting = all.filter(|reject| is(reject));
         fitting.map(|reject| reject.received_at).collect()
@@ -278,12 +290,12 @@ mod tests {
 
     #[test]
     fn a_flood_pushes_out_neither_another_kind_nor_what_is_explained_nor_another_source() {
-        let rejects = Rejects::default();
-        rejects.keep(reject("t/other", 0, Cause::new("bad-signature", "")));
-        rejects.keep(reject("t/s", 1, Cause::new("stale", "")));
-        rejects.keep(reject("t/s", 2, Cause::new("bad-signature", "")));
+        let rejects = RejectLog::default();
+        rejects.keep(reject("t/other", 0, RejectCause::new("bad-signature", "")));
+        rejects.keep(reject("t/s", 1, RejectCause::new("stale", "")));
+        rejects.keep(reject("t/s", 2, RejectCause::new("bad-signature", "")));
         for at in 3..10_000 {
-            let cause = Cause::explained("bad-signature", "", None);
+            let cause = RejectCause::explained("bad-signature", "", None);
             rejects.keep(reject("t/s", at, cause));
         }
         let expected: Vec<_> = (9952..10_000).rev().chain([2, 1, 0]).collect();
@@ -292,13 +304,14 @@ mod tests {
 
     #[test]
     fn of_all_sources_the_fullest_give_way_and_then_the_oldest() {
-        let rejects = Rejects::default();
-        let keep = |source: &str, at| rejects.keep(reject(source, at, Cause::new("stale", "")));
+        let rejects = RejectLog::default();
+        let keep =
+            |source: &str, at| rejects.keep(reject(source, at, RejectCause::new("stale", "")));
         keep("t/quiet", 0);
         for at in 1..5000 {
             keep(&format!("t/loud-{}", at % 100), at);
         }
-        let is_quiet = |reject: &Reject| reject.source.as_deref() == Some("t/quiet");
+        let is_quiet = |reject: &RejectedDelivery| reject.source.as_deref() == Some("t/quiet");
         assert_eq!(times(&rejects, is_quiet), [0]);
         assert_eq!(rejects.newest().len(), OF_ALL);
         for at in 5000..8000 {

@@ -8,7 +8,7 @@ mod change;
 mod check;
 mod consumers;
 mod monitor;
-mod process;
+mod process_limits;
 mod reload;
 mod start;
 
@@ -25,25 +25,25 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use crate::clock::{SharedClock, SystemClock};
-use crate::config::fetched::Fetched;
-use crate::config::object::LastGood;
-use crate::config::{Loaded, Problems, Severity};
-use crate::http::admin::{Access, Admin};
+use crate::config::aws_environment::AwsEnvironment;
+use crate::config::s3_cache::LastGoodCopy;
+use crate::config::{LoadedConfig, Problems, Severity};
+use crate::http::admin::{AdminAccess, AdminHandler};
 use crate::http::{self, Ingress};
-use crate::keys::Keys;
+use crate::keys::KeyCache;
 use crate::pipeline::Gateway;
 use crate::plugin::SandboxError;
 use crate::plugin::registry::Registry;
 use crate::readiness::Readiness;
 use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use crate::tenants::Tenants;
-use backends::{Backends, Look};
-use consumers::Consumers;
+use backends::{BackendFindings, Backends};
+use consumers::ConsumerListenerConfig;
 use monitor::Monitor;
-use reload::Reload;
-use start::{Given, Parts, Policy, Stage};
+use reload::Reloader;
+use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 
-pub use check::{Reach, check};
+pub use check::{CheckScope, check};
 
 /// The time that running events have to finish once no more are accepted. An unsettled claim is safe.
 const DRAIN: Duration = Duration::from_secs(30);
@@ -52,18 +52,18 @@ const DRAIN: Duration = Duration::from_secs(30);
 const ENDING: Duration = Duration::from_secs(5);
 
 /// The configuration and plugins in force. A reload swaps them whole.
-struct Live {
+struct ActiveConfig {
     /// The configuration.
-    pub loaded: Loaded,
+    pub loaded: LoadedConfig,
     /// The plugins.
     pub registry: Registry,
     /// The fetcher of keys by URL.
-    pub keys: Option<Arc<Keys>>,
+    pub keys: Option<Arc<KeyCache>>,
 }
 
 /// The reason that a gateway does not serve, or did not stop in order.
 #[derive(Debug, thiserror::Error)]
-pub enum Refusal {
+pub enum ServiceError {
     /// The configuration does not fit.
     #[error("{0}")]
     Configuration(Problems),
@@ -75,7 +75,7 @@ pub enum Refusal {
     Hurried,
 }
 
-impl Refusal {
+impl ServiceError {
     fn because(error: &dyn Display) -> Self {
         Self::Failed(error.to_string())
     }
@@ -110,46 +110,46 @@ pub struct Addresses {
 /// SIGINT and SIGHUP. It blocks on a runtime of its own, so call it from a plain thread: in an asynchronous task it panics.
 pub struct Service {
     runtime: Runtime,
-    live: Arc<ArcSwap<Live>>,
+    live: Arc<ArcSwap<ActiveConfig>>,
     tls: Option<TlsAcceptor>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
     /// The findings of the first look at the live backends.
-    look: Look,
-    reload: Arc<Reload>,
-    access: Access,
-    consumers: Consumers,
+    look: BackendFindings,
+    reload: Arc<Reloader>,
+    access: AdminAccess,
+    consumers: ConsumerListenerConfig,
 }
 
 /// A start refuses what is wrong with the configuration; a plugin or a source that is of no use keeps no other from
 /// working, and is told.
-struct Serve;
+struct ServePolicy;
 
-impl Policy for Serve {
-    type Refusal = Refusal;
+impl ProblemPolicy for ServePolicy {
+    type Refusal = ServiceError;
 
-    fn judge(&mut self, stage: Stage, found: Problems) -> Result<(), Refusal> {
+    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), ServiceError> {
         let refuses = match stage {
-            Stage::Configuration
-            | Stage::Tls
-            | Stage::AdminToken
-            | Stage::Consumers
-            | Stage::Keys => true,
-            Stage::Plugins | Stage::Sources => false,
+            StartStage::Configuration
+            | StartStage::Tls
+            | StartStage::AdminToken
+            | StartStage::Consumers
+            | StartStage::Keys => true,
+            StartStage::Plugins | StartStage::Sources => false,
         };
         if refuses && found.has_errors() {
-            return Err(Refusal::Configuration(found));
+            return Err(ServiceError::Configuration(found));
         }
         log(&found);
         Ok(())
     }
 
-    fn unreadable(&mut self, found: Problems) -> Refusal {
-        Refusal::Configuration(found)
+    fn unreadable(&mut self, found: Problems) -> ServiceError {
+        ServiceError::Configuration(found)
     }
 
-    fn no_sandbox(&mut self, error: &SandboxError) -> Refusal {
-        Refusal::because(error)
+    fn no_sandbox(&mut self, error: &SandboxError) -> ServiceError {
+        ServiceError::because(error)
     }
 }
 
@@ -169,10 +169,10 @@ fn log(problems: &Problems) {
 /// read, has errors, or breaks sources.
 fn first_parts(
     file: &Path,
-    given: &Given<'_>,
-    fetched: &mut Fetched,
-) -> Result<(Parts, Option<String>), Refusal> {
-    let new = start::assemble(file, given, fetched, &mut Serve);
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
+) -> Result<(GatewayParts, Option<String>), ServiceError> {
+    let new = start::assemble(file, given, fetched, &mut ServePolicy);
     let text = fetched.text().map(<[u8]>::to_vec);
     let objection = |before: &Tenants| match &new {
         Ok(new) => change::judge_sources(&new.tenants, before, text.as_deref()).err(),
@@ -182,11 +182,11 @@ fn first_parts(
         .as_ref()
         .is_ok_and(|new| new.tenants.unavailable() == 0 && new.tenants.sources().next().is_some());
     if !is_sound
-        && let Some(copy) = LastGood::of(file)
+        && let Some(copy) = LastGoodCopy::of(file)
         && let Some(kept) = copy.read().filter(|kept| Some(kept) != text.as_ref())
     {
         fetched.hold(kept);
-        if let Ok(old) = start::assemble(file, given, fetched, &mut Serve)
+        if let Ok(old) = start::assemble(file, given, fetched, &mut ServePolicy)
             && let Some(why) = objection(&old.tenants)
         {
             let copy = copy.path.display();
@@ -196,7 +196,10 @@ fn first_parts(
         if let (Ok(_), Some(text)) = (&new, text) {
             // Once more, since the copy's turn may have fetched newer secrets.
             fetched.hold(text);
-            return Ok((start::assemble(file, given, fetched, &mut Serve)?, None));
+            return Ok((
+                start::assemble(file, given, fetched, &mut ServePolicy)?,
+                None,
+            ));
         }
     }
     Ok((new?, None))
@@ -204,55 +207,55 @@ fn first_parts(
 
 impl Service {
     /// Takes all stages of a start but the listeners.
-    pub fn start(file: &Path) -> Result<Self, Refusal> {
+    pub fn start(file: &Path) -> Result<Self, ServiceError> {
         // Before any secret is read.
-        process::shield();
+        process_limits::shield();
         let clock: SharedClock = Arc::new(SystemClock);
         let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
-        let given = Given {
+        let given = StartInputs {
             clock: &clock,
             telemetry: &telemetry,
             running: None,
         };
-        let mut fetched = Fetched::text_of(file);
+        let mut fetched = AwsEnvironment::text_of(file);
         let (parts, refused) = first_parts(file, &given, &mut fetched)?;
         fetched.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         let settings = &parts.loaded.settings;
-        let access = Access {
+        let access = AdminAccess {
             hosts: settings.admin_hosts.clone(),
             token: parts.admin_token,
         };
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build();
-        let runtime = runtime.map_err(|error| Refusal::because(&error))?;
+        let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
         let (backends, look) = runtime.block_on(async {
             let opened =
                 Backends::open(&settings.backend, &fetched, &clock, &settings.timing).await;
-            let opened = opened.map_err(|error| Refusal::because(&error))?;
+            let opened = opened.map_err(|error| ServiceError::because(&error))?;
             let look = opened.look().await;
             Ok((opened, look))
         })?;
         // An error that no retry can mend refuses the start; any other may pass.
         let problems = monitor::problems(&parts.loaded, &look, |found| !found.passes);
         if problems.has_errors() {
-            return Err(Refusal::Configuration(problems));
+            return Err(ServiceError::Configuration(problems));
         }
         log(&problems);
         let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
         gateway.pressure.limit(settings.pressure.clone());
         gateway.tenants.store(Arc::new(tenants));
         let gateway = Arc::new(gateway);
-        let live = Arc::new(ArcSwap::from_pointee(Live {
+        let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
             keys: parts.keys,
         }));
         let readiness = Arc::new(Readiness::default());
         readiness.refuse(refused);
-        let reload = Reload::new(
+        let reload = Reloader::new(
             file,
             fetched,
             parts.sandbox,
@@ -275,7 +278,7 @@ impl Service {
     }
 
     /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` once all listeners are open.
-    pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), Refusal> {
+    pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
         let served = self.serve_all(access, consumers, tell);
@@ -286,30 +289,30 @@ impl Service {
 
     async fn serve_all(
         &self,
-        access: Access,
-        consumers: Consumers,
+        access: AdminAccess,
+        consumers: ConsumerListenerConfig,
         tell: impl FnOnce(&Addresses),
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ServiceError> {
         let settings = self.live.load().loaded.settings.clone();
         let ingress = http::listen(settings.listen, "server.listen").await;
-        let ingress = ingress.map_err(|error| Refusal::because(&error))?;
+        let ingress = ingress.map_err(|error| ServiceError::because(&error))?;
         let admin = http::listen(settings.admin_listen, "admin.listen").await;
-        let admin = admin.map_err(|error| Refusal::because(&error))?;
+        let admin = admin.map_err(|error| ServiceError::because(&error))?;
         let (clock, telemetry) = (&self.gateway.clock, &self.gateway.telemetry);
         let consumed = self.gateway.backend.consumed();
         let consumers = consumers.open(consumed, clock, telemetry).await;
-        let consumers = consumers.map_err(|error| Refusal::because(&error))?;
-        let hangup = signal(SignalKind::hangup()).map_err(|error| Refusal::because(&error))?;
-        let signals = Signals::new().map_err(|error| Refusal::because(&error))?;
+        let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
+        let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
+        let signals = Signals::new().map_err(|error| ServiceError::because(&error))?;
         tell(&Addresses {
             ingress: at(&ingress),
             admin: at(&admin),
             is_tls: self.tls.is_some(),
-            queue: consumers.as_ref().map(consumers::Opened::url),
+            queue: consumers.as_ref().map(consumers::BoundListener::url),
         });
         let reload = tokio::spawn(Arc::clone(&self.reload).watch(hangup));
         let mut limits = settings.http.clone();
-        limits.max_connections = process::raise_file_limit(limits.max_connections);
+        limits.max_connections = process_limits::raise_file_limit(limits.max_connections);
         let of_queue = limits.clone();
         let consumers = consumers.map(|opened| opened.serve(of_queue, Arc::clone(telemetry)));
         let served = self
@@ -317,7 +320,7 @@ impl Service {
             .await;
         reload.abort();
         // Told twice, it waits for nobody.
-        let waits = !matches!(served, Err(Refusal::Hurried));
+        let waits = !matches!(served, Err(ServiceError::Hurried));
         if let Some(consumers) = consumers.filter(|_| waits) {
             consumers.stop().await;
         }
@@ -327,10 +330,10 @@ impl Service {
     async fn serve_on(
         &self,
         [ingress, admin]: [TcpListener; 2],
-        limits: http::Limits,
-        access: Access,
+        limits: http::ConnectionLimits,
+        access: AdminAccess,
         mut signals: Signals,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ServiceError> {
         let readiness = Arc::clone(&self.readiness);
         let settings = self.live.load().loaded.settings.clone();
         readiness.set(true);
@@ -354,7 +357,7 @@ impl Service {
         let operators = tokio::spawn(http::serve(
             admin,
             None,
-            Arc::new(Admin::new(
+            Arc::new(AdminHandler::new(
                 Arc::clone(&self.gateway),
                 Arc::clone(&readiness),
                 access,
@@ -386,7 +389,7 @@ impl Service {
             () = signals.next() => {
                 // Never closed, or a disk that hangs would keep the process.
                 std::mem::forget(Arc::clone(&self.gateway));
-                return Err(Refusal::Hurried);
+                return Err(ServiceError::Hurried);
             }
         };
         drop(stop_admin);

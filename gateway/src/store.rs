@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Span;
+use crate::clock::Deadline;
 use crate::delivery::Response;
 
 /// The record's format. Version 1, of release 0.1.0, has the same fields; its `body_sha256` is the raw body's digest.
@@ -28,9 +28,9 @@ pub const IMPOSSIBLE_LEASE: Duration = Duration::from_secs(30 + 2 * 10);
 
 /// Who holds a claim: random, made anew for every delivery that claims.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Token(uuid::Uuid);
+pub struct ClaimToken(uuid::Uuid);
 
-impl Token {
+impl ClaimToken {
     /// Returns the token that this text names.
     pub fn parse(text: &str) -> Option<Self> {
         uuid::Uuid::try_parse(text).ok().map(Self)
@@ -43,7 +43,7 @@ impl Token {
     }
 }
 
-impl fmt::Debug for Token {
+impl fmt::Debug for ClaimToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.simple())
     }
@@ -52,14 +52,14 @@ impl fmt::Debug for Token {
 /// What is known of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum State {
+pub enum ClaimState {
     /// Somebody works on it, or died doing so.
     Processing,
     /// Its message is in the queue.
     Accepted,
 }
 
-impl State {
+impl ClaimState {
     /// Returns its name in records.
     pub fn name(self) -> &'static str {
         match self {
@@ -75,9 +75,9 @@ pub struct Claim {
     /// The record's format.
     pub version: u32,
     /// What is known.
-    pub state: State,
+    pub state: ClaimState,
     /// The owner's token.
-    pub token: Token,
+    pub token: ClaimToken,
     /// Until when others let the owner work, in ms since 1970.
     pub lease_until: u64,
     /// When the generation was first claimed, in ms since 1970.
@@ -115,7 +115,7 @@ impl Claim {
 
 /// What makes a delivery's event, as records hold it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Content {
+pub struct ContentDigests {
     /// Its digest, in hexadecimal.
     pub digest: String,
     /// What stands in its place in a record of version 1, where that is something else: the raw body's digest, or nothing
@@ -123,7 +123,7 @@ pub struct Content {
     pub of_version_1: Option<String>,
 }
 
-impl Content {
+impl ContentDigests {
     /// Returns whether a record is that of an event with this content.
     pub fn is_of(&self, claim: &Claim) -> bool {
         claim.body_sha256 == self.in_version(claim.version)
@@ -149,7 +149,7 @@ pub struct ClaimRequest {
     /// The record's key.
     pub key: String,
     /// The delivery's token. A request that is sent again carries the same one.
-    pub token: Token,
+    pub token: ClaimToken,
     /// How long the delivery wants to work.
     pub lease: Duration,
     /// The group, where this is the first claim.
@@ -157,18 +157,18 @@ pub struct ClaimRequest {
     /// The queue, where this is the first claim.
     pub queue: String,
     /// What makes the event.
-    pub content: Content,
+    pub content: ContentDigests,
     /// Whether a record of another content is the event's all the same.
     pub any_content: bool,
     /// How long the record lives.
     pub ttl: Duration,
     /// Take the claim over from this owner although its lease runs.
-    pub take_over: Option<Token>,
+    pub take_over: Option<ClaimToken>,
 }
 
 /// What one conditional round trip yields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Claimed {
+pub enum ClaimResult {
     /// The delivery is the owner.
     Owner(Grant),
     /// The event was accepted before.
@@ -180,7 +180,7 @@ pub enum Claimed {
         /// How long others let it work.
         lease_left: Duration,
         /// Its token, for a takeover.
-        owner: Token,
+        owner: ClaimToken,
     },
 }
 
@@ -205,11 +205,11 @@ pub struct Lease {
     /// The record's key.
     pub key: String,
     /// The owner's token.
-    pub token: Token,
+    pub token: ClaimToken,
     /// What to send with.
     pub grant: Grant,
     /// When sending ends.
-    pub span: Span,
+    pub span: Deadline,
     /// Whether it stands on a claim; else nobody knows what others do.
     pub is_claimed: bool,
 }
@@ -225,7 +225,7 @@ pub struct Settlement {
 
 /// One more message that is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reopening {
+pub struct ReopenRequest {
     /// The generation that was accepted.
     pub generation: u32,
     /// The queue that the next one goes to; the recorded one where nobody says.
@@ -243,7 +243,7 @@ pub enum Release {
 
 /// How a settlement is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kept {
+pub enum Replication {
     /// As the store was asked to.
     Safely,
     /// By fewer replicas than were to confirm it: a failover may forget it.
@@ -281,7 +281,7 @@ pub trait ClaimStore: Send + Sync + 'static {
     fn claim(
         &self,
         request: &ClaimRequest,
-    ) -> impl Future<Output = Result<Claimed, StoreError>> + Send;
+    ) -> impl Future<Output = Result<ClaimResult, StoreError>> + Send;
 
     /// Records that the message is in the queue. Holds over an absent record, over a lapsed one, and over
     /// another owner's of the same generation; an accepted record and one of a higher generation stay as
@@ -289,13 +289,13 @@ pub trait ClaimStore: Send + Sync + 'static {
     fn settle(
         &self,
         settlement: &Settlement,
-    ) -> impl Future<Output = Result<Kept, StoreError>> + Send;
+    ) -> impl Future<Output = Result<Replication, StoreError>> + Send;
 
     /// Gives a claim up, if the token still holds it.
     fn release(
         &self,
         key: &str,
-        token: Token,
+        token: ClaimToken,
         how: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send;
 
@@ -304,7 +304,7 @@ pub trait ClaimStore: Send + Sync + 'static {
     fn forget(
         &self,
         key: &str,
-        asked: &Reopening,
+        asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
     /// Reads without claiming; `None` where nothing is recorded or it has expired.
@@ -314,7 +314,10 @@ pub trait ClaimStore: Send + Sync + 'static {
 /// The rules of the five calls as pure functions of the record found, for backends that can run code next to
 /// their data. Remote ones say the same in their own conditions.
 pub mod rules {
-    use super::{Claim, ClaimRequest, Claimed, Grant, RECORD_VERSION, Reopening, State, Token};
+    use super::{
+        Claim, ClaimRequest, ClaimResult, ClaimState, ClaimToken, Grant, RECORD_VERSION,
+        ReopenRequest,
+    };
     use crate::clock::millis;
 
     /// Returns what a claim finds, and the record to write, if any.
@@ -322,23 +325,23 @@ pub mod rules {
         found: Option<Claim>,
         request: &ClaimRequest,
         now: u64,
-    ) -> (Claimed, Option<Claim>) {
+    ) -> (ClaimResult, Option<Claim>) {
         let lease_until = now + millis(request.lease);
         let expires_at = super::whole_seconds_up(now + millis(request.ttl));
         let Some(mut found) = found.filter(|claim| !claim.is_expired(now)) else {
             let fresh = fresh(request, now, lease_until, expires_at);
-            return (Claimed::Owner(grant(&fresh, false)), Some(fresh));
+            return (ClaimResult::Owner(grant(&fresh, false)), Some(fresh));
         };
         if !request.any_content && !request.content.is_of(&found) {
-            return (Claimed::OtherEvent, None);
+            return (ClaimResult::OtherEvent, None);
         }
         let mine = found.token == request.token;
-        if found.state == State::Accepted {
-            return (Claimed::Duplicate(Box::new(found)), None);
+        if found.state == ClaimState::Accepted {
+            return (ClaimResult::Duplicate(Box::new(found)), None);
         }
         match found.lease_left(now) {
             Some(lease_left) if !mine && request.take_over != Some(found.token) => (
-                Claimed::InFlight {
+                ClaimResult::InFlight {
                     lease_left,
                     owner: found.token,
                 },
@@ -349,7 +352,7 @@ pub mod rules {
                 found.token = request.token;
                 found.lease_until = lease_until;
                 found.expires_at = expires_at.max(found.expires_at);
-                (Claimed::Owner(grant(&found, true)), Some(found))
+                (ClaimResult::Owner(grant(&found, true)), Some(found))
             }
         }
     }
@@ -357,7 +360,7 @@ pub mod rules {
     fn fresh(request: &ClaimRequest, now: u64, lease_until: u64, expires_at: u64) -> Claim {
         Claim {
             version: RECORD_VERSION,
-            state: State::Processing,
+            state: ClaimState::Processing,
             token: request.token,
             lease_until,
             first_at: now,
@@ -386,19 +389,19 @@ pub mod rules {
         match found.filter(|claim| !claim.is_expired(now)) {
             None => true,
             Some(found) => {
-                found.state == State::Processing && found.generation <= settlement.generation
+                found.state == ClaimState::Processing && found.generation <= settlement.generation
             }
         }
     }
 
     /// Returns the record of the next generation, where this one was accepted.
-    pub fn forget(found: Option<&Claim>, asked: &Reopening, now: u64) -> Option<Claim> {
+    pub fn forget(found: Option<&Claim>, asked: &ReopenRequest, now: u64) -> Option<Claim> {
         let found = found.filter(|claim| !claim.is_expired(now))?;
         let generation = asked.generation;
-        let is_it = found.state == State::Accepted && found.generation == generation;
+        let is_it = found.state == ClaimState::Accepted && found.generation == generation;
         is_it.then(|| Claim {
-            state: State::Processing,
-            token: Token::new(),
+            state: ClaimState::Processing,
+            token: ClaimToken::new(),
             lease_until: 0,
             first_at: now,
             accepted_at: None,
@@ -410,7 +413,7 @@ pub mod rules {
     }
 
     /// Returns whether this token may release what is found.
-    pub fn releases(found: &Claim, token: Token) -> bool {
-        found.state == State::Processing && found.token == token
+    pub fn releases(found: &Claim, token: ClaimToken) -> bool {
+        found.state == ClaimState::Processing && found.token == token
     }
 }

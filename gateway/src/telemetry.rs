@@ -4,7 +4,7 @@
 
 mod about;
 mod consumers;
-mod lines;
+mod log_limit;
 pub(crate) mod target;
 
 use std::sync::atomic::AtomicU64;
@@ -19,11 +19,11 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::delivery::Name;
-use crate::queue::Depth;
-use lines::{Lines, Refusals};
+use crate::queue::QueueDepth;
+use log_limit::{LogBudget, RejectionLimiters};
 
-pub use about::About;
-pub use lines::{Line, Place};
+pub use about::LogContext;
+pub use log_limit::{LogLimiter, LogPermit};
 
 /// What a delivery ended as, in metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -213,15 +213,15 @@ pub struct Telemetry {
     bytes: Gauge,
     connections: Gauge,
     connections_refused: Counter,
-    consumers: consumers::Consumers,
+    consumers: consumers::ConsumerMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,
     steps: [Histogram; Step::ALL.len()],
     source_steps: SourceSteps,
-    lines: Arc<Lines>,
-    unroutable_lines: Place,
-    connection_lines: Refusals,
-    key_lines: Place,
+    lines: Arc<LogBudget>,
+    unroutable_lines: LogLimiter,
+    connection_lines: RejectionLimiters,
+    key_lines: LogLimiter,
 }
 
 impl Default for Telemetry {
@@ -233,7 +233,7 @@ impl Default for Telemetry {
         ];
         let steps: Family<StepLabels, Histogram, fn() -> Histogram> =
             Family::new_with_constructor(|| Histogram::new(BUCKETS));
-        let lines = Arc::<Lines>::default();
+        let lines = Arc::<LogBudget>::default();
         let mut all = Self {
             registry: Registry::with_prefix("hookgate"),
             deliveries: Family::default(),
@@ -269,10 +269,10 @@ impl Default for Telemetry {
             steps: Step::ALL
                 .map(|step| steps.get_or_create_owned(&StepLabels { step: step.name() })),
             source_steps: SourceSteps::default(),
-            consumers: consumers::Consumers::default(),
-            unroutable_lines: Place::of(&lines),
-            connection_lines: Refusals::of(&lines),
-            key_lines: Place::of(&lines),
+            consumers: consumers::ConsumerMetrics::default(),
+            unroutable_lines: LogLimiter::of(&lines),
+            connection_lines: RejectionLimiters::of(&lines),
+            key_lines: LogLimiter::of(&lines),
             lines,
         };
         all.registry.register_with_unit(
@@ -475,7 +475,7 @@ impl Telemetry {
     }
 
     /// The queue holds so many messages.
-    pub fn queue_depth(&self, depth: Depth) {
+    pub fn queue_depth(&self, depth: QueueDepth) {
         let states = [
             ("visible", depth.visible),
             ("in-flight", depth.in_flight),
@@ -524,7 +524,7 @@ impl Telemetry {
             steps: Default::default(),
             all_steps: self.source_steps.clone(),
             lines: Arc::clone(&self.lines),
-            refusals: Refusals::of(&self.lines),
+            refusals: RejectionLimiters::of(&self.lines),
             tenant,
             source,
         }
@@ -532,21 +532,21 @@ impl Telemetry {
 
     /// Logs what came of deliveries, once a minute. Never ends.
     pub async fn sum_up(&self) {
-        lines::sum_up(&self.lines).await;
+        log_limit::sum_up(&self.lines).await;
     }
 
     /// Returns a place of lines of its own, for what is said of strangers' deliveries elsewhere.
-    pub fn place(&self) -> Place {
-        Place::of(&self.lines)
+    pub fn place(&self) -> LogLimiter {
+        LogLimiter::of(&self.lines)
     }
 
     /// Returns the right to log a key by URL that could not be had: any stranger may ask for one.
-    pub fn key_line(&self) -> Option<Line> {
+    pub fn key_line(&self) -> Option<LogPermit> {
         self.key_lines.line()
     }
 
     /// Counts a connection that was ended before it made a request. Returns the right to log it.
-    pub fn connection_line(&self, kind: &'static str) -> Option<Line> {
+    pub fn connection_line(&self, kind: &'static str) -> Option<LogPermit> {
         self.connection_lines.line(kind)
     }
 
@@ -627,7 +627,7 @@ impl Telemetry {
     }
 
     /// Counts a delivery that named no source. Returns the right to log it.
-    pub fn unroutable(&self) -> Option<Line> {
+    pub fn unroutable(&self) -> Option<LogPermit> {
         self.unroutable.inc();
         self.lines.unroutable();
         self.unroutable_lines.line()
@@ -687,8 +687,8 @@ pub struct SourceMetrics {
     /// Made when first taken: most sources never take some.
     steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
     all_steps: SourceSteps,
-    lines: Arc<Lines>,
-    refusals: Refusals,
+    lines: Arc<LogBudget>,
+    refusals: RejectionLimiters,
     tenant: String,
     source: String,
 }
@@ -722,7 +722,7 @@ impl SourceMetrics {
     }
 
     /// Counts a refusal of this kind for the minute's line. Returns the right to log it.
-    pub fn refused(&self, kind: &'static str) -> Option<Line> {
+    pub fn refused(&self, kind: &'static str) -> Option<LogPermit> {
         self.refusals.line(kind)
     }
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use http::HeaderName;
 use serde::Deserialize;
 
-use crate::delivery::{Label, Name, Ordering};
-use crate::plugin::{Plugin, Setup};
+use crate::delivery::{EventPart, Name, Ordering};
+use crate::plugin::{Plugin, SourceSetup};
 use crate::telemetry::SourceMetrics;
 
 /// Every source by tenant and name.
@@ -85,19 +85,19 @@ pub struct Source {
     /// The source's name.
     pub name: Name,
     /// What authenticates, or why nothing can.
-    pub state: Result<Ready, Unavailable>,
+    pub state: Result<ReadySource, UnavailableSource>,
     /// What holds for its deliveries.
-    pub policy: Policy,
+    pub policy: SourcePolicy,
     /// Its counters.
     pub metrics: SourceMetrics,
 }
 
 /// A source that can work.
-pub struct Ready {
+pub struct ReadySource {
     /// The provider's plugin.
     pub plugin: Arc<dyn Plugin>,
     /// What the plugin is told.
-    pub setup: Arc<Setup>,
+    pub setup: Arc<SourceSetup>,
     /// The headers that carry signatures, which do not travel in messages.
     pub signature_headers: Vec<HeaderName>,
     /// By what its events are told from one another.
@@ -114,7 +114,7 @@ pub struct IdentityRules {
     /// Whether each attempt has another id, so that it is not the event's.
     pub id_per_attempt: bool,
     /// What the signature does not cover.
-    pub unsigned: Vec<Label>,
+    pub unsigned: Vec<EventPart>,
     /// JSON pointers into the body to what changes from attempt to attempt.
     pub varying: Vec<String>,
     /// Headers that are content.
@@ -127,14 +127,14 @@ pub struct IdentityRules {
 
 /// Why a source cannot work, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unavailable {
+pub struct UnavailableSource {
     /// The reason, without any secret's value.
     pub reason: String,
 }
 
 /// What holds for the deliveries of a source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Policy {
+pub struct SourcePolicy {
     /// What stays in order.
     pub ordering: Ordering,
     /// How old a signature may be, inclusive.
@@ -144,9 +144,9 @@ pub struct Policy {
     /// What to do with an event that has no id.
     pub no_event_id: NoEventId,
     /// What an id stands for.
-    pub same_id: SameId,
+    pub same_id: SameIdPolicy,
     /// What an equal delivery is.
-    pub repeat: Repeat,
+    pub repeat: RepeatPolicy,
     /// How long a claim lives at least.
     pub claim_ttl: Duration,
     /// Whether it lives longer where the queue keeps messages for longer.
@@ -189,7 +189,7 @@ pub enum NoEventId {
 
 /// What an id stands for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-pub enum SameId {
+pub enum SameIdPolicy {
     /// Its event, until another content comes under it: that is another event, sent under a key of its own.
     #[default]
     #[serde(skip_deserializing)]
@@ -205,7 +205,7 @@ pub enum SameId {
 /// What a delivery is that equals an earlier one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Repeat {
+pub enum RepeatPolicy {
     /// A copy of it.
     #[default]
     Duplicate,

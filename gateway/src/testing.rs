@@ -4,11 +4,12 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::delivery::{Delivery, Event, Name, Ordering, Verdict, Verified};
-use crate::plugin::{Fault, Handled, Manifest, Plugin, Setup};
+use crate::delivery::{Delivery, Event, Name, Ordering, Verdict, Verification};
+use crate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use crate::telemetry::Telemetry;
 use crate::tenants::{
-    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, Policy, Ready, Repeat, SameId, Source,
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,
+    Source, SourcePolicy,
 };
 
 /// A moment on a day in November 2023, in ms since 1970.
@@ -17,13 +18,13 @@ pub(crate) const NOON: u64 = 1_700_000_000_000;
 /// A plugin that says what it is told to, and notes what it is asked.
 pub(crate) struct FakePlugin {
     pub(crate) manifest: Manifest,
-    answer: Mutex<Result<Verdict, Fault>>,
-    asked: Mutex<Vec<(Arc<Delivery>, Arc<Setup>)>>,
+    answer: Mutex<Result<Verdict, PluginFault>>,
+    asked: Mutex<Vec<(Arc<Delivery>, Arc<SourceSetup>)>>,
 }
 
 impl FakePlugin {
     /// Makes one of this manifest's JSON.
-    pub(crate) fn of(manifest: &str, answer: Result<Verdict, Fault>) -> Self {
+    pub(crate) fn of(manifest: &str, answer: Result<Verdict, PluginFault>) -> Self {
         Self {
             manifest: Manifest::parse(manifest).unwrap(),
             answer: Mutex::new(answer),
@@ -32,7 +33,7 @@ impl FakePlugin {
     }
 
     /// Sets what it says from now on.
-    pub(crate) fn says(&self, answer: Result<Verdict, Fault>) {
+    pub(crate) fn says(&self, answer: Result<Verdict, PluginFault>) {
         *self.answer.lock().unwrap() = answer;
     }
 
@@ -42,7 +43,7 @@ impl FakePlugin {
     }
 
     /// Returns all that it was asked.
-    pub(crate) fn asked(&self) -> Vec<(Arc<Delivery>, Arc<Setup>)> {
+    pub(crate) fn asked(&self) -> Vec<(Arc<Delivery>, Arc<SourceSetup>)> {
         self.asked.lock().unwrap().clone()
     }
 }
@@ -52,14 +53,18 @@ impl Plugin for FakePlugin {
         &self.manifest
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault> {
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
         let asked = (Arc::clone(delivery), Arc::clone(setup));
         self.asked.lock().unwrap().push(asked);
-        Ok(Handled {
+        Ok(CallResult {
             verdict: self.answer.lock().unwrap().clone()?,
-            verified: Verified {
+            verified: Verification {
                 holds_body: true,
-                ..Verified::default()
+                ..Verification::default()
             },
             key: None,
             confirm: None,
@@ -77,14 +82,14 @@ pub(crate) fn event(id: &str) -> Event {
 }
 
 /// Returns a policy with the defaults that matter.
-pub(crate) fn policy() -> Policy {
-    Policy {
+pub(crate) fn policy() -> SourcePolicy {
+    SourcePolicy {
         ordering: Ordering::Key,
         max_age: Duration::from_secs(300),
         max_future: Duration::from_secs(300),
         no_event_id: NoEventId::Hash,
-        same_id: SameId::Compared,
-        repeat: Repeat::Duplicate,
+        same_id: SameIdPolicy::Compared,
+        repeat: RepeatPolicy::Duplicate,
         claim_ttl: Duration::from_secs(86_400),
         content_ttl: Duration::from_secs(400),
         lease: Duration::from_secs(4),
@@ -101,14 +106,14 @@ pub(crate) fn source(
     tenant: &str,
     plugin: &Arc<FakePlugin>,
     telemetry: &Telemetry,
-    (policy, identity): (Policy, IdentityRules),
+    (policy, identity): (SourcePolicy, IdentityRules),
 ) -> Source {
     let (tenant, name) = (Name::new(tenant).unwrap(), Name::new("s").unwrap());
     Source {
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,
-        state: Ok(Ready {
+        state: Ok(ReadySource {
             plugin: Arc::<FakePlugin>::clone(plugin),
             setup: Arc::default(),
             signature_headers: Vec::new(),

@@ -13,18 +13,18 @@ use super::{BATCH, BrokerError};
 const LINGER: Duration = Duration::from_millis(1);
 
 /// The answer to one entry.
-pub(super) type Answer = Result<(), BrokerError>;
+pub(super) type EntryResult = Result<(), BrokerError>;
 
 /// Batches of one operation. The channel holds no more entries than there are messages in flight.
-pub(super) struct Batches<T>(mpsc::UnboundedSender<(T, oneshot::Sender<Answer>)>);
+pub(super) struct Batcher<T>(mpsc::UnboundedSender<(T, oneshot::Sender<EntryResult>)>);
 
-impl<T: Send + 'static> Batches<T> {
+impl<T: Send + 'static> Batcher<T> {
     /// Starts sending. `send` answers each entry, in their order.
     pub fn start<F>(send: impl Fn(Vec<T>) -> F + Send + 'static) -> Self
     where
-        F: Future<Output = Vec<Answer>> + Send + 'static,
+        F: Future<Output = Vec<EntryResult>> + Send + 'static,
     {
-        let (sender, mut calls) = mpsc::unbounded_channel::<(T, oneshot::Sender<Answer>)>();
+        let (sender, mut calls) = mpsc::unbounded_channel::<(T, oneshot::Sender<EntryResult>)>();
         tokio::spawn(async move {
             let (mut requests, mut batch) = (JoinSet::new(), Vec::new());
             while calls.recv_many(&mut batch, BATCH).await > 0 {
@@ -51,7 +51,7 @@ impl<T: Send + 'static> Batches<T> {
     }
 
     /// Sends an entry with the next batch.
-    pub async fn call(&self, entry: T) -> Answer {
+    pub async fn call(&self, entry: T) -> EntryResult {
         let (caller, answer) = oneshot::channel();
         let _ = self.0.send((entry, caller));
         answer
@@ -69,7 +69,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn calls_share_requests_get_their_own_answers_and_a_lone_one_does_not_wait() {
-        let batches = Batches::start(|entries: Vec<u32>| async move {
+        let batches = Batcher::start(|entries: Vec<u32>| async move {
             sleep(Duration::from_secs(1)).await;
             let answer = |n| Err(BrokerError::Lost(format!("{n} of {}", entries.len())));
             entries.iter().map(answer).collect()

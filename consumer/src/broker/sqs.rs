@@ -17,9 +17,9 @@ use data_encoding::BASE64;
 use hookgate_message::Message;
 use tokio::sync::Semaphore;
 
-use super::batch::{Answer, Batches};
+use super::batch::{Batcher, EntryResult};
 use super::{BATCH, Broker, BrokerError, Pulled, Receipt};
-use crate::aws::{AccessKey, Calls};
+use crate::aws::{AccessKey, ClientSettings};
 use crate::event::Event;
 use crate::outcome::chain;
 
@@ -90,8 +90,8 @@ pub struct Redrive {
 
 /// The queue.
 pub struct Sqs {
-    deletions: Batches<Receipt>,
-    hidings: Batches<(Receipt, Duration)>,
+    deletions: Batcher<Receipt>,
+    hidings: Batcher<(Receipt, Duration)>,
     /// Set while pulls are answered. Until then none waits for messages, so that readiness is known at once.
     answers: AtomicBool,
     /// Held by the one pull that may wait. A long poll outlives its worker at SQS, and uses up a receive of what it gets.
@@ -103,7 +103,7 @@ pub struct Sqs {
 impl Sqs {
     /// Makes a client. Without an access key credentials come from where every program that uses AWS has them.
     pub async fn new(settings: QueueSettings, key: Option<AccessKey>) -> Self {
-        let calls = Calls {
+        let calls = ClientSettings {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
             key,
@@ -113,9 +113,9 @@ impl Sqs {
         };
         let client = Client::new(&calls.config().await);
         let (sqs, url) = (client.clone(), settings.url.clone());
-        let deletions = Batches::start(move |entries| delete(sqs.clone(), url.clone(), entries));
+        let deletions = Batcher::start(move |entries| delete(sqs.clone(), url.clone(), entries));
         let (sqs, url) = (client.clone(), settings.url.clone());
-        let hidings = Batches::start(move |entries| hide(sqs.clone(), url.clone(), entries));
+        let hidings = Batcher::start(move |entries| hide(sqs.clone(), url.clone(), entries));
         Self {
             deletions,
             hidings,
@@ -167,7 +167,7 @@ fn seconds(hidden: Duration) -> i32 {
     i32::try_from(hidden.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
 }
 
-async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<Answer> {
+async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<EntryResult> {
     let count = receipts.len();
     let entries = receipts.into_iter().enumerate().flat_map(|(n, receipt)| {
         DeleteMessageBatchRequestEntry::builder()
@@ -186,7 +186,7 @@ async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<Answer>
     }
 }
 
-async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> Vec<Answer> {
+async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> Vec<EntryResult> {
     let count = receipts.len();
     let entries = receipts
         .into_iter()
@@ -214,7 +214,7 @@ fn answers<'a>(
     count: usize,
     done: impl Iterator<Item = &'a String>,
     refused: &[BatchResultErrorEntry],
-) -> Vec<Answer> {
+) -> Vec<EntryResult> {
     let done: Vec<usize> = done.flat_map(|id| id.parse()).collect();
     let answer = |n: usize| {
         if done.contains(&n) {

@@ -4,12 +4,12 @@ use std::io::Write;
 
 use hookgate_config::problem::{KeyPath, Problem};
 
-use super::source::Source;
-use super::{CONFIG, Refusal, failed, runtime};
+use super::source::ConfigSource;
+use super::{CONFIG, CommandError, failed, runtime};
 use crate::broker::MOST_HIDDEN;
 use crate::broker::sqs::{Redrive, Sqs};
 use crate::config::{Loaded, Program};
-use crate::destination::{Configured, Deliver as _, Destinations};
+use crate::destination::{ConfiguredDestination, Deliver as _, Destinations};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::postgres::PostgresParking;
 use crate::prune;
@@ -20,11 +20,11 @@ use crate::worker::{ParkingSettings, Worker};
 const RESTARTS: u64 = 10;
 
 pub(super) fn run(
-    source: &Source,
+    source: &ConfigSource,
     offline: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), Refusal> {
+) -> Result<(), CommandError> {
     let Loaded {
         settings,
         mut problems,
@@ -51,7 +51,7 @@ pub(super) fn run(
     writeln!(out, "ok").map_err(failed)
 }
 
-async fn ask(worker: &Worker<Configured>) -> Vec<Problem> {
+async fn ask(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
     let (at, mut problems) = (KeyPath::new(&["queue"]), Vec::new());
     for queue in std::iter::once(&worker.queue).chain(&worker.dead_letters) {
         match Sqs::new(queue.clone(), worker.key.clone())
@@ -113,13 +113,13 @@ async fn ask_relay(relay: &Relay) -> Vec<Problem> {
 }
 
 /// Asks the destinations that are queues or warehouses.
-async fn ask_others(destinations: &Destinations<Configured>) -> Vec<Problem> {
+async fn ask_others(destinations: &Destinations<ConfiguredDestination>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, destination) in destinations {
         let (key, answer) = match &destination.call {
-            Configured::Queue(queue) => ("queue", queue.check().await),
-            Configured::Merge(merge) => ("merge", merge.check().await),
-            Configured::Http(_) | Configured::Postgres(_) => continue,
+            ConfiguredDestination::Queue(queue) => ("queue", queue.check().await),
+            ConfiguredDestination::Merge(merge) => ("merge", merge.check().await),
+            ConfiguredDestination::Http(_) | ConfiguredDestination::Postgres(_) => continue,
         };
         let at = KeyPath::new(&["destinations", name, key]);
         problems.extend(
@@ -132,7 +132,7 @@ async fn ask_others(destinations: &Destinations<Configured>) -> Vec<Problem> {
 }
 
 /// Asks the destinations' databases, and compares their TTL with what the queues really keep.
-async fn ask_databases(worker: &Worker<Configured>) -> Vec<Problem> {
+async fn ask_databases(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
     if worker.processed().next().is_none() {
         return Vec::new();
     }
@@ -141,7 +141,7 @@ async fn ask_databases(worker: &Worker<Configured>) -> Vec<Problem> {
     let seen = prune::retentions(&queue, dead_letters.as_ref()).await.ok();
     let mut problems = Vec::new();
     for (name, destination) in &worker.destinations {
-        let Configured::Postgres(postgres) = &destination.call else {
+        let ConfiguredDestination::Postgres(postgres) = &destination.call else {
             continue;
         };
         let too_short = postgres

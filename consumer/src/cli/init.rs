@@ -9,13 +9,13 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;
 
 use super::source::GATEWAY;
-use super::{Refusal, failed};
+use super::{CommandError, failed};
 use crate::config::gateway;
 
 const TEXT: &str = include_str!("init/worker.toml.txt");
 
 /// Writes the files for the queue of the gateway beside them, and says what to do next.
-pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), Refusal> {
+pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = SystemRandom::new().fill(&mut *key);
     filled.map_err(|_| failed("the system has no random bytes"))?;

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::source::WORKER;
-use super::{CONFIG, Refusal, failed, runtime};
+use super::{CONFIG, CommandError, failed, runtime};
 use crate::config::{self, database::of_flag};
 
 #[derive(Args)]
-pub(super) struct Migrate {
+pub(super) struct MigrateCommand {
     /// The configuration, of which `[databases]` is used: a file, or env:NAME
     #[arg(long, value_name = "FILE", default_value = WORKER)]
     config: PathBuf,
@@ -19,8 +19,8 @@ pub(super) struct Migrate {
     to: Option<String>,
 }
 
-impl Migrate {
-    pub fn run(&self, out: &mut dyn Write) -> Result<(), Refusal> {
+impl MigrateCommand {
+    pub fn run(&self, out: &mut dyn Write) -> Result<(), CommandError> {
         let databases = match &self.to {
             Some(url) => {
                 let refused = |error| (CONFIG, format!("error: --to: {error}"));

@@ -9,13 +9,13 @@ use std::io::Write;
 use std::num::NonZeroUsize;
 
 use clap::{Args, Subcommand};
-use hookgate_message::harmless;
+use hookgate_message::escape;
 
 use super::source::ConfigFile;
-use super::{Refusal, failed, runtime};
-use crate::parking::command::{Command, Report, What, Which};
-pub(super) use replay::Replay;
-use store::Store;
+use super::{CommandError, failed, runtime};
+use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
+pub(super) use replay::ReplayCommand;
+use store::ParkingAccess;
 
 /// The keys of a page of `list`.
 const LISTED: usize = 100;
@@ -30,41 +30,41 @@ const MAX_NOTE: usize = 1_000;
 #[derive(Debug, Subcommand)]
 pub(super) enum ParkedCommand {
     /// List the keys that are parked
-    List(Look),
+    List(ViewArgs),
     /// Show keys with their events: error, attempts, headers and payload
     Show {
         #[command(flatten)]
-        look: Look,
+        look: ViewArgs,
         /// Show at most this many events of each key [default: 10; with --json 100]
         #[arg(long, value_name = "N")]
         events: Option<NonZeroUsize>,
     },
     /// Have all events of keys tried again, in order; a key is unparked when none is left
-    Retry(Paced),
+    Retry(RetryArgs),
     /// End a retry or a replay; the events that are left stay parked
-    Stop(Change),
+    Stop(ChangeArgs),
     /// Remove the event that failed from keys, and try the others again
     Skip {
         #[command(flatten)]
-        paced: Paced,
+        paced: RetryArgs,
         /// Only this event, if it is its key's first, whether it has failed or not
         #[arg(long)]
         id: Option<String>,
     },
     /// Remove all events of keys: they never have their effect
-    Drop(Paced),
+    Drop(RetryArgs),
     /// Tell who changed what and when, the newest first
     Audit {
         /// Tell at most this many records
         #[arg(long, value_name = "N", default_value = "100")]
         limit: NonZeroUsize,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Common {
+pub(super) struct CommonArgs {
     #[command(flatten)]
     config: ConfigFile,
     /// Print JSON
@@ -73,9 +73,9 @@ pub(super) struct Common {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Look {
+pub(super) struct ViewArgs {
     #[command(flatten)]
-    which: Which,
+    which: KeyFilter,
     /// Only the event with this id, wherever it stands in its key
     #[arg(long)]
     id: Option<String>,
@@ -86,13 +86,13 @@ pub(super) struct Look {
     #[arg(long, value_name = "N")]
     limit: Option<NonZeroUsize>,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Change {
+pub(super) struct ChangeArgs {
     #[command(flatten)]
-    which: Which,
+    which: KeyFilter,
     /// Do it with every parked key
     #[arg(long)]
     all: bool,
@@ -106,13 +106,13 @@ pub(super) struct Change {
     #[arg(long, value_name = "TEXT", value_parser = note)]
     reason: Option<String>,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Paced {
+pub(super) struct RetryArgs {
     #[command(flatten)]
-    change: Change,
+    change: ChangeArgs,
     /// Events a second of each key's retry; 0 for no limit
     #[arg(long, default_value_t = 0)]
     rate: u32,
@@ -125,8 +125,8 @@ fn note(text: &str) -> Result<String, String> {
     }
 }
 
-impl Look {
-    fn command(&self, what: What, keys: usize, events: Option<NonZeroUsize>) -> Command {
+impl ViewArgs {
+    fn command(&self, what: CommandKind, keys: usize, events: Option<NonZeroUsize>) -> Command {
         let or = |given: Option<NonZeroUsize>, page| {
             given
                 .map(usize::from)
@@ -144,8 +144,13 @@ impl Look {
     }
 }
 
-impl Change {
-    fn command(&self, what: What, rate: u32, id: Option<String>) -> Result<Command, Refusal> {
+impl ChangeArgs {
+    fn command(
+        &self,
+        what: CommandKind,
+        rate: u32,
+        id: Option<String>,
+    ) -> Result<Command, CommandError> {
         if self.which.is_all() && id.is_none() && !self.all {
             return Err(failed(
                 "no key is named\nhint: name one with `--key`, or all with `--all`",
@@ -165,8 +170,12 @@ impl Change {
     }
 }
 
-impl Paced {
-    fn command(&self, what: What, id: Option<String>) -> Result<(&Common, Command), Refusal> {
+impl RetryArgs {
+    fn command(
+        &self,
+        what: CommandKind,
+        id: Option<String>,
+    ) -> Result<(&CommonArgs, Command), CommandError> {
         Ok((
             &self.change.common,
             self.change.command(what, self.rate, id)?,
@@ -175,19 +184,22 @@ impl Paced {
 }
 
 impl ParkedCommand {
-    pub(super) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), Refusal> {
+    pub(super) fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (common, command) = match self {
-            Self::List(look) => (&look.common, look.command(What::List, LISTED, None)),
-            Self::Show { look, events } => (&look.common, look.command(What::Show, SHOWN, *events)),
-            Self::Retry(paced) => paced.command(What::Retry, None)?,
-            Self::Stop(change) => (&change.common, change.command(What::Stop, 0, None)?),
-            Self::Skip { paced, id } => paced.command(What::Skip, id.clone())?,
-            Self::Drop(paced) => paced.command(What::Drop, None)?,
+            Self::List(look) => (&look.common, look.command(CommandKind::List, LISTED, None)),
+            Self::Show { look, events } => (
+                &look.common,
+                look.command(CommandKind::Show, SHOWN, *events),
+            ),
+            Self::Retry(paced) => paced.command(CommandKind::Retry, None)?,
+            Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
+            Self::Skip { paced, id } => paced.command(CommandKind::Skip, id.clone())?,
+            Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
         };
         // The store is closed before the output, which a pager may hold up.
         let report = runtime()?.block_on(async {
-            let store = Store::open(&common.config, command.changes()).await?;
+            let store = ParkingAccess::open(&common.config, command.changes()).await?;
             store.run(&command, err).await
         })?;
         common.print(&command, &report, out)?;
@@ -197,28 +209,33 @@ impl ParkedCommand {
                 "nothing was skipped in {}: the first event has not failed, or is not the one named\n\
                  hint: {} begins with {}; to remove that event all the same, name it with `--id`",
                 print::count(report.spared.len() as u64, "key"),
-                harmless::line(&row.key),
-                harmless::line(&row.first),
+                escape::line(&row.key),
+                escape::line(&row.first),
             ))),
         }
     }
 }
 
-impl Common {
+impl CommonArgs {
     fn print(
         &self,
         command: &Command,
         report: &Report,
         out: &mut dyn Write,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         print::to(out, |out| match self.json {
             true => print::json(report, out),
             false => print::report(command, report, out),
         })
     }
 
-    fn audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), Refusal> {
-        let read = async { Store::open(&self.config, false).await?.audit(limit).await };
+    fn audit(&self, limit: usize, out: &mut dyn Write) -> Result<(), CommandError> {
+        let read = async {
+            ParkingAccess::open(&self.config, false)
+                .await?
+                .audit(limit)
+                .await
+        };
         let records = runtime()?.block_on(read)?;
         print::to(out, |out| match self.json {
             true => print::json(&serde_json::json!({ "records": records }), out),

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::{CONFIG, Refusal};
-use crate::config::gateway::{self, To};
-use crate::config::{self, Listener, Loaded, Program};
+use super::{CONFIG, CommandError};
+use crate::config::gateway::{self, DestinationFlags};
+use crate::config::{self, AdminEndpoint, Loaded, Program};
 use crate::worker::{PARKING, ParkingSettings};
 
 pub(super) const WORKER: &str = "worker.toml";
@@ -14,7 +14,7 @@ pub(super) const GATEWAY: &str = "hookgate.toml";
 
 /// The configuration of a worker that is started or checked.
 #[derive(Args)]
-pub(super) struct Source {
+pub(super) struct ConfigSource {
     /// The configuration: a file, or an environment variable that holds its text, as env:NAME. Default: worker.toml;
     /// with --to the gateway's, hookgate.toml
     #[arg(long, value_name = "FILE")]
@@ -34,8 +34,8 @@ pub(super) struct Source {
     allow_private: bool,
 }
 
-impl Source {
-    fn path(&self) -> Result<&Path, Refusal> {
+impl ConfigSource {
+    fn path(&self) -> Result<&Path, CommandError> {
         let (default, hint) = match self.to {
             Some(_) => (GATEWAY, "run this beside the one that has [queue.listen]"),
             None => (
@@ -54,7 +54,7 @@ impl Source {
     }
 
     /// Reads a worker's configuration or a relay's.
-    pub fn load_either(&self) -> Result<Loaded<Program>, Refusal> {
+    pub fn load_either(&self) -> Result<Loaded<Program>, CommandError> {
         if self.to.is_none() {
             return config::load_either(self.path()?)
                 .map_err(|problems| (CONFIG, problems.to_string()));
@@ -71,12 +71,12 @@ impl Source {
         })
     }
 
-    pub fn load(&self) -> Result<Loaded, Refusal> {
+    pub fn load(&self) -> Result<Loaded, CommandError> {
         let path = self.path()?;
         let loaded = match &self.to {
             Some(url) => gateway::load(
                 path,
-                &To {
+                &DestinationFlags {
                     url,
                     function: self.function.as_deref(),
                     secrets: &self.secret,
@@ -100,7 +100,7 @@ pub(super) struct ConfigFile {
 
 impl ConfigFile {
     /// Returns the file, or `None` beside the parking of a worker that has none.
-    fn path(&self) -> Result<Option<&Path>, Refusal> {
+    fn path(&self) -> Result<Option<&Path>, CommandError> {
         let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
         if self.config.is_some() || path.exists() {
             return Ok(Some(path));
@@ -115,16 +115,16 @@ impl ConfigFile {
         Err((CONFIG, what))
     }
 
-    pub fn parking(&self) -> Result<ParkingSettings, Refusal> {
+    pub fn parking(&self) -> Result<ParkingSettings, CommandError> {
         let Some(path) = self.path()? else {
             return Ok(ParkingSettings::File(PARKING.into()));
         };
         config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
     }
 
-    pub fn listener(&self) -> Result<Listener, Refusal> {
+    pub fn listener(&self) -> Result<AdminEndpoint, CommandError> {
         let Some(path) = self.path()? else {
-            return Ok(Listener {
+            return Ok(AdminEndpoint {
                 admin: gateway::ADMIN,
                 directory: Some(PARKING.into()),
             });

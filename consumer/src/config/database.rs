@@ -1,10 +1,10 @@
 //! From a database as it is written to its settings. Its URL is never repeated: it may hold a password.
 
 use hookgate_config::problem::{KeyPath, nearest};
-use hookgate_config::secret::{Process, SecretRef, Surroundings as _};
+use hookgate_config::secret::{Environment as _, ProcessEnvironment, SecretRef};
 
 use super::file::{Database, File, Horizon};
-use super::reading::Reading;
+use super::loader::Loader;
 use crate::bounds;
 use crate::postgres::{DatabaseSettings, processed, schema_name};
 
@@ -13,7 +13,7 @@ pub(super) fn named(
     file: &File,
     name: &str,
     at: KeyPath,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
     let Some(written) = file.databases.get(name) else {
         // It is not repeated: it may be a URL with a password.
@@ -32,7 +32,7 @@ pub(super) fn read(
     name: &str,
     written: &Database,
     horizon: &Horizon,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
     let at = |key| KeyPath::new(&["databases", name, key]);
     let horizon = processed::Horizon {
@@ -61,12 +61,12 @@ pub(super) fn read(
     Some(settings)
 }
 
-fn url(written: &Database, at: &KeyPath, reading: &mut Reading<'_>) -> Option<DatabaseSettings> {
+fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<DatabaseSettings> {
     let missing =
         "it is missing\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
     let text = reading.take(at, written.url.as_deref().ok_or(missing))?;
     if let Some(place) = SecretRef::parse(text.trim()) {
-        let url = reading.take(at, place.below(reading.directory).read(&Process))?;
+        let url = reading.take(at, place.below(reading.directory).read(&ProcessEnvironment))?;
         let settings =
             DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), reading.directory);
         let cause = url
@@ -94,7 +94,7 @@ pub fn of_flag(url: &str) -> Result<DatabaseSettings, crate::postgres::UrlError>
 }
 
 fn take_pgpassword(settings: &mut DatabaseSettings) {
-    if let Some(password) = Process
+    if let Some(password) = ProcessEnvironment
         .variable("PGPASSWORD")
         .filter(|_| !settings.has_password())
     {

@@ -4,7 +4,7 @@ use hookgate_config::problem::KeyPath;
 use http::Uri;
 
 use super::file::{Destination as Written, Retry};
-use super::reading::Reading;
+use super::loader::Loader;
 use crate::bounds;
 use crate::breaker::{self, Breaker};
 use crate::broker::MOST_HIDDEN;
@@ -13,7 +13,7 @@ use crate::destination::http::{Http, HttpSettings, Secret};
 use crate::destination::pace::Pace;
 use crate::destination::postgres::{Postgres, PostgresSettings};
 use crate::destination::sqs::Queue;
-use crate::destination::{Configured, Destination};
+use crate::destination::{ConfiguredDestination, Destination};
 use crate::postgres::{self, DatabaseSettings};
 
 const HTTP: &str = "HTTP";
@@ -24,7 +24,7 @@ pub(super) const MERGE: &str = "a merge";
 pub(super) fn limits(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) -> breaker::Limits {
     for (key, wrong) in [
         ("timeout", bounds::timeout(written.timeout)),
@@ -51,7 +51,7 @@ pub(super) fn refuse_others(
     kind: &str,
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) {
     let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
     for (key, is_given, of) in [
@@ -92,12 +92,12 @@ pub(super) fn queue(
     written: &Written,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Reading<'_>,
-) -> Destination<Configured> {
+    reading: &mut Loader<'_>,
+) -> Destination<ConfiguredDestination> {
     refuse_others("a queue", written, &at, reading);
     let pace = Pace::new(written.max_concurrent, written.max_per_second);
     Destination {
-        call: Configured::Queue(Box::new(Queue::new(url, written.timeout, pace))),
+        call: ConfiguredDestination::Queue(Box::new(Queue::new(url, written.timeout, pace))),
         breaker: Breaker::new(limits(written, &at, reading).within(attempts)),
     }
 }
@@ -108,8 +108,8 @@ pub(super) fn postgres(
     database: Option<DatabaseSettings>,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Reading<'_>,
-) -> Option<Destination<Configured>> {
+    reading: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
     let limits = limits(written, &at, reading);
     refuse_others(DATABASE, written, &at, reading);
     let inbox = written.inbox.unwrap_or(written.function.is_none());
@@ -134,7 +134,7 @@ pub(super) fn postgres(
         max_per_second: written.max_per_second,
     });
     Some(Destination {
-        call: Configured::Postgres(Box::new(call)),
+        call: ConfiguredDestination::Postgres(Box::new(call)),
         breaker: Breaker::new(limits.within(attempts)),
     })
 }
@@ -143,8 +143,8 @@ pub(super) fn postgres(
 pub(super) fn http(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Reading<'_>,
-) -> Option<Destination<Configured>> {
+    reading: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
     let limits = limits(written, &at, reading);
     refuse_others(HTTP, written, &at, reading);
     let secrets = written.secrets.iter().filter_map(|place| {
@@ -180,7 +180,7 @@ pub(super) fn http(
         );
     }
     Some(Destination {
-        call: Configured::Http(Box::new(call)),
+        call: ConfiguredDestination::Http(Box::new(call)),
         breaker: Breaker::new(limits),
     })
 }
@@ -210,7 +210,7 @@ pub(super) fn warn_of_endless_attempts(
     written: &Written,
     retry: &Retry,
     at: &KeyPath,
-    reading: &mut Reading<'_>,
+    reading: &mut Loader<'_>,
 ) {
     let waits = retry.most.saturating_mul(retry.attempts.saturating_sub(1));
     let longest = written

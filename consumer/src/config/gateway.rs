@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problems};
-use hookgate_config::secret::{Process, SecretRef};
+use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use serde::Deserialize;
 
 use super::file::Destination;
-use super::reading::Reading;
+use super::loader::Loader;
 use super::{Loaded, database, destination};
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
@@ -36,7 +36,7 @@ const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and 
     [queue.listen]\naccess_keys.worker = \"file:worker.key\"";
 
 /// The destination as the command line names it.
-pub struct To<'a> {
+pub struct DestinationFlags<'a> {
     /// The URL.
     pub url: &'a str,
     /// The function that a database calls.
@@ -49,12 +49,12 @@ pub struct To<'a> {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Gateway {
-    queue: Queue,
-    aws: Aws,
+struct GatewayFile {
+    queue: GatewayQueue,
+    aws: GatewayAws,
 }
 
-impl Shape for Gateway {
+impl Shape for GatewayFile {
     fn is_table(keys: &[&str]) -> bool {
         matches!(keys, ["queue" | "aws"] | ["queue", "sqs" | "listen"])
     }
@@ -62,15 +62,15 @@ impl Shape for Gateway {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Queue {
-    kind: Kind,
-    sqs: Sqs,
-    listen: Option<Listen>,
+struct GatewayQueue {
+    kind: QueueKind,
+    sqs: GatewaySqs,
+    listen: Option<GatewayListener>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Kind {
+enum QueueKind {
     #[default]
     Embedded,
     Sqs,
@@ -78,25 +78,25 @@ enum Kind {
 }
 
 #[derive(Default, Deserialize)]
-struct Sqs {
+struct GatewaySqs {
     url: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
-struct Aws {
+struct GatewayAws {
     region: Option<String>,
     endpoint: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Listen {
+struct GatewayListener {
     address: Option<SocketAddr>,
     tls_certificate: Option<PathBuf>,
     access_keys: BTreeMap<String, SecretRef>,
 }
 
-impl Listen {
+impl GatewayListener {
     fn address(&self) -> SocketAddr {
         self.address.unwrap_or(([127, 0, 0, 1], 9324).into())
     }
@@ -128,32 +128,33 @@ pub(crate) type QueueKeys = Vec<(&'static str, String)>;
 
 /// Returns the keys for a gateway's queue, in a file beside the gateway's; `None` if that names none to consume.
 pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
-    let (_, Gateway { queue, aws }) = Document::read(path, &Process, &mut Problems::of(path))?;
+    let (_, GatewayFile { queue, aws }) =
+        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
     match queue.kind {
-        Kind::Embedded => {
+        QueueKind::Embedded => {
             let listen = queue.listen?;
             let named = listen.access_keys.get_key_value("worker");
             let (id, secret) = named.or(listen.access_keys.first_key_value())?;
             Some(listen.queue_keys(id, secret))
         }
-        Kind::Sqs => {
+        QueueKind::Sqs => {
             let mut keys = vec![("url", queue.sqs.url?)];
             keys.extend(aws.region.map(|region| ("region", region)));
             keys.extend(aws.endpoint.map(|endpoint| ("endpoint", endpoint)));
             Some(keys)
         }
-        Kind::Memory => None,
+        QueueKind::Memory => None,
     }
 }
 
 /// Returns the keys for the queue of a gateway that `hookgate init` has configured.
 pub(crate) fn usual_queue_keys() -> QueueKeys {
-    Listen::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
+    GatewayListener::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
 }
 
 /// Reads the gateway's configuration, and makes a worker for its queue.
-pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
-    Reading::load(path, |Gateway { queue, aws }, reading| {
+pub fn load(path: &Path, to: &DestinationFlags<'_>) -> Result<Loaded, Problems> {
+    Loader::load(path, |GatewayFile { queue, aws }, reading| {
         let flag = |key: &str| {
             KeyPath::new(&[match key {
                 "secrets" => "--secret",
@@ -171,11 +172,11 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
         let limits = Limits::default();
         let at = |url: &str| QueueSettings::at(url, limits.visibility);
         let (queue, dead_letters, key) = match queue.kind {
-            Kind::Embedded => {
+            QueueKind::Embedded => {
                 let ([events, dead], key) = listener(queue.listen, reading)?;
                 (at(&events), Some(at(&dead)), Some(key))
             }
-            Kind::Sqs => {
+            QueueKind::Sqs => {
                 let key = KeyPath::new(&["queue", "sqs", "url"]);
                 let url = reading.take(
                     &key,
@@ -188,7 +189,7 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
                 let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
                 (at(&url).with(region, aws.endpoint), None, None)
             }
-            Kind::Memory => {
+            QueueKind::Memory => {
                 let what = "a queue in memory cannot be consumed\nhint: leave it out for the embedded queue";
                 reading.error(KeyPath::new(&["queue", "kind"]), what);
                 return None;
@@ -209,7 +210,11 @@ pub fn load(path: &Path, to: &To<'_>) -> Result<Loaded, Problems> {
 }
 
 /// Returns the destination as `worker.toml` would have it.
-fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> Destination {
+fn written(
+    to: &DestinationFlags<'_>,
+    secret_flag: &KeyPath,
+    reading: &mut Loader<'_>,
+) -> Destination {
     let here = std::env::current_dir().unwrap_or_default();
     let secrets = to.secrets.iter().filter_map(|text| {
         let place = SecretRef::parse(text).ok_or("it is neither `env:NAME` nor `file:PATH`");
@@ -229,7 +234,10 @@ fn written(to: &To<'_>, secret_flag: &KeyPath, reading: &mut Reading<'_>) -> Des
 }
 
 /// Returns the URLs of the embedded queues, and the first access key whose secret can be read.
-fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<([String; 2], AccessKey)> {
+fn listener(
+    listen: Option<GatewayListener>,
+    reading: &mut Loader<'_>,
+) -> Option<([String; 2], AccessKey)> {
     let at = KeyPath::new(&["queue", "listen"]);
     let missing = format!(
         "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
@@ -242,12 +250,19 @@ fn listener(listen: Option<Listen>, reading: &mut Reading<'_>) -> Option<([Strin
         );
     }
     let (at, keys) = (at.then("access_keys"), &listen.access_keys);
-    let readable = keys
-        .iter()
-        .find(|(_, place)| place.below(reading.directory).read(&Process).is_ok());
+    let readable = keys.iter().find(|(_, place)| {
+        place
+            .below(reading.directory)
+            .read(&ProcessEnvironment)
+            .is_ok()
+    });
     let none = "no key's secret can be read\n\
         hint: `hookgate queue keys new` makes one; that of `env:NAME` must be set for the worker too";
     let (id, place) = reading.take(&at, readable.ok_or(none))?;
     let key = reading.access_key(&at.then(id), id, place)?;
     Some((listen.urls(), key))
 }
+
+/// Former name of [`DestinationFlags`].
+#[deprecated(note = "renamed to `DestinationFlags`")]
+pub type To<'a> = DestinationFlags<'a>;

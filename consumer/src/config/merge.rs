@@ -5,22 +5,22 @@ use std::path::Path;
 use hookgate_config::problem::KeyPath;
 
 use super::file::{Destination as Written, File, Merge as Table};
-use super::reading::Reading;
+use super::loader::Loader;
 use super::{access_key, database, destination};
 use crate::breaker::Breaker;
 use crate::destination::merge::{
-    Dialect, DuckDb, Location, Merge, MergeSettings, Stage, StageSettings, Statements, Target,
+    Dialect, DuckDb, Location, Merge, MergeSettings, MergeTarget, Stage, StageSettings, Statements,
     table_name,
 };
-use crate::destination::{Configured, Destination};
+use crate::destination::{ConfiguredDestination, Destination};
 use crate::postgres::Database;
 
 pub(super) fn read(
     file: &File,
     (written, merge): (&Written, &Table),
     destination: &KeyPath,
-    reading: &mut Reading<'_>,
-) -> Option<Destination<Configured>> {
+    reading: &mut Loader<'_>,
+) -> Option<Destination<ConfiguredDestination>> {
     let at = &destination.then("merge");
     let limits = destination::limits(written, |key| destination.then(key), reading);
     destination::refuse_others(
@@ -45,7 +45,7 @@ pub(super) fn read(
         (Some(name), None, None) => {
             let settings = database::named(file, name, destination.then("database"), reading)?;
             (
-                Target::Postgres(Database::new(settings)),
+                MergeTarget::Postgres(Database::new(settings)),
                 Statements::new(Dialect::Postgres, table),
             )
         }
@@ -60,7 +60,7 @@ pub(super) fn read(
                 _ => reading.directory.join(program),
             };
             (
-                Target::DuckDb(DuckDb { program, file }),
+                MergeTarget::DuckDb(DuckDb { program, file }),
                 Statements::new(Dialect::DuckDb, table),
             )
         }
@@ -80,12 +80,12 @@ pub(super) fn read(
         max_per_second: written.max_per_second,
     });
     Some(Destination {
-        call: Configured::Merge(Box::new(call)),
+        call: ConfiguredDestination::Merge(Box::new(call)),
         breaker: Breaker::new(limits.within(file.retry.attempts)),
     })
 }
 
-fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Reading<'_>) {
+fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Loader<'_>) {
     let (duckdb, stage) = (
         ("duckdb", merge.duckdb.is_some()),
         ("stage", merge.stage.is_some()),
@@ -112,8 +112,8 @@ fn stage(
     merge: &Table,
     table: &str,
     at: &KeyPath,
-    reading: &mut Reading<'_>,
-) -> Option<(Target, Statements)> {
+    reading: &mut Loader<'_>,
+) -> Option<(MergeTarget, Statements)> {
     let key = access_key(
         at,
         merge.access_key.as_deref(),
@@ -151,5 +151,5 @@ fn stage(
         endpoint: endpoint.map(|url| url.to_string()),
         key,
     });
-    Some((Target::Stage(Box::new(stage)), statements))
+    Some((MergeTarget::Stage(Box::new(stage)), statements))
 }

@@ -4,17 +4,17 @@ use hookgate_config::problem::KeyPath;
 use tokio_util::sync::CancellationToken;
 
 use super::file::{File, Outbox};
-use super::reading::Reading;
+use super::loader::Loader;
 use super::{backoff, database, destination, refuse_unused};
 use crate::bounds;
 use crate::destination::Destinations;
-use crate::relay::{self, Lane, Relay};
+use crate::relay::{self, DestinationLimits, Relay};
 use crate::telemetry::Telemetry;
 
 /// The rows of one destination that are held at once, each of up to 1 MiB.
 const MAX_AT_ONCE: usize = 1_000;
 
-pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Reading<'_>) -> Option<Relay> {
+pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Option<Relay> {
     let at = |key| KeyPath::new(&["outbox", key]);
     let parking = &file.parking;
     for (table, is_given) in [
@@ -67,7 +67,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Reading<'_>) -> O
             (None, None) => destination::http(written, at, reading),
         };
         destinations.extend(made.map(|made| (name.clone(), made)));
-        lanes.push(Lane {
+        lanes.push(DestinationLimits {
             name: name.as_str().into(),
             at_once: written.max_concurrent,
             timeout: written.timeout,

@@ -180,7 +180,7 @@ fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
     std::fs::write(path.with_file_name("b.key"), "secret").unwrap();
     gateway::load(
         &path,
-        &gateway::To {
+        &gateway::DestinationFlags {
             url,
             function: None,
             secrets: &[],

@@ -4,7 +4,7 @@
 //! Redirects are never followed, private addresses are refused unless allowed, and no more of an answer is read than a
 //! record may hold.
 
-mod answer;
+mod response;
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -97,10 +97,10 @@ impl Secret {
     }
 }
 
-pub(super) type Caller = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
+pub(super) type HttpClient = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
 
 /// Makes a client that keeps its connections.
-pub(super) fn caller(connect_timeout: Duration, allow_private: bool) -> Caller {
+pub(super) fn caller(connect_timeout: Duration, allow_private: bool) -> HttpClient {
     let mut connector = HttpConnector::new_with_resolver(Resolver {
         allows_private: allow_private,
     });
@@ -122,7 +122,7 @@ pub(super) fn caller(connect_timeout: Duration, allow_private: bool) -> Caller {
 pub struct Http {
     settings: HttpSettings,
     secrets: Vec<Secret>,
-    client: Caller,
+    client: HttpClient,
     pace: Pace,
 }
 
@@ -184,7 +184,7 @@ impl Deliver for Http {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let within = self.settings.timeout;
         match timeout(within, self.client.request(self.request(event)?)).await {
-            Ok(Ok(answer)) => answer::judge(answer, now()).await,
+            Ok(Ok(answer)) => response::judge(answer, now()).await,
             Ok(Err(error)) if error.is_connect() => {
                 let cause = std::error::Error::source(&error).unwrap_or(&error);
                 let host = self.settings.url.host().unwrap_or_default();

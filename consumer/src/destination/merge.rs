@@ -28,7 +28,7 @@ pub(crate) use stage::{Location, Stage, StageSettings};
 pub(crate) use statements::{Dialect, Statements, table_name};
 
 /// The place where batches go.
-pub(crate) enum Target {
+pub(crate) enum MergeTarget {
     Postgres(Database),
     DuckDb(DuckDb),
     Stage(Box<Stage>),
@@ -36,7 +36,7 @@ pub(crate) enum Target {
 
 /// A destination's settings, all of them within their bounds.
 pub(crate) struct MergeSettings {
-    pub target: Target,
+    pub target: MergeTarget,
     pub statements: Statements,
     pub max_events: usize,
     /// The time for which a batch that is not full waits for more.
@@ -46,13 +46,13 @@ pub(crate) struct MergeSettings {
 }
 
 /// An event as a line of JSON, and the way to answer its attempt.
-type Entry = (String, oneshot::Sender<Result<(), Failure>>);
+type PendingRow = (String, oneshot::Sender<Result<(), Failure>>);
 
 /// A table that events are merged into.
 pub struct Merge {
     settings: Arc<MergeSettings>,
     /// It holds no more than the events in flight. Its task starts with the first event, when there is a runtime.
-    waiting: OnceLock<mpsc::UnboundedSender<Entry>>,
+    waiting: OnceLock<mpsc::UnboundedSender<PendingRow>>,
     pace: Pace,
 }
 
@@ -82,9 +82,9 @@ impl Merge {
         } = &*self.settings;
         let check = async {
             match target {
-                Target::Postgres(database) => postgres::check(database, statements).await,
-                Target::DuckDb(duckdb) => duckdb.check(statements).await,
-                Target::Stage(stage) => stage.check().await,
+                MergeTarget::Postgres(database) => postgres::check(database, statements).await,
+                MergeTarget::DuckDb(duckdb) => duckdb.check(statements).await,
+                MergeTarget::Stage(stage) => stage.check().await,
             }
         };
         within(*timeout, check).await
@@ -111,7 +111,7 @@ impl Deliver for Merge {
 }
 
 impl MergeSettings {
-    async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<Entry>) {
+    async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<PendingRow>) {
         while let Some(first) = entries.recv().await {
             let (mut batch, mut over) = (vec![first], std::pin::pin!(sleep(self.linger)));
             while batch.len() < self.max_events {
@@ -147,11 +147,11 @@ impl MergeSettings {
 
     async fn write(&self, lines: &[String]) -> Result<(), Failure> {
         match &self.target {
-            Target::Postgres(database) => {
+            MergeTarget::Postgres(database) => {
                 postgres::write(database, &self.statements, lines, self.timeout).await
             }
-            Target::DuckDb(duckdb) => duckdb.write(&self.statements, lines).await,
-            Target::Stage(stage) => stage.write(lines).await,
+            MergeTarget::DuckDb(duckdb) => duckdb.write(&self.statements, lines).await,
+            MergeTarget::Stage(stage) => stage.write(lines).await,
         }
     }
 }
@@ -174,7 +174,7 @@ async fn within(
 
 /// An event as a line of JSON, in which every value is text or null.
 #[derive(serde::Serialize)]
-struct Line<'a> {
+struct JsonRow<'a> {
     effect: &'a str,
     key: &'a str,
     tenant: &'a str,
@@ -191,7 +191,7 @@ struct Line<'a> {
 
 fn line(event: &Received<'_>, now: u64) -> Result<String, Failure> {
     let seen_at = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(now));
-    let line = Line {
+    let line = JsonRow {
         effect: &event.effect(),
         key: event.group,
         tenant: event.tenant,

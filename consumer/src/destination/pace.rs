@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use crate::breaker::{Breaker, Leave};
+use crate::breaker::{AttemptPermit, Breaker};
 
 /// The limits of one destination.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Pace {
     pub(super) async fn turn<'a>(
         &'a self,
         breaker: &'a Breaker,
-    ) -> (Leave<'a>, Option<SemaphorePermit<'a>>) {
+    ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
         let place = self.places.acquire().await.ok();
         let Some(apart) = self.apart else {
             return (breaker.leave().await, place);

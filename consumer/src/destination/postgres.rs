@@ -16,7 +16,7 @@ use super::pace::Pace;
 use crate::guard;
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
-use crate::postgres::{Database, DatabaseSettings, Needs, STATEMENT, within};
+use crate::postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, within};
 
 /// A destination's settings, all of them within their bounds.
 pub(crate) struct PostgresSettings {
@@ -145,7 +145,7 @@ impl Deliver for Postgres {
 /// Makes a destination's pool, which needs the later schema only to guard the sequence.
 pub(super) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
     match first_sequence {
-        Some(_) => Database::needing(settings, Needs::Outbox),
+        Some(_) => Database::needing(settings, RequiredVersion::Outbox),
         None => Database::new(settings),
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::OnceCell;
 
 use super::Deliver;
 use super::pace::Pace;
-use crate::aws::Calls;
+use crate::aws::ClientSettings;
 use crate::broker::sqs::{QueueSettings, failed};
 use crate::outcome::Failure;
 
@@ -43,7 +43,7 @@ impl Queue {
     }
 
     async fn client(&self) -> &Client {
-        let calls = Calls {
+        let calls = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: self.settings.endpoint.as_deref(),
             key: None,

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::broker::{Broker, BrokerError, MOST_HIDDEN, REST, Receipt};
 use crate::event::Event;
-use crate::work::Hold;
+use crate::work::WorkLease;
 
 /// The distance kept from [`MOST_HIDDEN`], which the queue counts by its own clock.
 const MARGIN: Duration = Duration::from_secs(10);
@@ -19,7 +19,7 @@ const MARGIN: Duration = Duration::from_secs(10);
 /// The time after which a heartbeat without an answer is sent again.
 const SILENCE: Duration = Duration::from_secs(10);
 
-struct State {
+struct LeaseState {
     /// The end of the visibility.
     until: Instant,
     /// The number of messages whose deletion was asked for.
@@ -33,7 +33,7 @@ pub(super) struct Lease<B> {
     broker: Arc<B>,
     receipts: Vec<Receipt>,
     visibility: Duration,
-    state: Mutex<State>,
+    state: Mutex<LeaseState>,
     /// Cancelled when the lease is lost or the worker stops.
     over: CancellationToken,
 }
@@ -46,7 +46,7 @@ impl<B: Broker> Lease<B> {
         visibility: Duration,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let state = State {
+        let state = LeaseState {
             until: since + visibility,
             finished: 0,
             deleted: 0,
@@ -60,7 +60,7 @@ impl<B: Broker> Lease<B> {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LeaseState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -179,7 +179,7 @@ impl<B: Broker> Lease<B> {
     }
 }
 
-impl<B: Broker> Hold for Lease<B> {
+impl<B: Broker> WorkLease for Lease<B> {
     fn over(&self) -> &CancellationToken {
         &self.over
     }

@@ -14,7 +14,7 @@ use super::Engine;
 use crate::broker::{Broker, REST};
 use crate::destination::Deliver;
 use crate::parking::{self, KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
-use crate::work::{Hold, Left, wall_ms};
+use crate::work::{WorkError, WorkLease, wall_ms};
 
 /// The pause between two looks at the parked keys.
 const LOOK: Duration = Duration::from_millis(500);
@@ -37,7 +37,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let (found, mut asked) = mpsc::channel(KEYS_PAGE);
         let (mut waiting, mut at_work, mut tasks) =
             (BTreeSet::<String>::new(), HashMap::new(), JoinSet::new());
-        let shared = Arc::new(Line::default());
+        let shared = Arc::new(RateSchedule::default());
         let start = async {
             loop {
                 tokio::select! {
@@ -87,8 +87,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Tries a key's events again, in order, as long as the key is this worker's to try.
-    async fn retry(self: Arc<Self>, group: String, shared: Arc<Line>) {
-        let own = Line::default();
+    async fn retry(self: Arc<Self>, group: String, shared: Arc<RateSchedule>) {
+        let own = RateSchedule::default();
         while !self.work.stop.is_cancelled() {
             match Box::pin(self.retry_first(&group, &own, &shared)).await {
                 Ok(true) => {}
@@ -101,7 +101,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Tries a key's first event again. Returns whether the key goes on with the next one.
-    async fn retry_first(&self, group: &str, own: &Line, shared: &Line) -> Result<bool, Left> {
+    async fn retry_first(
+        &self,
+        group: &str,
+        own: &RateSchedule,
+        shared: &RateSchedule,
+    ) -> Result<bool, WorkError> {
         let (parking, since) = (&*self.work.parking, Instant::now());
         let Some(key) = parking.take(group, wall_ms()).await? else {
             return Ok(false);
@@ -109,7 +114,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let Some(first) = parking::first(parking, group).await? else {
             return Ok(false);
         };
-        let taken = Taken {
+        let taken = RetryLease {
             parking,
             group,
             sequence: first.event.sequence.clone(),
@@ -122,7 +127,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 .over
                 .run_until_cancelled(line.turn(key.rate))
                 .await
-                .ok_or(Left::Stopping)?;
+                .ok_or(WorkError::Stopping)?;
             self.work.again(first, &taken).await
         };
         tokio::select! {
@@ -134,9 +139,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
 /// The line in which events wait for a rate: the moment of the next turn.
 #[derive(Default)]
-struct Line(Mutex<Option<Instant>>);
+struct RateSchedule(Mutex<Option<Instant>>);
 
-impl Line {
+impl RateSchedule {
     async fn turn(&self, rate: u32) {
         let Some(apart) = Duration::from_secs(1).checked_div(rate) else {
             return;
@@ -151,7 +156,7 @@ impl Line {
 }
 
 /// The hold on a key's first event. It ends when the event is removed, the retry is stopped, or another worker has the key.
-struct Taken<'a, P> {
+struct RetryLease<'a, P> {
     parking: &'a P,
     group: &'a str,
     sequence: String,
@@ -159,7 +164,7 @@ struct Taken<'a, P> {
     over: CancellationToken,
 }
 
-impl<P: Parking> Taken<'_, P> {
+impl<P: Parking> RetryLease<'_, P> {
     /// Takes the key anew, and ends the hold if it is lost. Returns `false` if the parking does not answer.
     async fn renew(&self) -> bool {
         let first = match self.parking.take(self.group, wall_ms()).await {
@@ -185,7 +190,7 @@ impl<P: Parking> Taken<'_, P> {
     }
 }
 
-impl<P: Parking> Hold for Taken<'_, P> {
+impl<P: Parking> WorkLease for RetryLease<'_, P> {
     fn over(&self) -> &CancellationToken {
         &self.over
     }

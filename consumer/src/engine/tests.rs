@@ -15,16 +15,16 @@ use crate::destination::Destination;
 use crate::destination::pace::Pace;
 use crate::event::{Event, sample};
 use crate::outcome::Failure;
-use crate::parking::command::What;
+use crate::parking::command::CommandKind;
 use crate::parking::file::FileParking;
 use crate::parking::tests::{amount, asked};
-use crate::parking::{self, Amount};
+use crate::parking::{self, ParkedTotals};
 use crate::route::Route;
 use crate::telemetry::Telemetry;
 
 /// A FIFO queue in memory: a key with a message in flight gives out nothing.
 #[derive(Default)]
-struct Queue {
+struct FakeQueue {
     state: Mutex<QueueState>,
     changed: Notify,
 }
@@ -54,9 +54,9 @@ impl QueueState {
 }
 
 #[derive(Clone, Default)]
-struct Memory(Arc<Queue>);
+struct MemoryParking(Arc<FakeQueue>);
 
-impl Memory {
+impl MemoryParking {
     fn state(&self) -> MutexGuard<'_, QueueState> {
         self.0.state.lock().unwrap()
     }
@@ -72,7 +72,7 @@ impl Memory {
     }
 }
 
-impl Broker for Memory {
+impl Broker for MemoryParking {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         loop {
             let mut changed = std::pin::pin!(self.0.changed.notified());
@@ -190,9 +190,9 @@ impl Deliver for Effects {
     }
 }
 
-struct Rig {
-    queue: Memory,
-    dead: Memory,
+struct TestEngine {
+    queue: MemoryParking,
+    dead: MemoryParking,
     effects: Effects,
     parking: Arc<FileParking>,
     stop: CancellationToken,
@@ -201,12 +201,12 @@ struct Rig {
     _directory: tempfile::TempDir,
 }
 
-impl Rig {
+impl TestEngine {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         Self {
-            queue: Memory::default(),
-            dead: Memory::default(),
+            queue: MemoryParking::default(),
+            dead: MemoryParking::default(),
             effects: Effects {
                 slow: Duration::from_millis(10),
                 ..Effects::default()
@@ -224,7 +224,7 @@ impl Rig {
         }
     }
 
-    fn engine(&self) -> Arc<Engine<Memory, Effects, FileParking>> {
+    fn engine(&self) -> Arc<Engine<MemoryParking, Effects, FileParking>> {
         let destination = || Destination {
             call: self.effects.clone(),
             breaker: Breaker::new(breaker::Limits {
@@ -276,7 +276,7 @@ impl Rig {
         assert!(came, "seen: {:?}", self.effects.seen());
     }
 
-    async fn amount(&self) -> Amount {
+    async fn amount(&self) -> ParkedTotals {
         amount(&*self.parking).await
     }
 
@@ -293,7 +293,7 @@ fn numbered(key: &str, count: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn keys_go_side_by_side_and_each_in_order() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     for n in 0..5 {
         for (k, key) in ["a", "b", "c"].into_iter().enumerate() {
             rig.queue
@@ -313,7 +313,7 @@ async fn keys_go_side_by_side_and_each_in_order() {
 
 #[tokio::test]
 async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     rig.effects
         .fail("a1", Failure::Permanent("404".into()), u32::MAX);
     for n in 0..4 {
@@ -328,8 +328,8 @@ async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
     assert_eq!(rig.amount().await.events, 3);
 
     rig.effects.heal();
-    asked(&*rig.parking, What::Retry, None).await;
-    let rig = Rig {
+    asked(&*rig.parking, CommandKind::Retry, None).await;
+    let rig = TestEngine {
         stop: CancellationToken::new(),
         ..rig
     };
@@ -343,7 +343,7 @@ async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
 
 #[tokio::test]
 async fn what_passes_is_tried_again_and_what_does_not_is_parked_with_its_attempts() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     rig.effects.fail("a0", Failure::transient("503"), 2);
     rig.effects
         .fail("b0", Failure::OutOfOrder("b-1".into()), u32::MAX);
@@ -362,7 +362,7 @@ async fn what_passes_is_tried_again_and_what_does_not_is_parked_with_its_attempt
 
 #[tokio::test]
 async fn what_is_here_is_bounded_by_count_and_bytes() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.limits.max_in_flight = 7;
     for n in 0..100 {
         rig.queue
@@ -372,7 +372,7 @@ async fn what_is_here_is_bounded_by_count_and_bytes() {
     assert_eq!(rig.effects.seen().len(), 100);
     assert!(rig.queue.state().most_in_flight <= 7);
 
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.limits.max_bytes = 1;
     for n in 0..30 {
         rig.queue
@@ -384,7 +384,7 @@ async fn what_is_here_is_bounded_by_count_and_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn receipts_are_extended_while_an_event_is_at_work() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.limits.visibility = Duration::from_millis(90);
     rig.effects.slow = Duration::from_millis(300);
     rig.queue.send(sample("a", "a0", 1));
@@ -395,7 +395,7 @@ async fn receipts_are_extended_while_an_event_is_at_work() {
 
 #[tokio::test]
 async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     rig.queue.state().loses_receipts = true;
     rig.queue.send(sample("a", "a0", 1));
     rig.until(async || rig.effects.seen().len() == 1).await;
@@ -408,7 +408,7 @@ async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
     for event in again {
         rig.queue.send(event);
     }
-    let rig = Rig {
+    let rig = TestEngine {
         stop: CancellationToken::new(),
         ..rig
     };
@@ -418,7 +418,7 @@ async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
 
 #[tokio::test]
 async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.names = vec!["first", "second"];
     rig.queue.send(sample("a", "a0", 1));
     rig.until(async || rig.queue.is_empty()).await;
@@ -428,7 +428,7 @@ async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
 
 #[tokio::test]
 async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.effects.slow = Duration::from_millis(50);
     rig.limits.max_in_flight = 5;
     for n in 0..5 {
@@ -438,7 +438,7 @@ async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
     let done = rig.effects.seen().len();
     assert!(done < 5, "{done}");
     assert_eq!(rig.queue.state().waiting.len() + done, 5);
-    let rig = Rig {
+    let rig = TestEngine {
         stop: CancellationToken::new(),
         ..rig
     };
@@ -449,14 +449,14 @@ async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
 /// The receipt was lost before the parked event's message could be deleted: it comes again after an operator's retry.
 #[tokio::test]
 async fn a_parked_event_whose_message_comes_again_after_its_retry_has_no_second_effect() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.queue.state().loses_receipts = true;
     rig.effects.fail("a1", Failure::Permanent("422".into()), 1);
     rig.queue.send(sample("a", "a1", 1));
     rig.until(async || rig.amount().await.events == 1).await;
 
     rig.stop = CancellationToken::new();
-    asked(&*rig.parking, What::Retry, None).await;
+    asked(&*rig.parking, CommandKind::Retry, None).await;
     rig.until(async || rig.amount().await.events == 0).await;
     assert_eq!(rig.effects.seen(), ["a1"]);
 

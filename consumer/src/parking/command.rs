@@ -2,8 +2,8 @@
 //! table, and in the admin listener of a running worker. Every change leaves an audit record.
 
 mod change;
+mod filter;
 mod report;
-mod which;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError, find, first};
 use crate::event::Event;
 pub use change::{Audit, Change, Step};
+pub use filter::KeyFilter;
 pub use report::{Report, Row};
-pub use which::Which;
 
 /// The keys that one page looks at.
 const PAGE: usize = 100;
@@ -26,7 +26,7 @@ const SHOWN: usize = 100;
 /// The kind of a command.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum What {
+pub enum CommandKind {
     /// Tell the keys.
     #[default]
     List,
@@ -48,9 +48,9 @@ pub enum What {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
     /// Its kind.
-    pub what: What,
+    pub what: CommandKind,
     /// The filters.
-    pub which: Which,
+    pub which: KeyFilter,
     /// The id of an event that the key must hold.
     pub id: Option<String>,
     /// The key after which to begin.
@@ -76,7 +76,7 @@ pub struct Command {
 impl Command {
     /// Returns whether it writes.
     pub fn changes(&self) -> bool {
-        !self.dry_run && !matches!(self.what, What::List | What::Show)
+        !self.dry_run && !matches!(self.what, CommandKind::List | CommandKind::Show)
     }
 
     /// Runs on all pages.
@@ -136,8 +136,8 @@ impl Command {
         group: String,
         key: Key,
     ) -> Result<Option<Row>, ParkingError> {
-        let (which, is_replay) = (&self.which, self.what == What::Replay);
-        let is_stopped = self.what == What::Stop && key.state == KeyState::Parked;
+        let (which, is_replay) = (&self.which, self.what == CommandKind::Replay);
+        let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
         if is_stopped || !(is_replay || which.has_time(key.since)) {
             return Ok(None);
         }
@@ -162,7 +162,7 @@ impl Command {
         let Some(sought) = sought else {
             return Ok(None);
         };
-        if self.what == What::Show {
+        if self.what == CommandKind::Show {
             row.all = match self.id {
                 Some(_) => vec![sought],
                 None => {
@@ -177,7 +177,7 @@ impl Command {
 
     /// Returns whether `skip` would remove an event that neither failed nor is named, as when it is run twice.
     fn spares(&self, row: &Row) -> bool {
-        self.what == What::Skip
+        self.what == CommandKind::Skip
             && self
                 .id
                 .as_ref()
@@ -193,15 +193,17 @@ impl Command {
         let mut change = Change::new(self, now);
         for row in rows {
             match self.what {
-                What::List | What::Show => {}
-                What::Retry | What::Replay => change.add(&row.key, vec![], KeyState::Retry),
-                What::Stop => change.add(&row.key, vec![], KeyState::Parked),
-                What::Skip => change.add(
+                CommandKind::List | CommandKind::Show => {}
+                CommandKind::Retry | CommandKind::Replay => {
+                    change.add(&row.key, vec![], KeyState::Retry)
+                }
+                CommandKind::Stop => change.add(&row.key, vec![], KeyState::Parked),
+                CommandKind::Skip => change.add(
                     &row.key,
                     vec![(row.sequence.clone(), row.first.clone())],
                     KeyState::Retry,
                 ),
-                What::Drop => self.drop_events(parking, row, &mut change).await?,
+                CommandKind::Drop => self.drop_events(parking, row, &mut change).await?,
             }
         }
         if !change.steps.is_empty() {
@@ -245,3 +247,11 @@ impl Command {
         Ok(())
     }
 }
+
+/// Former name of [`KeyFilter`].
+#[deprecated(note = "renamed to `KeyFilter`")]
+pub type Which = KeyFilter;
+
+/// Former name of [`CommandKind`].
+#[deprecated(note = "renamed to `CommandKind`")]
+pub use CommandKind as What;

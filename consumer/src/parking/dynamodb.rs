@@ -22,13 +22,13 @@ use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
 use aws_sdk_dynamodb::types::{AttributeValue, Delete, Put, TransactWriteItem};
 
 use super::command::{Audit, Change, Step};
-use super::{FINISHED, Key, KeyState, NEXT_PLACE, Parked, Parking, ParkingError, TAKEN};
-use crate::aws::Calls;
+use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
+use crate::aws::ClientSettings;
 use crate::event::Event;
 use crate::failpoint;
 use record::{
-    Item, State, as_bytes, as_number, as_text, at, done_at, done_item, event_at, is_acknowledged,
-    key_at, number, parked_key, part_at, read, text, unpacked,
+    EventState, Item, as_bytes, as_number, as_text, at, done_at, done_item, event_at,
+    is_acknowledged, key_at, number, parked_key, part_at, read, text, unpacked,
 };
 
 /// How often a transaction is tried that met another.
@@ -59,7 +59,7 @@ pub struct DynamoParking {
 impl DynamoParking {
     /// Makes a client. Nothing is called yet.
     pub async fn new(settings: TableSettings) -> Self {
-        let calls = Calls {
+        let calls = ClientSettings {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
             key: None,
@@ -85,7 +85,7 @@ impl DynamoParking {
     }
 
     /// Puts a whole event together from its items. Returns `None` if it left meanwhile.
-    async fn parked(&self, group: &str, head: &Item) -> Result<Option<Parked>, ParkingError> {
+    async fn parked(&self, group: &str, head: &Item) -> Result<Option<ParkedEvent>, ParkingError> {
         let mut packed = read(head, "event", as_bytes)?.to_vec();
         let sequence = read(head, "sk", as_text)?.trim_start_matches("e#");
         for part in 1..read(head, "parts", as_number)? {
@@ -95,8 +95,8 @@ impl DynamoParking {
             };
             packed.extend_from_slice(read(&item, "event", as_bytes)?);
         }
-        let state: State = serde_json::from_str(read(head, "state", as_text)?)?;
-        Ok(Some(Parked {
+        let state: EventState = serde_json::from_str(read(head, "state", as_text)?)?;
+        Ok(Some(ParkedEvent {
             event: unpacked(&packed)?,
             parked_at: state.parked_at,
             failed: state.failed,
@@ -106,7 +106,11 @@ impl DynamoParking {
     }
 
     /// Stores an event and updates its key, unless the event is stored already. Returns `false` if the key refuses.
-    async fn add(&self, mut parked: Parked, key: TransactWriteItem) -> Result<bool, ParkingError> {
+    async fn add(
+        &self,
+        mut parked: ParkedEvent,
+        key: TransactWriteItem,
+    ) -> Result<bool, ParkingError> {
         failpoint::here(failpoint::BEFORE_PARK);
         loop {
             let event = &parked.event;
@@ -159,7 +163,7 @@ impl DynamoParking {
 }
 
 impl Parking for DynamoParking {
-    async fn park(&self, parked: &Parked, now: u64) -> Result<(), ParkingError> {
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let key = self.update(
             key_at(group),
@@ -180,7 +184,7 @@ impl Parking for DynamoParking {
         if self.get(key_at(event.group())).await?.is_none() {
             return Ok(false);
         }
-        let parked = Parked {
+        let parked = ParkedEvent {
             event: event.clone(),
             parked_at: now,
             failed: None,
@@ -225,7 +229,7 @@ impl Parking for DynamoParking {
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<Parked>, ParkingError> {
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
         // `!` sorts before every character of a sequence, and `$` after `#`.
         let query = self
             .partition(&format!("key#{group}"))
@@ -340,13 +344,13 @@ impl Parking for DynamoParking {
         }
     }
 
-    async fn fail_again(&self, parked: &Parked) -> Result<(), ParkingError> {
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let (group, sequence) = (parked.event.group(), &parked.event.sequence);
         let event = self.update(
             event_at(group, sequence),
             "SET #state = :state",
             Some("attribute_exists(pk)"),
-            [(":state", State::of(parked)?)],
+            [(":state", EventState::of(parked)?)],
         )?;
         let key = self.update(
             key_at(group),

@@ -12,23 +12,23 @@ use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
 
 use super::command::{Audit, Change};
-use super::{Key, KeyState, Parked, Parking, ParkingError};
+use super::{Key, KeyState, ParkedEvent, Parking, ParkingError};
 use crate::event::Event;
 use crate::failpoint;
-use database::Database;
+use database::ParkingFile;
 use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, json};
 
 /// Parking in a file.
 #[derive(Clone)]
-pub struct FileParking(Arc<Database>);
+pub struct FileParking(Arc<ParkingFile>);
 
 impl FileParking {
     /// Opens the database of this directory, or makes it.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
-        Self::with_tables(Database::open(directory)?)
+        Self::with_tables(ParkingFile::open(directory)?)
     }
 
-    fn with_tables(database: Database) -> Result<Self, ParkingError> {
+    fn with_tables(database: ParkingFile) -> Result<Self, ParkingError> {
         #[allow(
             clippy::redundant_closure_for_method_calls,
             reason = "the method itself is of one lifetime, not of any"
@@ -40,13 +40,13 @@ impl FileParking {
     /// Opens it for a command, and makes no file: the worker could not write one that root made. Reading alone is quick at
     /// any size, unless its worker was killed.
     pub(crate) fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
-        if let Some(empty) = Database::in_place_of_missing(directory)? {
+        if let Some(empty) = ParkingFile::in_place_of_missing(directory)? {
             return Self::with_tables(empty);
         }
         if writes {
             return Self::open(directory);
         }
-        match Database::open_read_only(directory) {
+        match ParkingFile::open_read_only(directory) {
             Some(database) => Ok(Self(Arc::new(database))),
             None => Self::open(directory),
         }
@@ -55,7 +55,7 @@ impl FileParking {
     /// Runs something on the database, apart from the threads that wait for the network.
     async fn run<T: Send + 'static>(
         &self,
-        run: impl FnOnce(&Database) -> Result<T, ParkingError> + Send + 'static,
+        run: impl FnOnce(&ParkingFile) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
         let database = Arc::clone(&self.0);
         let ran = tokio::task::spawn_blocking(move || run(&database)).await;
@@ -115,7 +115,7 @@ impl FileParking {
 }
 
 impl Parking for FileParking {
-    async fn park(&self, parked: &Parked, now: u64) -> Result<(), ParkingError> {
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let parked = parked.clone();
         self.keep(move |tables| tables.park(parked, now)).await
     }
@@ -159,7 +159,7 @@ impl Parking for FileParking {
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<Parked>, ParkingError> {
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
         let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
         self.read(move |transaction| {
             let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
@@ -187,7 +187,7 @@ impl Parking for FileParking {
         self.write(move |tables| tables.acknowledged(&event)).await
     }
 
-    async fn fail_again(&self, parked: &Parked) -> Result<(), ParkingError> {
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let parked = parked.clone();
         self.write(move |tables| tables.fail_again(parked)).await
     }

@@ -6,7 +6,7 @@
 use tokio_postgres::Row;
 
 use super::command::{Audit, Change};
-use super::{FINISHED, Key, KeyState, NEXT_PLACE, Parked, Parking, ParkingError, TAKEN};
+use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
@@ -91,7 +91,7 @@ impl Session<'_> {
     }
 
     /// Stores an event and counts it in its key, which is locked. Returns `false` if it is stored already.
-    async fn add(&self, mut parked: Parked) -> Result<bool, ParkingError> {
+    async fn add(&self, mut parked: ParkedEvent) -> Result<bool, ParkingError> {
         let (sequence, false) = self.place(&parked.event).await? else {
             return Ok(false);
         };
@@ -159,7 +159,7 @@ impl Session<'_> {
 }
 
 impl Parking for PostgresParking {
-    async fn park(&self, parked: &Parked, now: u64) -> Result<(), ParkingError> {
+    async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let (session, group) = (self.begin().await?, parked.event.group());
         // The update changes nothing, and locks a key that is there.
         let key = "
@@ -181,7 +181,7 @@ impl Parking for PostgresParking {
         let session = self.begin().await?;
         let is_parked = session.lock(event.group()).await?;
         if is_parked {
-            let parked = Parked {
+            let parked = ParkedEvent {
                 event: event.clone(),
                 parked_at: now,
                 failed: None,
@@ -219,14 +219,14 @@ impl Parking for PostgresParking {
         group: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<Parked>, ParkingError> {
+    ) -> Result<Vec<ParkedEvent>, ParkingError> {
         let page = "
             SELECT record::text, acknowledged FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
             ORDER BY sequence LIMIT $3";
         let after = after.unwrap_or_default();
         let page = self.read(page, &[&group, &after, &number(limit)]).await?;
         let page = page.into_iter().map(|row| {
-            Ok(Parked {
+            Ok(ParkedEvent {
                 acknowledged: row.try_get(1)?,
                 ..serde_json::from_str(row.try_get(0)?)?
             })
@@ -264,7 +264,7 @@ impl Parking for PostgresParking {
         Ok(session.commit(()).await?)
     }
 
-    async fn fail_again(&self, parked: &Parked) -> Result<(), ParkingError> {
+    async fn fail_again(&self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let (event, record) = (&parked.event, serde_json::to_string(parked)?);
         let (session, group) = (self.begin().await?, event.group());
         session.lock(group).await?;

@@ -1,6 +1,6 @@
 //! What holds of parking wherever it is, against a file, a table and a database.
 
-use super::command::{Command, Report, What, Which};
+use super::command::{Command, CommandKind, KeyFilter, Report};
 use super::dynamodb::DynamoParking;
 use super::file::FileParking;
 use super::postgres::PostgresParking;
@@ -72,11 +72,11 @@ everywhere! {
     progress_made_before_a_key_was_parked_is_kept_with_its_event
 }
 
-pub(crate) fn failed(event: Event) -> Parked {
-    Parked {
+pub(crate) fn failed(event: Event) -> ParkedEvent {
+    ParkedEvent {
         event,
         parked_at: NOON,
-        failed: Some(Failed {
+        failed: Some(FailureRecord {
             error: "404 Not Found".into(),
             destination: "orders".into(),
             attempts: 1,
@@ -88,19 +88,19 @@ pub(crate) fn failed(event: Event) -> Parked {
     }
 }
 
-pub(crate) fn command(what: What, key: Option<&str>) -> Command {
+pub(crate) fn command(what: CommandKind, key: Option<&str>) -> Command {
     Command {
         what,
-        which: Which {
+        which: KeyFilter {
             key: key.map(str::to_owned),
-            ..Which::default()
+            ..KeyFilter::default()
         },
         who: "ann".into(),
         ..Command::default()
     }
 }
 
-pub(crate) async fn asked(parking: &impl Parking, what: What, key: Option<&str>) -> Report {
+pub(crate) async fn asked(parking: &impl Parking, what: CommandKind, key: Option<&str>) -> Report {
     command(what, key).run(parking, NOON).await.unwrap()
 }
 
@@ -110,11 +110,11 @@ pub(crate) async fn ids(parking: &impl Parking, group: &str) -> Vec<String> {
     ids.collect()
 }
 
-pub(crate) async fn amount(parking: &impl Parking) -> Amount {
+pub(crate) async fn amount(parking: &impl Parking) -> ParkedTotals {
     let keys = parking.keys(None, usize::MAX).await.unwrap();
     keys.iter()
         .map(|(_, key)| key)
-        .fold(Amount::default(), Amount::with)
+        .fold(ParkedTotals::default(), ParkedTotals::with)
 }
 
 async fn key(parking: &impl Parking, group: &str) -> Option<Key> {
@@ -157,7 +157,7 @@ async fn a_key_is_unparked_with_its_last_event_and_not_before(parking: &impl Par
     assert!(!parking.finish("a", &one.sequence).await.unwrap());
     assert!(parking.finish("a", &two.sequence).await.unwrap());
     assert_eq!(key(parking, "a").await, None);
-    assert_eq!(amount(parking).await, Amount::default());
+    assert_eq!(amount(parking).await, ParkedTotals::default());
 }
 
 /// As after the queue was made anew.
@@ -225,15 +225,15 @@ async fn an_event_that_left_is_remembered_until_its_message_is_deleted(parking: 
 async fn an_event_that_was_dropped_while_it_was_tried_again_stays_away(parking: &impl Parking) {
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
-    asked(parking, What::Drop, Some("a")).await;
+    asked(parking, CommandKind::Drop, Some("a")).await;
     parking.fail_again(&first).await.unwrap();
-    assert_eq!(amount(parking).await, Amount::default());
+    assert_eq!(amount(parking).await, ParkedTotals::default());
 }
 
 async fn a_dead_letter_that_comes_again_stops_no_retry(parking: &impl Parking) {
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
-    asked(parking, What::Retry, Some("a")).await;
+    asked(parking, CommandKind::Retry, Some("a")).await;
     parking.park(&first, NOON).await.unwrap();
     let key = key(parking, "a").await.unwrap();
     assert_eq!((key.state, key.events), (KeyState::Retry, 1));
@@ -252,7 +252,7 @@ async fn a_key_is_taken_while_it_is_to_be_tried_again(parking: &impl Parking) {
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
     assert!(parking.take("a", NOON).await.unwrap().is_none());
-    asked(parking, What::Retry, Some("a")).await;
+    asked(parking, CommandKind::Retry, Some("a")).await;
     assert!(parking.take("a", NOON).await.unwrap().is_some());
     assert!(
         parking.take("a", NOON + 1).await.unwrap().is_some(),

@@ -23,7 +23,7 @@ const VERSION: i32 = 2;
 
 /// The version that a user of the schema needs. After an upgrade, all that worked goes on without a migration.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Needs {
+pub(crate) enum RequiredVersion {
     /// `processed_events`, inbox and parking.
     Inbox = 1,
     /// Outbox and guards.
@@ -70,7 +70,9 @@ impl DatabaseSettings {
     /// number of times, also at once.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
-        let mut link = Connector::new(self.clone(), Needs::Inbox).connect().await?;
+        let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
+            .connect()
+            .await?;
         let transaction = link.client.transaction().await?;
         let lock = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
@@ -130,7 +132,11 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
 }
 
 /// Fails unless this worker can use the schema as it is.
-pub(super) async fn expect(client: &Client, schema: &str, needs: Needs) -> Result<(), Failure> {
+pub(super) async fn expect(
+    client: &Client,
+    schema: &str,
+    needs: RequiredVersion,
+) -> Result<(), Failure> {
     let needs = needs as i32;
     match version(client, schema).await? {
         version if version < needs => Err(Failure::unavailable(format!(

@@ -230,7 +230,7 @@ async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() 
         .check(&["webhook_events"])
         .await
         .unwrap();
-    let later = Database::needing(settings.clone(), Needs::Outbox);
+    let later = Database::needing(settings.clone(), RequiredVersion::Outbox);
     let said = later.check(&[]).await.unwrap_err().to_string();
     assert!(
         said.contains("is at version 1, and this worker needs 2"),

@@ -9,7 +9,7 @@ use ring::digest::{SHA256, digest};
 use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
 use crate::postgres::session::{Parameter, Session};
-use crate::postgres::{Database, DatabaseSettings, Needs};
+use crate::postgres::{Database, DatabaseSettings, RequiredVersion};
 use crate::telemetry::Backlog;
 
 /// Leases the first rows of the keys after `$2`. It steps through the index from key to key, so the rows that wait behind
@@ -38,7 +38,7 @@ const BACKLOGS: &str = "
     FROM {schema}.outbox GROUP BY destination";
 
 /// A row that is leased.
-pub(super) struct Row {
+pub(super) struct LeasedRow {
     pub position: i64,
     lease: i64,
     pub attempts: u32,
@@ -52,7 +52,7 @@ pub(super) struct Row {
     millis: u64,
 }
 
-impl Row {
+impl LeasedRow {
     fn read(row: &tokio_postgres::Row) -> Result<Self, Failure> {
         let optional = |name| {
             row.try_get::<_, Option<String>>(name)
@@ -123,7 +123,7 @@ pub(crate) struct Outbox(Database);
 
 impl Outbox {
     pub fn new(settings: DatabaseSettings) -> Self {
-        Self(Database::needing(settings, Needs::Outbox))
+        Self(Database::needing(settings, RequiredVersion::Outbox))
     }
 
     pub fn schema(&self) -> &str {
@@ -161,21 +161,21 @@ impl Outbox {
         after: &str,
         most: usize,
         lease: Duration,
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<Vec<LeasedRow>, Failure> {
         let most = i64::try_from(most).unwrap_or(i64::MAX);
         let rows = self
             .run(TAKE, &[&destination, &after, &most, &lease.as_secs_f64()])
             .await?;
-        rows.iter().map(Row::read).collect()
+        rows.iter().map(LeasedRow::read).collect()
     }
 
-    pub(super) async fn delete(&self, row: &Row) -> Result<(), Failure> {
+    pub(super) async fn delete(&self, row: &LeasedRow) -> Result<(), Failure> {
         let delete = "DELETE FROM {schema}.outbox WHERE position = $1";
         self.run(delete, &[&row.position]).await.map(drop)
     }
 
     /// Ends a lease, unless another has followed it.
-    pub(super) async fn release(&self, row: &Row) -> Result<(), Failure> {
+    pub(super) async fn release(&self, row: &LeasedRow) -> Result<(), Failure> {
         let release =
             "UPDATE {schema}.outbox SET due_at = now() WHERE position = $1 AND leases = $2";
         self.run(release, &[&row.position, &row.lease])
@@ -186,7 +186,7 @@ impl Outbox {
     /// Ends a lease with an error, unless another has followed it. Without a wait, the row is parked.
     pub(super) async fn fail(
         &self,
-        row: &Row,
+        row: &LeasedRow,
         attempts: u32,
         error: &str,
         wait: Option<Duration>,

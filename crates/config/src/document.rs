@@ -11,7 +11,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
 use crate::problem::{self, KeyPath, Problem, Problems, nearest};
-use crate::secret::Surroundings;
+use crate::secret::Environment;
 
 /// The most mistakes that are told of one file: each costs one more reading.
 const MAX_MISTAKES: usize = 50;
@@ -44,7 +44,7 @@ impl Document {
     /// Reads a file, the environment variable that `env:NAME` names, or an object in S3; `None` where there is no TOML at all.
     pub fn read<T: Shape>(
         file: &Path,
-        surroundings: &impl Surroundings,
+        surroundings: &impl Environment,
         problems: &mut Problems,
     ) -> Option<(Self, T)> {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {

@@ -1,10 +1,10 @@
 //! Where secrets are, and how their values are had.
 //!
 //! A value is read, made into a key and forgotten; it never stands in the configuration, in a message or in
-//! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Surroundings`], so that tests own it.
+//! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Environment`], so that tests own it.
 
 mod aws;
-mod oddity;
+mod lint;
 
 use std::fmt;
 use std::io;
@@ -15,7 +15,7 @@ use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use zeroize::Zeroizing;
 
 use crate::problem::{file_hint, io_reason};
-pub use aws::{AwsSecret, Keeper};
+pub use aws::{AwsSecret, SecretService};
 
 /// The end of what is said of a text that is no reference. The text may be the secret itself: it is not repeated.
 const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
@@ -23,7 +23,7 @@ const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
     the gateway also takes `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
 
 /// The environment and the files around the process.
-pub trait Surroundings {
+pub trait Environment {
     /// Returns the environment variable's value, or none where it is not set.
     fn variable(&self, name: &str) -> Option<Vec<u8>>;
 
@@ -47,9 +47,9 @@ pub trait Surroundings {
 
 /// The process's own surroundings.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Process;
+pub struct ProcessEnvironment;
 
-impl Surroundings for Process {
+impl Environment for ProcessEnvironment {
     fn variable(&self, name: &str) -> Option<Vec<u8>> {
         std::env::var_os(name).map(std::ffi::OsString::into_encoded_bytes)
     }
@@ -75,7 +75,7 @@ impl SecretValue {
 
     /// Returns what an editor or a shell has most likely added to it, if anything. Never a part of the value.
     pub fn oddity(&self) -> Option<&'static str> {
-        oddity::of(self.expose())
+        lint::of(self.expose())
     }
 }
 
@@ -104,8 +104,8 @@ impl SecretRef {
             (_, "") => None,
             ("env", name) => Some(Self::Env(name.to_owned())),
             ("file", path) => Some(Self::File(path.into())),
-            ("secretsmanager", name) => aws(Keeper::SecretsManager, name),
-            ("ssm", name) => aws(Keeper::Ssm, name),
+            ("secretsmanager", name) => aws(SecretService::SecretsManager, name),
+            ("ssm", name) => aws(SecretService::Ssm, name),
             _ => None,
         }
     }
@@ -128,7 +128,7 @@ impl SecretRef {
     }
 
     /// Returns the value, or why it cannot be had.
-    pub fn read(&self, from: &impl Surroundings) -> Result<SecretValue, String> {
+    pub fn read(&self, from: &impl Environment) -> Result<SecretValue, String> {
         match self {
             Self::Env(name) => from.variable(name).map(SecretValue::new).ok_or_else(|| {
                 format!("the environment variable {name} is not set\nhint: set it before the program starts")
@@ -182,13 +182,13 @@ pub struct SecretRefs(pub Vec<SecretRef>);
 
 impl<'de> Deserialize<'de> for SecretRefs {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(References)
+        from.deserialize_any(SecretRefsVisitor)
     }
 }
 
-struct References;
+struct SecretRefsVisitor;
 
-impl<'de> Visitor<'de> for References {
+impl<'de> Visitor<'de> for SecretRefsVisitor {
     type Value = SecretRefs;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

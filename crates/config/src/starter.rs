@@ -13,14 +13,14 @@ use crate::problem::io_reason;
 
 /// What became of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Made {
+pub enum FileOutcome {
     /// It is new.
     Wrote(PathBuf),
     /// A secret was there, and is as it was.
     Kept(PathBuf),
 }
 
-impl fmt::Display for Made {
+impl fmt::Display for FileOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Wrote(path) => write!(f, "wrote {}", path.display()),
@@ -31,7 +31,11 @@ impl fmt::Display for Made {
 
 /// Writes the configuration and those of its secrets, by file name, that are missing. Only their owner can read the
 /// secrets. The error is one line that says what to do; no new file is left behind then.
-pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<Made>, String> {
+pub fn write(
+    config: &Path,
+    text: &str,
+    secrets: &[(&str, &str)],
+) -> Result<Vec<FileOutcome>, String> {
     if config.to_string_lossy().starts_with("env:") {
         return Err("a configuration is written to a file, not to `env:`: name one".into());
     }
@@ -54,8 +58,8 @@ pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<
     let written = secrets.iter().try_for_each(|(name, secret)| {
         let path = directory.join(name);
         made.push(match store_secret(&path, secret) {
-            Ok(()) => Made::Wrote(path),
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Made::Kept(path),
+            Ok(()) => FileOutcome::Wrote(path),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => FileOutcome::Kept(path),
             Err(error) => return Err(cannot(&path, &error)),
         });
         Ok(())
@@ -65,14 +69,14 @@ pub fn write(config: &Path, text: &str, secrets: &[(&str, &str)]) -> Result<Vec<
     });
     if let Err(error) = written {
         for made in made {
-            if let Made::Wrote(path) = made {
+            if let FileOutcome::Wrote(path) = made {
                 // The first error is the one to report.
                 let _ = fs::remove_file(path);
             }
         }
         return Err(error);
     }
-    made.insert(0, Made::Wrote(config.to_owned()));
+    made.insert(0, FileOutcome::Wrote(config.to_owned()));
     Ok(made)
 }
 

@@ -94,9 +94,9 @@ impl Quantity for Ttl {
     }
 }
 
-struct Written<Q>(std::marker::PhantomData<Q>);
+struct QuantityVisitor<Q>(std::marker::PhantomData<Q>);
 
-impl<Q: Quantity> Written<Q> {
+impl<Q: Quantity> QuantityVisitor<Q> {
     fn no_unit<E: Error>(number: impl fmt::Display) -> E {
         let (unit, examples) = (Q::UNIT, Q::EXAMPLES);
         E::custom(format!(
@@ -105,7 +105,7 @@ impl<Q: Quantity> Written<Q> {
     }
 }
 
-impl<Q: Quantity> Visitor<'_> for Written<Q> {
+impl<Q: Quantity> Visitor<'_> for QuantityVisitor<Q> {
     type Value = Q;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -138,7 +138,7 @@ macro_rules! deserialize_with_unit {
     ($($quantity:ty),*) => {$(
         impl<'de> Deserialize<'de> for $quantity {
             fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                from.deserialize_any(Written::<Self>(std::marker::PhantomData))
+                from.deserialize_any(QuantityVisitor::<Self>(std::marker::PhantomData))
             }
         }
     )*};

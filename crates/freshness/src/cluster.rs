@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::lag::Lag;
-use crate::position::{Position, Written};
+use crate::position::{Position, PrimaryPosition};
 
 /// The time for which a replica that lagged must have kept up. Else one at the bound would come and go with every poll.
 const PROBATION: Duration = Duration::from_secs(1);
@@ -76,7 +76,7 @@ pub struct Status {
 
 /// What a poll has found. The server was there at some time between `asked` and `answered`.
 #[derive(Debug)]
-pub(crate) struct Answer<T> {
+pub(crate) struct PollResult<T> {
     pub found: Result<T, Trouble>,
     pub asked: Instant,
     pub answered: Instant,
@@ -84,7 +84,7 @@ pub(crate) struct Answer<T> {
 
 /// All that a read needs to know. Replaced whole after each poll.
 #[derive(Debug)]
-pub(crate) struct View {
+pub(crate) struct ClusterView {
     /// The primary's last known position, which was its own at `asked` or later.
     pub written: Position,
     pub asked: Instant,
@@ -97,7 +97,7 @@ pub(crate) struct View {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     max_lag: Duration,
-    written: Written,
+    written: PrimaryPosition,
     asked: Instant,
     trouble: Option<Trouble>,
     replicas: Vec<Replica>,
@@ -115,7 +115,12 @@ struct Replica {
 
 impl Cluster {
     /// Begins with the primary's first answer, which came at `now`.
-    pub fn new(names: &[Arc<str>], max_lag: Duration, written: Written, now: Instant) -> Self {
+    pub fn new(
+        names: &[Arc<str>],
+        max_lag: Duration,
+        written: PrimaryPosition,
+        now: Instant,
+    ) -> Self {
         let replicas = names.iter().map(|name| {
             let mut lag = Lag::default();
             lag.written(written.sent, now);
@@ -136,7 +141,7 @@ impl Cluster {
         }
     }
 
-    pub fn primary_answered(&mut self, answer: Answer<Written>) {
+    pub fn primary_answered(&mut self, answer: PollResult<PrimaryPosition>) {
         let before = history(self.written.position);
         match answer.found {
             Ok(written) => (self.written, self.asked, self.trouble) = (written, answer.asked, None),
@@ -150,7 +155,7 @@ impl Cluster {
         }
     }
 
-    pub fn replica_answered(&mut self, number: usize, answer: Answer<Position>) {
+    pub fn replica_answered(&mut self, number: usize, answer: PollResult<Position>) {
         let replica = &mut self.replicas[number];
         (replica.replayed, replica.asked) = (answer.found, answer.asked);
         match replica.replayed {
@@ -165,7 +170,7 @@ impl Cluster {
         }
     }
 
-    pub fn view(&self) -> View {
+    pub fn view(&self) -> ClusterView {
         let (mut pool, mut replicas) = (Vec::new(), Vec::new());
         for (number, replica) in self.replicas.iter().enumerate() {
             let admitted = self.admit(replica);
@@ -176,7 +181,7 @@ impl Cluster {
                 lag: replica.lag.at(replica.asked),
             });
         }
-        View {
+        ClusterView {
             written: self.written.position,
             asked: self.asked,
             pool,

@@ -11,12 +11,12 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use crate::poll::Board;
+use crate::poll::SharedStatus;
 use crate::token::Doubt;
 
 /// The ways of a read, in the order of [`WAYS`].
 #[derive(Clone, Copy)]
-pub(crate) enum Way {
+pub(crate) enum ReadPath {
     Replica,
     ReplicaAfterWait,
     Primary,
@@ -42,13 +42,13 @@ pub(crate) fn is_label(name: &str) -> bool {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Metrics {
-    board: Arc<Board>,
+    board: Arc<SharedStatus>,
     reads: [Counter; WAYS.len()],
     doubts: [Counter; DOUBTS.len()],
 }
 
 impl Metrics {
-    pub fn new(board: Arc<Board>) -> Self {
+    pub fn new(board: Arc<SharedStatus>) -> Self {
         Self {
             board,
             reads: Default::default(),
@@ -56,7 +56,7 @@ impl Metrics {
         }
     }
 
-    pub fn read(&self, way: Way, doubt: Option<Doubt>) {
+    pub fn read(&self, way: ReadPath, doubt: Option<Doubt>) {
         self.reads[way as usize].inc();
         if let Some(doubt) = doubt {
             self.doubts[doubt as usize].inc();

@@ -12,9 +12,9 @@ use arc_swap::ArcSwap;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::cluster::{Answer, Cluster, Status, Trouble, View};
+use crate::cluster::{Cluster, ClusterView, PollResult, Status, Trouble};
 use crate::pool::{DriverError, Pool};
-use crate::position::{self, Position, Written};
+use crate::position::{self, Position, PrimaryPosition};
 use crate::settings::Settings;
 
 /// The time that connecting may take.
@@ -28,14 +28,14 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// What the polls tell the reads.
 #[derive(Debug)]
-pub(crate) struct Board {
+pub(crate) struct SharedStatus {
     cluster: Mutex<Cluster>,
-    pub view: ArcSwap<View>,
+    pub view: ArcSwap<ClusterView>,
     /// Wakes all that wait for another view.
     changed: Notify,
 }
 
-impl Board {
+impl SharedStatus {
     pub fn new(cluster: Cluster) -> Self {
         Self {
             view: ArcSwap::from_pointee(cluster.view()),
@@ -48,7 +48,7 @@ impl Board {
     pub async fn wait<T>(
         &self,
         deadline: Instant,
-        decide: impl Fn(&View) -> Option<T>,
+        decide: impl Fn(&ClusterView) -> Option<T>,
     ) -> Option<T> {
         loop {
             // Made before the look, so that no view in between is missed.
@@ -112,28 +112,28 @@ impl<P: Pool> Poller<P> {
         }
     }
 
-    pub async fn follow_primary(mut self, board: Arc<Board>) {
+    pub async fn follow_primary(mut self, board: Arc<SharedStatus>) {
         loop {
             let answer = self.primary().await;
             board.publish(|cluster| cluster.primary_answered(answer));
         }
     }
 
-    pub async fn follow_replica(mut self, board: Arc<Board>, number: usize) {
+    pub async fn follow_replica(mut self, board: Arc<SharedStatus>, number: usize) {
         loop {
             let answer = self.replica().await;
             board.publish(|cluster| cluster.replica_answered(number, answer));
         }
     }
 
-    pub async fn primary(&mut self) -> Answer<Written> {
+    pub async fn primary(&mut self) -> PollResult<PrimaryPosition> {
         let ask = |mut connection| async move {
             Ok((position::written::<P>(&mut connection).await?, connection))
         };
         self.poll(ask, Trouble::NotPrimary).await
     }
 
-    async fn replica(&mut self) -> Answer<Position> {
+    async fn replica(&mut self) -> PollResult<Position> {
         let ask = |mut connection| async move {
             Ok((position::replayed::<P>(&mut connection).await?, connection))
         };
@@ -146,7 +146,7 @@ impl<P: Pool> Poller<P> {
         &mut self,
         ask: impl FnOnce(P::Connection) -> F,
         wrong_role: Trouble,
-    ) -> Answer<T>
+    ) -> PollResult<T>
     where
         F: Future<Output = Result<(Option<T>, P::Connection), DriverError>>,
     {
@@ -164,7 +164,7 @@ impl<P: Pool> Poller<P> {
             true => asked + self.interval,
             false => asked + RETRY,
         };
-        Answer {
+        PollResult {
             found,
             asked,
             answered: Instant::now(),

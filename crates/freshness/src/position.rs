@@ -50,7 +50,7 @@ impl Position {
 
 /// A primary's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Written {
+pub(crate) struct PrimaryPosition {
     /// The end of every commit so far, also of those that `synchronous_commit = off` has left in memory.
     pub position: Position,
     /// The LSN that a replica can reach without a further write.
@@ -62,7 +62,7 @@ pub(crate) struct Written {
 /// Asks a primary how far it has written. Returns `None` if the server is a replica.
 pub(crate) async fn written<P: Pool>(
     connection: &mut P::Connection,
-) -> Result<Option<Written>, DriverError> {
+) -> Result<Option<PrimaryPosition>, DriverError> {
     read_written(&P::ask(connection, PRIMARY).await?)
 }
 
@@ -75,7 +75,7 @@ pub(crate) async fn replayed<P: Pool>(
     position.transpose()
 }
 
-fn read_written(answer: &str) -> Result<Option<Written>, DriverError> {
+fn read_written(answer: &str) -> Result<Option<PrimaryPosition>, DriverError> {
     let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = numbers(answer)? else {
         return Ok(None);
     };
@@ -90,7 +90,7 @@ fn read_written(answer: &str) -> Result<Option<Written>, DriverError> {
         0 => flushed.saturating_sub(RECORD),
         _ => flushed,
     };
-    Ok(Some(Written {
+    Ok(Some(PrimaryPosition {
         position,
         sent,
         is_uncommitted: uncommitted != 0,

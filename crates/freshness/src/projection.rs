@@ -33,7 +33,7 @@ use crate::budget::Budget;
 use crate::error::StartError;
 use alarm::Alarm;
 pub use metrics::Metrics;
-use metrics::{Series, Way};
+use metrics::{ProjectionReadPath, Series};
 pub use model::{Merge, Model, Reading, Versioned};
 pub use settings::Settings;
 
@@ -103,7 +103,7 @@ impl<M: Model> Projection<M> {
     ) -> Result<Reading<M::View>, M::Error> {
         let seen = self.model.projected(user).await?;
         if seen.version >= min_version {
-            return Ok(self.count(Way::Projection, seen, min_version));
+            return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
         }
         Ok(self.wait(user, seen, min_version, Instant::now()).await)
     }
@@ -120,13 +120,15 @@ impl<M: Model> Projection<M> {
     {
         let seen = self.model.projected(user).await?;
         if seen.version >= min_version {
-            return Ok(self.count(Way::Projection, seen, min_version));
+            return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
         }
         let (begun, limit) = (Instant::now(), self.settings.timeout);
         if self.budget.take(begun) {
             match timeout(limit, self.model.merged(user, &seen)).await {
                 // No wait after it: the projection cannot get what the write model lacks.
-                Ok(Ok(merged)) => return Ok(self.count(Way::Merged, merged, min_version)),
+                Ok(Ok(merged)) => {
+                    return Ok(self.count(ProjectionReadPath::Merged, merged, min_version));
+                }
                 Ok(Err(error)) => self.series.failed_merges.note(error),
                 Err(_) => self.series.failed_merges.note_silence(limit),
             }
@@ -164,14 +166,19 @@ impl<M: Model> Projection<M> {
                 break;
             }
         }
-        self.count(Way::AfterWait, seen, min_version)
+        self.count(ProjectionReadPath::AfterWait, seen, min_version)
     }
 
     /// Counts a read, and says whether it is fresh.
-    fn count(&self, way: Way, seen: Versioned<M::View>, min_version: i64) -> Reading<M::View> {
+    fn count(
+        &self,
+        way: ProjectionReadPath,
+        seen: Versioned<M::View>,
+        min_version: i64,
+    ) -> Reading<M::View> {
         let (way, reading) = match seen.version >= min_version {
             true => (way, Reading::Fresh(seen)),
-            false => (Way::Behind, Reading::Behind(seen)),
+            false => (ProjectionReadPath::Behind, Reading::Behind(seen)),
         };
         self.budget.count();
         self.series.read(way);

@@ -12,10 +12,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::budget::Budget;
-use crate::cluster::{Cluster, PRIMARY, Status, Trouble, View};
+use crate::cluster::{Cluster, ClusterView, PRIMARY, Status, Trouble};
 use crate::error::{ComeAgain, StartError, TokenError};
-use crate::metrics::{Metrics, Way, is_label};
-use crate::poll::{Board, Poller};
+use crate::metrics::{Metrics, ReadPath, is_label};
+use crate::poll::{Poller, SharedStatus};
 use crate::pool::Pool;
 use crate::position::{self, Position};
 use crate::settings::Settings;
@@ -28,7 +28,7 @@ pub struct Replicas<P> {
     pools: Vec<(Arc<str>, Arc<P>)>,
     key: Key,
     max_wait: Duration,
-    board: Arc<Board>,
+    board: Arc<SharedStatus>,
     budget: Budget,
     metrics: Metrics,
     /// Spreads the reads over the replicas.
@@ -66,7 +66,7 @@ impl<P: Pool> Replicas<P> {
         let mut poller = Poller::new(&primary, &settings);
         let first = poller.primary().await;
         let (written, now) = (first.found.map_err(StartError::Primary)?, first.answered);
-        let board = Arc::new(Board::new(Cluster::new(
+        let board = Arc::new(SharedStatus::new(Cluster::new(
             &names,
             settings.max_lag,
             written,
@@ -79,7 +79,7 @@ impl<P: Pool> Replicas<P> {
         }
         let is_coming = |replica: &Status| replica.trouble == Some(Trouble::CatchingUp);
         let is_settled =
-            |view: &View| !view.pool.is_empty() || !view.replicas.iter().any(is_coming);
+            |view: &ClusterView| !view.pool.is_empty() || !view.replicas.iter().any(is_coming);
         board
             .wait(now + settings.max_lag, |view| {
                 is_settled(view).then_some(())
@@ -134,20 +134,20 @@ impl<P: Pool> Replicas<P> {
         tokens: impl IntoIterator<Item = Token>,
     ) -> Result<Route<'_, P>, ComeAgain> {
         let (write, mut doubt) = self.latest(tokens);
-        let mut way = Way::Replica;
+        let mut way = ReadPath::Replica;
         if doubt.is_some() && self.primary_takes(Budget::take_spare) {
-            return Ok(self.route(None, Way::Primary, doubt));
+            return Ok(self.route(None, ReadPath::Primary, doubt));
         }
         let mut replica = self.replica_with(write, &self.board.view.load());
         if let (None, Some(write)) = (replica, write) {
-            way = Way::ReplicaAfterWait;
+            way = ReadPath::ReplicaAfterWait;
             match self.wait_for(write).await {
-                Waited::Replica(number) => replica = Some(number),
-                Waited::InVain => {}
-                Waited::ForFuture => {
+                WaitResult::Replica(number) => replica = Some(number),
+                WaitResult::InVain => {}
+                WaitResult::ForFuture => {
                     doubt = Some(Doubt::Future);
                     if self.primary_takes(Budget::take_spare) {
-                        return Ok(self.route(None, Way::Primary, doubt));
+                        return Ok(self.route(None, ReadPath::Primary, doubt));
                     }
                     replica = self.replica_with(None, &self.board.view.load());
                 }
@@ -157,9 +157,9 @@ impl<P: Pool> Replicas<P> {
             return Ok(self.route(replica, way, doubt));
         }
         if self.primary_takes(Budget::take) {
-            return Ok(self.route(None, Way::Primary, doubt));
+            return Ok(self.route(None, ReadPath::Primary, doubt));
         }
-        self.count(Way::ComeAgain, doubt);
+        self.count(ReadPath::ComeAgain, doubt);
         let retry_after = Duration::from_secs(1);
         Err(ComeAgain { retry_after })
     }
@@ -195,7 +195,7 @@ impl<P: Pool> Replicas<P> {
     }
 
     /// Returns the number of a replica that has a write. Those that have it take turns.
-    fn replica_with(&self, write: Option<Position>, view: &View) -> Option<usize> {
+    fn replica_with(&self, write: Option<Position>, view: &ClusterView) -> Option<usize> {
         let has_it =
             |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
         let mut fit = view.pool.iter().filter(has_it);
@@ -206,7 +206,7 @@ impl<P: Pool> Replicas<P> {
         fit.nth(nth).map(|(number, _)| *number)
     }
 
-    async fn wait_for(&self, write: Position) -> Waited {
+    async fn wait_for(&self, write: Position) -> WaitResult {
         let begun = Instant::now();
         let ended = self.board.wait(begun + self.max_wait, |view| {
             // Only a poll that began after the token was shown can tell that the write is lost. A later timeline says
@@ -215,12 +215,12 @@ impl<P: Pool> Replicas<P> {
                 && write.timeline <= view.written.timeline
                 && write.lsn > view.written.lsn;
             match self.replica_with(Some(write), view) {
-                Some(number) => Some(Waited::Replica(number)),
-                None if is_lost => Some(Waited::ForFuture),
-                None => view.pool.is_empty().then_some(Waited::InVain),
+                Some(number) => Some(WaitResult::Replica(number)),
+                None if is_lost => Some(WaitResult::ForFuture),
+                None => view.pool.is_empty().then_some(WaitResult::InVain),
             }
         });
-        ended.await.unwrap_or(Waited::InVain)
+        ended.await.unwrap_or(WaitResult::InVain)
     }
 
     fn primary_takes(&self, take: fn(&Budget, Instant) -> bool) -> bool {
@@ -228,7 +228,7 @@ impl<P: Pool> Replicas<P> {
     }
 
     /// Counts a read, and returns its route to a replica, or without one to the primary.
-    fn route(&self, replica: Option<usize>, way: Way, doubt: Option<Doubt>) -> Route<'_, P> {
+    fn route(&self, replica: Option<usize>, way: ReadPath, doubt: Option<Doubt>) -> Route<'_, P> {
         self.count(way, doubt);
         let replica = replica.map(|number| &self.pools[number]);
         let (server, pool) = replica.map_or((PRIMARY, &self.primary), |(name, pool)| (name, pool));
@@ -239,14 +239,14 @@ impl<P: Pool> Replicas<P> {
         }
     }
 
-    fn count(&self, way: Way, doubt: Option<Doubt>) {
+    fn count(&self, way: ReadPath, doubt: Option<Doubt>) {
         self.budget.count();
         self.metrics.read(way, doubt);
     }
 }
 
 /// The end of a wait.
-enum Waited {
+enum WaitResult {
     Replica(usize),
     InVain,
     ForFuture,

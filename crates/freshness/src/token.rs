@@ -16,10 +16,10 @@ const PURPOSE: &[u8] = b"hookgate-freshness 1";
 
 /// The proof of a write, which a later read shows in order to see that write. Its `Display` is the text for a header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Token(Result<Signed, Doubt>);
+pub struct Token(Result<SignedPosition, Doubt>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Signed {
+struct SignedPosition {
     position: Position,
     tag: [u8; 32],
 }
@@ -55,7 +55,7 @@ impl Token {
     pub fn parse(text: impl AsRef<[u8]>) -> Self {
         let text = text.as_ref().trim_ascii();
         let unquoted = text.strip_prefix(b"\"").and_then(|t| t.strip_suffix(b"\""));
-        Self(Signed::parse(unquoted.unwrap_or(text)).ok_or(Doubt::Unreadable))
+        Self(SignedPosition::parse(unquoted.unwrap_or(text)).ok_or(Doubt::Unreadable))
     }
 
     /// Returns the tokens in the value of a `Cookie` header.
@@ -85,7 +85,7 @@ impl Token {
 
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ok(Signed { position, tag }) = &self.0 else {
+        let Ok(SignedPosition { position, tag }) = &self.0 else {
             return f.write_str("unknown");
         };
         let (cluster, timeline, lsn) = (position.cluster, position.timeline, position.lsn);
@@ -94,7 +94,7 @@ impl fmt::Display for Token {
     }
 }
 
-impl Signed {
+impl SignedPosition {
     fn parse(text: &[u8]) -> Option<Self> {
         let mut parts = text.strip_prefix(b"1.")?.splitn(4, |byte| *byte == b'.');
         let position = Position {
@@ -130,11 +130,11 @@ impl Key {
     pub fn sign(&self, position: Position) -> Token {
         let mut tag = [0; 32];
         tag.copy_from_slice(hmac::sign(&self.0, &signed_bytes(position)).as_ref());
-        Token(Ok(Signed { position, tag }))
+        Token(Ok(SignedPosition { position, tag }))
     }
 
     pub fn verify(&self, token: Token) -> Result<Position, Doubt> {
-        let Signed { position, tag } = token.0?;
+        let SignedPosition { position, tag } = token.0?;
         hmac::verify(&self.0, &signed_bytes(position), &tag).map_err(|_| Doubt::Forged)?;
         Ok(position)
     }

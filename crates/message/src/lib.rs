@@ -12,11 +12,11 @@
 //! | `received` | [`Received`]: a message taken apart again |
 //! | `headers` | the event as the headers of a request |
 //! | `text` | which text a queue carries |
-//! | [`harmless`] | a sender's text on a terminal |
+//! | [`escape`] | a sender's text on a terminal |
 
 mod body;
 mod context;
-pub mod harmless;
+pub mod escape;
 mod headers;
 mod identity;
 mod message;
@@ -31,3 +31,9 @@ pub use identity::{EventId, Fingerprint, Identity, MAX_EVENT_ID, Name};
 pub use message::{MAX_ATTRIBUTES, MAX_BROKER_ID, MAX_MESSAGE, Message, MessageError, attribute};
 pub use received::{ReadError, Received};
 pub use text::{NONCHARACTERS, is_queue_text};
+
+/// Former name of [`escape`].
+#[deprecated(note = "renamed to `escape`")]
+pub mod harmless {
+    pub use crate::escape::{line, lines};
+}

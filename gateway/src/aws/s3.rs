@@ -7,9 +7,9 @@ use http::header::{ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Request, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::signed::{Answer, ReadError, Round, Service};
+use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
-const S3: Service = Service {
+const S3: AwsService = AwsService {
     name: "s3",
     id: "S3",
     signing: || {
@@ -31,7 +31,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
 
 /// An object, and what earlier answers told of it.
 #[derive(Debug)]
-pub struct Object {
+pub struct S3Object {
     bucket: String,
     key: String,
     etag: Option<HeaderValue>,
@@ -39,13 +39,13 @@ pub struct Object {
     region: Option<String>,
 }
 
-enum Found {
+enum GetResult {
     Same,
-    Changed(Answer),
+    Changed(SensitiveResponse),
     InRegion(String),
 }
 
-impl Object {
+impl S3Object {
     /// Reads `BUCKET/KEY`.
     pub fn parse(path: &str) -> Result<Self, ReadError> {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
@@ -64,22 +64,22 @@ impl Object {
     }
 
     /// Returns its bytes; `None` where they are those that the last success returned.
-    pub async fn read(&mut self, round: &Round<'_>) -> Result<Option<Vec<u8>>, ReadError> {
+    pub async fn read(&mut self, round: &ReadSession<'_>) -> Result<Option<Vec<u8>>, ReadError> {
         for _ in 0..2 {
             match self.get(round).await? {
-                Found::Same => return Ok(None),
-                Found::Changed(mut answer) => {
+                GetResult::Same => return Ok(None),
+                GetResult::Changed(mut answer) => {
                     self.etag = answer.headers_mut().remove(ETAG);
                     return Ok(Some(std::mem::take(answer.body_mut())));
                 }
-                Found::InRegion(region) => self.region = Some(region),
+                GetResult::InRegion(region) => self.region = Some(region),
             }
         }
         let what = "S3 names one region after another\nhint: set AWS_REGION to the bucket's";
         Err(ReadError::Unfit(what.into()))
     }
 
-    async fn get(&self, round: &Round<'_>) -> Result<Found, ReadError> {
+    async fn get(&self, round: &ReadSession<'_>) -> Result<GetResult, ReadError> {
         let region = round.region(self.region.as_deref())?;
         let mut request = Request::get(self.url(round.endpoint(&S3), &round.host(&S3, region)));
         if let Some(etag) = &self.etag {
@@ -100,10 +100,10 @@ impl Object {
     }
 }
 
-fn found(answer: Answer, asked_in: &str) -> Result<Found, ReadError> {
+fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadError> {
     match answer.status() {
-        StatusCode::OK => return Ok(Found::Changed(answer)),
-        StatusCode::NOT_MODIFIED => return Ok(Found::Same),
+        StatusCode::OK => return Ok(GetResult::Changed(answer)),
+        StatusCode::NOT_MODIFIED => return Ok(GetResult::Same),
         _ => {}
     }
     let xml = String::from_utf8_lossy(answer.body());
@@ -111,7 +111,7 @@ fn found(answer: Answer, asked_in: &str) -> Result<Found, ReadError> {
     let region = answer.headers().get("x-amz-bucket-region");
     let region = region.and_then(|value| value.to_str().ok());
     match (region.or(element("<Region>")), element("<Code>")) {
-        (Some(region), _) if region != asked_in => Ok(Found::InRegion(region.to_owned())),
+        (Some(region), _) if region != asked_in => Ok(GetResult::InRegion(region.to_owned())),
         (_, Some(code @ ("NoSuchKey" | "NoSuchBucket"))) => Err(ReadError::Unfit(format!(
             "there is no such object ({code})\nhint: check bucket and key; letter case counts"
         ))),
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn a_bucket_is_a_label_of_the_host_where_it_can_be() {
         let url = |path, endpoint: Option<&str>| {
-            let object = Object::parse(path).unwrap();
+            let object = S3Object::parse(path).unwrap();
             object.url(endpoint.map(str::to_owned), "s3.host")
         };
         assert_eq!(
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn what_names_no_object_is_refused_with_the_form() {
         for path in ["", "b", "b/", "/k", "Bucket/k", "host#/k"] {
-            let said = Object::parse(path).unwrap_err().to_string();
+            let said = S3Object::parse(path).unwrap_err().to_string();
             assert!(said.contains("s3://BUCKET/KEY"), "{path}");
         }
     }

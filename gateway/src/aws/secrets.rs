@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use aws_sigv4::http_request::SigningSettings;
 use futures_util::{StreamExt as _, stream};
-use hookgate_config::secret::Keeper;
+use hookgate_config::secret::SecretService;
 use http::Request;
 use http::header::CONTENT_TYPE;
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::signed::{Answer, ReadError, Round, Service};
+use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
 /// The most requests at once.
 const AT_ONCE: usize = 8;
@@ -20,34 +20,38 @@ const AT_ONCE: usize = 8;
 /// The most names that `GetParameters` takes. An account has 40 requests a second by default, so they are filled.
 const BATCH: usize = 10;
 
-const SECRETS_MANAGER: Service = Service {
+const SECRETS_MANAGER: AwsService = AwsService {
     name: "secretsmanager",
     id: "Secrets Manager",
     signing: SigningSettings::default,
 };
 
-const SSM: Service = Service {
+const SSM: AwsService = AwsService {
     name: "ssm",
     id: "SSM",
     signing: SigningSettings::default,
 };
 
 /// A secret's service, and its name or ARN.
-pub type Name<'a> = (Keeper, &'a str);
+pub type SecretId<'a> = (SecretService, &'a str);
 
 /// A secret's text, or why there is none.
-pub type Text = Result<Zeroizing<String>, ReadError>;
+pub type SecretText = Result<Zeroizing<String>, ReadError>;
 
 /// Returns an entry for each of these secrets.
-pub async fn read<'a>(round: &Round<'_>, names: BTreeSet<Name<'a>>) -> BTreeMap<Name<'a>, Text> {
+pub async fn read<'a>(
+    round: &ReadSession<'_>,
+    names: BTreeSet<SecretId<'a>>,
+) -> BTreeMap<SecretId<'a>, SecretText> {
     // An ARN has a region of its own, and is answered under another name, as is a name with a version.
-    let is_batched = |(keeper, name): &Name| *keeper == Keeper::Ssm && !name.contains(':');
+    let is_batched =
+        |(keeper, name): &SecretId| *keeper == SecretService::Ssm && !name.contains(':');
     let (batched, single): (Vec<_>, Vec<_>) = names.into_iter().partition(is_batched);
     let requests = stream::iter(batched.chunks(BATCH).chain(single.chunks(1)));
     let answers = requests.map(|names| async move {
         let texts = match names {
-            [(Keeper::SecretsManager, name)] => vec![secret(round, name).await],
-            [(Keeper::Ssm, name)] => vec![parameter(round, name).await],
+            [(SecretService::SecretsManager, name)] => vec![secret(round, name).await],
+            [(SecretService::Ssm, name)] => vec![parameter(round, name).await],
             batch => parameters(round, batch).await,
         };
         stream::iter(names.iter().copied().zip(texts))
@@ -57,13 +61,13 @@ pub async fn read<'a>(round: &Round<'_>, names: BTreeSet<Name<'a>>) -> BTreeMap<
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Secret {
+struct GetSecretValueOutput {
     secret_string: Option<String>,
 }
 
-async fn secret(round: &Round<'_>, name: &str) -> Text {
+async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
-    let secret: Secret = call(round, &SECRETS_MANAGER, name, target, &body).await?;
+    let secret: GetSecretValueOutput = call(round, &SECRETS_MANAGER, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
         let what = "it is binary\nhint: store it as text, by `--secret-string`; `key_forms` can decode hex or base64";
         ReadError::Unfit(what.into())
@@ -72,13 +76,13 @@ async fn secret(round: &Round<'_>, name: &str) -> Text {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Parameters {
+struct GetParametersOutput {
     parameters: Vec<Parameter>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct OneParameter {
+struct GetParameterOutput {
     parameter: Parameter,
 }
 
@@ -89,17 +93,18 @@ struct Parameter {
     value: String,
 }
 
-async fn parameter(round: &Round<'_>, name: &str) -> Text {
+async fn parameter(round: &ReadSession<'_>, name: &str) -> SecretText {
     let body = json!({ "Name": name, "WithDecryption": true });
-    let found: OneParameter = call(round, &SSM, name, "AmazonSSM.GetParameter", &body).await?;
+    let found: GetParameterOutput =
+        call(round, &SSM, name, "AmazonSSM.GetParameter", &body).await?;
     Ok(found.parameter.value.into())
 }
 
-async fn parameters(round: &Round<'_>, batch: &[Name<'_>]) -> Vec<Text> {
+async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<SecretText> {
     let names: Vec<_> = batch.iter().map(|(_, name)| *name).collect();
     let body = json!({ "Names": names, "WithDecryption": true });
     let found = match call(round, &SSM, names[0], "AmazonSSM.GetParameters", &body).await {
-        Ok(Parameters { parameters }) => parameters,
+        Ok(GetParametersOutput { parameters }) => parameters,
         Err(error) if error.passes() => return vec![Err(error); names.len()],
         // One name that is forbidden or malformed has all refused: each is asked for alone then.
         Err(_) => Vec::new(),
@@ -118,8 +123,8 @@ async fn parameters(round: &Round<'_>, batch: &[Name<'_>]) -> Vec<Text> {
 
 /// Calls an operation in the region of `name`.
 async fn call<T: DeserializeOwned>(
-    round: &Round<'_>,
-    service: &Service,
+    round: &ReadSession<'_>,
+    service: &AwsService,
     name: &str,
     target: &str,
     body: &Value,
@@ -135,7 +140,7 @@ async fn call<T: DeserializeOwned>(
     round.ask(service, region, request, judge).await
 }
 
-fn output<T: DeserializeOwned>(answer: &Answer) -> Result<T, ReadError> {
+fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadError> {
     let status = answer.status();
     if status.is_success() {
         // The parser's error could quote the secret.

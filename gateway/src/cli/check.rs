@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::{CONFIG, OK};
-use crate::service::{self, Reach};
+use crate::service::{self, CheckScope};
 
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
@@ -23,8 +23,8 @@ pub struct CheckCommand {
 /// Prints the problems; 78 where any is an error.
 pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
     let reach = match check.offline {
-        true => Reach::Offline,
-        false => Reach::Live,
+        true => CheckScope::Offline,
+        false => CheckScope::Live,
     };
     let problems = service::check(&check.config, reach);
     let _ = match check.json {

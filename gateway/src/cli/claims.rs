@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::{CONFIG, FAILED, OK, help};
 use crate::backend::Backend as _;
 use crate::clock::{Clock as _, SystemClock};
-use crate::config::fetched::Fetched;
+use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Problems, Settings};
 use crate::crypto::Key;
 use crate::delivery::identity::identity_of;
@@ -24,8 +24,8 @@ use crate::delivery::{EventKey, Name};
 use crate::http::admin::FORGET_HEADER;
 use crate::http::client::{self, ClientError};
 use crate::service::backends::Backends;
-use crate::store::claims::{self, Looked};
-use crate::store::{Claim, State};
+use crate::store::claims::{self, ClaimReport};
+use crate::store::{Claim, ClaimState};
 
 /// How long the store may take.
 const AT_MOST: Duration = Duration::from_secs(10);
@@ -35,15 +35,15 @@ const AT_MOST: Duration = Duration::from_secs(10);
 pub enum ClaimsCommand {
     /// Show what is known of an event
     #[command(after_help = help::CLAIMS_SHOW)]
-    Show(Which),
+    Show(ClaimSelector),
     /// Let the next delivery of an accepted event be sent once more, as its next generation
     #[command(after_help = help::CLAIMS_FORGET)]
-    Forget(Which),
+    Forget(ClaimSelector),
 }
 
 /// Which event, and where.
 #[derive(Debug, clap::Args)]
-pub struct Which {
+pub struct ClaimSelector {
     /// The event as TENANT/SOURCE/ID, the ID as the message's `ce-id` has it; or the claim's key
     #[arg(value_name = "EVENT")]
     event: String,
@@ -105,7 +105,7 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
     }
 }
 
-fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
+fn look(which: &ClaimSelector, forgets: bool) -> Result<ClaimReport, ClaimsError> {
     let loaded = config::open(&which.config).map_err(ClaimsError::Config)?;
     let key = key_of(&which.event).ok_or_else(|| ClaimsError::Event(which.event.clone()))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -113,7 +113,7 @@ fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
         .build();
     let runtime = runtime.map_err(ClaimsError::Output)?;
     let settings = &loaded.settings;
-    let secrets = Fetched::secrets_of(settings, settings.fixed_secrets());
+    let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
     let (token, problems) = loaded.admin_token(&secrets);
     if problems.has_errors() {
         return Err(ClaimsError::Config(problems));
@@ -133,10 +133,10 @@ fn look(which: &Which, forgets: bool) -> Result<Looked, ClaimsError> {
 
 async fn directly(
     settings: &Settings,
-    secrets: &Fetched,
+    secrets: &AwsEnvironment,
     key: &str,
     forgets: bool,
-) -> Result<Looked, ClaimsError> {
+) -> Result<ClaimReport, ClaimsError> {
     let opened = Backends::open_remote(settings, secrets).await;
     let opened = opened.map_err(|error| ClaimsError::Open(error.to_string()))?;
     let looked = claims::look(opened.store(), key, forgets).await;
@@ -148,7 +148,7 @@ async fn through_gateway(
     token: Option<&Key>,
     key: &str,
     forgets: bool,
-) -> Result<Looked, ClaimsError> {
+) -> Result<ClaimReport, ClaimsError> {
     if admin.port() == 0 {
         return Err(ClaimsError::AnyPort);
     }
@@ -192,14 +192,14 @@ fn is_key(text: &str) -> bool {
 }
 
 fn tell(
-    which: &Which,
+    which: &ClaimSelector,
     forgets: bool,
-    looked: &Looked,
+    looked: &ClaimReport,
     out: &mut dyn Write,
 ) -> Result<(), ClaimsError> {
     if which.json {
         let json = serde_json::to_string_pretty(looked).unwrap_or_default();
-        writeln!(out, "{}", hookgate_message::harmless::lines(&json))?;
+        writeln!(out, "{}", hookgate_message::escape::lines(&json))?;
     }
     let claim = looked.claim.as_ref().ok_or(ClaimsError::Unknown)?;
     if forgets && !looked.forgotten {
@@ -223,11 +223,11 @@ fn tell(
 fn shown(claim: &Claim) -> String {
     let at = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {
-        (State::Accepted, _) => "accepted: its message is in the queue".to_owned(),
-        (State::Processing, Some(left)) => {
+        (ClaimState::Accepted, _) => "accepted: its message is in the queue".to_owned(),
+        (ClaimState::Processing, Some(left)) => {
             format!("processing: its owner has {} ms left", left.as_millis())
         }
-        (State::Processing, None) => {
+        (ClaimState::Processing, None) => {
             "processing: its owner is gone, the next delivery takes it over".to_owned()
         }
     };

@@ -6,7 +6,7 @@
 use uuid::Uuid;
 
 /// A place in the queue, which outlasts the gateway's restarts.
-pub(super) struct Cursor {
+pub(super) struct QueueCursor {
     /// The sequence that the next page begins after.
     pub after: u64,
     /// The run of the gateway that `after` belongs to; `None` until a page has named one.
@@ -17,7 +17,7 @@ pub(super) struct Cursor {
     newest: u64,
 }
 
-impl Cursor {
+impl QueueCursor {
     /// Begins after a sequence, at the time `now`.
     pub(super) fn new(after: u64, run: Option<Uuid>, now: u64) -> Self {
         Self {
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     /// Returns the sequences that are shown of a run's queue of (sequence, sent at).
-    fn shown(cursor: &mut Cursor, run: u128, queue: &[(u64, u64)]) -> Vec<u64> {
+    fn shown(cursor: &mut QueueCursor, run: u128, queue: &[(u64, u64)]) -> Vec<u64> {
         loop {
             let mut page = queue.to_vec();
             page.retain(|(sequence, _)| *sequence > cursor.after);
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_restart_with_the_same_data_shows_nothing_twice() {
-        let mut cursor = Cursor::new(1, None, 100);
+        let mut cursor = QueueCursor::new(1, None, 100);
         // The third came back from the dead letters, with its first time.
         let queue = [(1, 90), (2, 110), (3, 50), (4, 120)];
         assert_eq!(shown(&mut cursor, 1, &queue[..3]), [2, 3]);
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn new_data_is_shown_whole_whether_it_is_shorter_or_longer() {
-        let mut cursor = Cursor::new(3, Some(Uuid::from_u128(1)), 100);
+        let mut cursor = QueueCursor::new(3, Some(Uuid::from_u128(1)), 100);
         assert!(shown(&mut cursor, 2, &[]).is_empty());
         assert_eq!(shown(&mut cursor, 2, &[(1, 110), (2, 110)]), [1, 2]);
         let longer = [(1, 120), (2, 120), (3, 130)];

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use super::{CONFIG, FAILED, OK, help};
-use crate::config::fetched::Fetched;
+use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Settings};
-use crate::service::backends::{Backends, Created};
+use crate::service::backends::{Backends, CreatedResource};
 
 /// The commands for development.
 #[derive(Debug, Subcommand)]
@@ -51,11 +51,13 @@ fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let secrets = Fetched::secrets_of(settings, settings.fixed_secrets());
+    let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
     runtime.block_on(Backends::create(settings, &secrets, |created| {
         let _ = match created {
-            Created::Table => writeln!(out, "the table is there"),
-            Created::Queues => writeln!(out, "the queue and its dead-letter queue are there"),
+            CreatedResource::Table => writeln!(out, "the table is there"),
+            CreatedResource::Queues => {
+                writeln!(out, "the queue and its dead-letter queue are there")
+            }
         };
     }))
 }

@@ -5,17 +5,17 @@ use std::io::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use hookgate_message::{attribute, harmless};
+use hookgate_message::{attribute, escape};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::cursor::Cursor;
-use super::operator::{AdminAddress, AskError, Operator, exit_code, runtime};
+use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
+use super::cursor::QueueCursor;
 use super::{help, table};
 use crate::clock::{Clock as _, SystemClock};
-use crate::queue::{Limits, Summary};
+use crate::queue::{LimitsStatus, QueueSummary};
 
 /// Events that are asked for at once: as many as the admin listener tells.
 const PAGE: usize = 500;
@@ -39,7 +39,7 @@ pub enum EventsCommand {
         limit: usize,
         /// Which of them
         #[command(flatten)]
-        filter: Filter,
+        filter: EventFilter,
         /// Print one JSON object: `events`, each whole, `total`, `more`, `next` and `queue`
         #[arg(long)]
         json: bool,
@@ -55,7 +55,7 @@ pub enum EventsCommand {
         after: u64,
         /// Which of them
         #[command(flatten)]
-        filter: Filter,
+        filter: EventFilter,
         /// Print each event whole, as a line of JSON
         #[arg(long)]
         json: bool,
@@ -73,7 +73,7 @@ pub enum EventsCommand {
 
 /// Which events are wanted: those that fit all that is given.
 #[derive(Debug, Default, clap::Args)]
-pub struct Filter {
+pub struct EventFilter {
     /// Only events of this source
     #[arg(long, value_name = "TENANT/SOURCE")]
     source: Option<String>,
@@ -85,7 +85,7 @@ pub struct Filter {
     id: Option<String>,
 }
 
-impl Filter {
+impl EventFilter {
     pub(super) fn of_source(source: Option<String>) -> Self {
         Self {
             source,
@@ -141,7 +141,7 @@ pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Wr
 
 /// A page of the queue's events, as the admin listener tells it.
 #[derive(Deserialize)]
-struct Page {
+struct EventPage {
     events: Vec<Value>,
     /// The place that the page ends at.
     #[serde(default)]
@@ -152,28 +152,28 @@ struct Page {
     /// How many events stand in the whole queue.
     #[serde(default)]
     total: u64,
-    queue: Option<Summary>,
+    queue: Option<QueueSummary>,
     run: Option<Uuid>,
 }
 
 async fn page(
-    from: &Operator,
+    from: &AdminClient,
     after: u64,
     limit: usize,
-    filter: &Filter,
-) -> Result<(Vec<Value>, Page), AskError> {
+    filter: &EventFilter,
+) -> Result<(Vec<Value>, EventPage), AdminClientError> {
     let target = format!("/events?after={after}&limit={limit}{}", filter.query());
-    let mut page: Page = from.get(&target).await?;
+    let mut page: EventPage = from.get(&target).await?;
     Ok((std::mem::take(&mut page.events), page))
 }
 
 /// Returns at most `limit` events after a place, page by page, and what was told with the last page.
 async fn events(
-    from: &Operator,
+    from: &AdminClient,
     mut after: u64,
     limit: usize,
-    filter: &Filter,
-) -> Result<(Vec<Value>, Page), AskError> {
+    filter: &EventFilter,
+) -> Result<(Vec<Value>, EventPage), AdminClientError> {
     let mut all = Vec::new();
     loop {
         let wanted = PAGE.min(limit - all.len());
@@ -190,14 +190,14 @@ fn list(
     admin: &AdminAddress,
     after: u64,
     limit: usize,
-    filter: &Filter,
+    filter: &EventFilter,
     json: bool,
     out: &mut dyn Write,
-) -> Result<(), AskError> {
+) -> Result<(), AdminClientError> {
     let from = admin.resolve()?;
     let found = events(&from, after, limit, filter);
     let (events, told) = runtime()?.block_on(found)?;
-    let Page {
+    let EventPage {
         next,
         more,
         total,
@@ -207,7 +207,7 @@ fn list(
     if json {
         let whole =
             json!({ "events": events, "next": next, "more": more, "total": total, "queue": queue });
-        writeln!(out, "{}", harmless::line(&whole.to_string()))?;
+        writeln!(out, "{}", escape::line(&whole.to_string()))?;
         return Ok(());
     }
     let rows: Vec<_> = events.iter().map(row).collect();
@@ -226,14 +226,14 @@ fn list(
     }
     writeln!(out, "{line}")?;
     // Where nobody can consume, the lines above say it all.
-    if let Some(queue) = queue.filter(|queue| queue.limits != Limits::Off) {
+    if let Some(queue) = queue.filter(|queue| queue.limits != LimitsStatus::Off) {
         writeln!(out, "{}", summary(&queue))?;
     }
     Ok(())
 }
 
-fn summary(queue: &Summary) -> String {
-    let Summary {
+fn summary(queue: &QueueSummary) -> String {
+    let QueueSummary {
         visible,
         in_flight,
         dead_letters,
@@ -244,7 +244,7 @@ fn summary(queue: &Summary) -> String {
         let age = humantime::format_duration(Duration::from_secs(queue.oldest_seconds));
         let _ = write!(line, "; the oldest came {age} ago");
     }
-    if queue.limits == Limits::Pending {
+    if queue.limits == LimitsStatus::Pending {
         line.push_str("; no consumer has come yet");
     }
     if queue.disk_full {
@@ -257,12 +257,12 @@ fn summary(queue: &Summary) -> String {
 fn tail(
     admin: &AdminAddress,
     after: u64,
-    filter: &Filter,
+    filter: &EventFilter,
     json: bool,
     out: &mut dyn Write,
-) -> Result<(), AskError> {
+) -> Result<(), AdminClientError> {
     let from = admin.resolve()?;
-    let mut cursor = Cursor::new(after, None, SystemClock.wall_ms());
+    let mut cursor = QueueCursor::new(after, None, SystemClock.wall_ms());
     runtime()?.block_on(async {
         loop {
             let (mut events, told) = page(&from, cursor.after, PAGE, filter).await?;
@@ -275,7 +275,7 @@ fn tail(
             });
             for event in &events {
                 if json {
-                    writeln!(out, "{}", harmless::line(&event.to_string()))?;
+                    writeln!(out, "{}", escape::line(&event.to_string()))?;
                 } else {
                     writeln!(out, "{}", row(event).join("  "))?;
                 }
@@ -289,7 +289,7 @@ fn tail(
 }
 
 fn row(event: &Value) -> [String; 7] {
-    let value = |name: &str| harmless::line(event["attributes"][name].as_str().unwrap_or("-"));
+    let value = |name: &str| escape::line(event["attributes"][name].as_str().unwrap_or("-"));
     let sent = Duration::from_millis(event["sent_at"].as_u64().unwrap_or(0));
     [
         event["sequence"].to_string(),
@@ -302,16 +302,16 @@ fn row(event: &Value) -> [String; 7] {
     ]
 }
 
-fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AskError> {
-    let (from, any) = (admin.resolve()?, Filter::default());
+fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), AdminClientError> {
+    let (from, any) = (admin.resolve()?, EventFilter::default());
     let found = page(&from, sequence.saturating_sub(1), 1, &any);
     let (events, _) = runtime()?.block_on(found)?;
     match events.first() {
         Some(event) if event["sequence"].as_u64() == Some(sequence) => {
-            writeln!(out, "{}", harmless::lines(&format!("{event:#}")))?;
+            writeln!(out, "{}", escape::lines(&format!("{event:#}")))?;
             Ok(())
         }
-        _ => Err(AskError::Absent(format!(
+        _ => Err(AdminClientError::Absent(format!(
             "there is no event {sequence} in the queue\nhint: `hookgate events list` shows which there are"
         ))),
     }

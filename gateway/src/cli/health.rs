@@ -11,7 +11,7 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::operator::{AdminAddress, AskError, Operator};
+use super::admin_client::{AdminAddress, AdminClient, AdminClientError};
 use super::{FAILED, OK};
 use crate::http::client::{self, ClientError};
 
@@ -32,7 +32,7 @@ pub struct HealthCommand {
 #[derive(Debug, thiserror::Error)]
 enum HealthError {
     #[error(transparent)]
-    Address(#[from] AskError),
+    Address(#[from] AdminClientError),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
@@ -53,7 +53,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
     match result {
         Ok(()) => OK,
         // As `check` and `serve` report it.
-        Err(HealthError::Address(AskError::Config(problems))) => {
+        Err(HealthError::Address(AdminClientError::Config(problems))) => {
             let _ = writeln!(err, "{problems}");
             FAILED
         }
@@ -65,13 +65,13 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
 }
 
 /// What `/readyz` answered.
-struct Answer {
+struct ReadinessReport {
     is_ready: bool,
     says: Value,
 }
 
-fn ask(admin: &AdminAddress) -> Result<Answer, HealthError> {
-    let Operator { address, token } = admin.resolve_for_health()?;
+fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
+    let AdminClient { address, token } = admin.resolve_for_health()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -81,11 +81,11 @@ fn ask(admin: &AdminAddress) -> Result<Answer, HealthError> {
     });
     let (status, body) = asked.map_err(|_| HealthError::Late(address))??;
     match (status, serde_json::from_slice::<Value>(&body)) {
-        (StatusCode::OK, Ok(says)) => Ok(Answer {
+        (StatusCode::OK, Ok(says)) => Ok(ReadinessReport {
             is_ready: true,
             says,
         }),
-        (StatusCode::SERVICE_UNAVAILABLE, Ok(says)) => Ok(Answer {
+        (StatusCode::SERVICE_UNAVAILABLE, Ok(says)) => Ok(ReadinessReport {
             is_ready: false,
             says,
         }),
@@ -95,7 +95,7 @@ fn ask(admin: &AdminAddress) -> Result<Answer, HealthError> {
 
 /// Says whether it is ready, and what does not work although it is.
 fn tell(
-    answer: &Answer,
+    answer: &ReadinessReport,
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use hookgate_config::starter::{self, Made};
+use hookgate_config::starter::{self, FileOutcome};
 
 use super::{FAILED, OK};
 use crate::crypto::sigv4::new_secret;
@@ -36,7 +36,7 @@ pub(super) fn run(config: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8
     OK
 }
 
-fn write(config: &Path) -> Result<Vec<Made>, String> {
+fn write(config: &Path) -> Result<Vec<FileOutcome>, String> {
     let secrets = new_secret().zip(new_secret());
     let (github, worker) = secrets.ok_or("the system has no random bytes")?;
     let secrets = [("github.key", github.as_str()), ("worker.key", &worker)];

@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use hookgate_message::{Message, Received, harmless};
+use hookgate_message::{Message, Received, escape};
 use http::{HeaderMap, HeaderValue, Method};
 use serde::Deserialize;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::cursor::Cursor;
-use super::operator::{AdminAddress, AskError, Operator, exit_code, runtime};
+use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
+use super::cursor::QueueCursor;
 use super::source;
 use crate::clock::{Clock as _, SystemClock};
-use crate::http::client::{self, ClientError, Destination};
+use crate::http::client::{self, ClientError, Endpoint};
 
 /// Events that are in memory at once: each may be as large as the queue takes.
 const PAGE: usize = 20;
@@ -46,8 +46,8 @@ pub struct ListenCommand {
 }
 
 #[derive(Deserialize)]
-struct Page {
-    events: Vec<Event>,
+struct ListenPage {
+    events: Vec<ListedEvent>,
     next: u64,
     more: bool,
     total: u64,
@@ -55,7 +55,7 @@ struct Page {
 }
 
 #[derive(Deserialize)]
-struct Event {
+struct ListedEvent {
     sequence: u64,
     sent_at: u64,
     deduplication_id: String,
@@ -73,21 +73,24 @@ pub(super) fn run(listen: &ListenCommand, out: &mut dyn Write, err: &mut dyn Wri
 }
 
 impl ListenCommand {
-    fn prepare<'a>(&'a self, out: &'a mut dyn Write) -> Result<Listening<'a>, AskError> {
+    fn prepare<'a>(
+        &'a self,
+        out: &'a mut dyn Write,
+    ) -> Result<EventForwarder<'a>, AdminClientError> {
         // With `--admin` the sources are not known.
         if let (Some(named), Some(loaded)) = (self.source.as_deref(), self.admin.configuration()?) {
             let known = source::meant(Some(named), &loaded.settings);
-            known.map_err(|error| AskError::Absent(error.to_string()))?;
+            known.map_err(|error| AdminClientError::Absent(error.to_string()))?;
         }
         let to = self.to.as_deref().map(|url| {
-            Destination::of_url(url, None).map_err(|error| {
+            Endpoint::of_url(url, None).map_err(|error| {
                 // The URL is not repeated: it may hold a token.
-                AskError::Absent(format!(
+                AdminClientError::Absent(format!(
                     "`--to`: {error}\nhint: write it as http://localhost:3000/hooks"
                 ))
             })
         });
-        Ok(Listening {
+        Ok(EventForwarder {
             to: to.transpose()?,
             from: self.admin.resolve()?,
             command: self,
@@ -96,22 +99,22 @@ impl ListenCommand {
     }
 }
 
-struct Listening<'a> {
+struct EventForwarder<'a> {
     command: &'a ListenCommand,
-    from: Operator,
+    from: AdminClient,
     /// The application, and the path and query that it is called with.
-    to: Option<(Destination, String)>,
+    to: Option<(Endpoint, String)>,
     out: &'a mut dyn Write,
 }
 
-impl Listening<'_> {
-    async fn follow(&mut self, after: Option<u64>) -> Result<(), AskError> {
+impl EventForwarder<'_> {
+    async fn follow(&mut self, after: Option<u64>) -> Result<(), AdminClientError> {
         let mut cursor = self.begin(after).await?;
-        let filter = super::events::Filter::of_source(self.command.source.clone()).query();
+        let filter = super::events::EventFilter::of_source(self.command.source.clone()).query();
         let mut is_away = false;
         loop {
             let page = match self.page(cursor.after, &filter).await {
-                Err(AskError::Client(_)) => {
+                Err(AdminClientError::Client(_)) => {
                     if !is_away {
                         writeln!(self.out, "the gateway is away: waiting for it")?;
                         // For a gateway that is too old to name its runs.
@@ -140,20 +143,20 @@ impl Listening<'_> {
         }
     }
 
-    async fn page(&self, after: u64, filter: &str) -> Result<Page, AskError> {
+    async fn page(&self, after: u64, filter: &str) -> Result<ListenPage, AdminClientError> {
         self.from
             .get(&format!("/events?after={after}&limit={PAGE}{filter}"))
             .await
     }
 
     /// Says what will happen, and returns the place from which it does.
-    async fn begin(&mut self, after: Option<u64>) -> Result<Cursor, AskError> {
+    async fn begin(&mut self, after: Option<u64>) -> Result<QueueCursor, AdminClientError> {
         // No event has an empty id, so only places come back.
         let mut page = self.page(0, "&id=").await?;
         while page.more && after.is_none() {
             page = self.page(page.next, "&id=").await?;
         }
-        let cursor = Cursor::new(after.unwrap_or(page.next), page.run, SystemClock.wall_ms());
+        let cursor = QueueCursor::new(after.unwrap_or(page.next), page.run, SystemClock.wall_ms());
         let of = self.command.source.as_deref().unwrap_or("all sources");
         let to = self
             .to
@@ -170,7 +173,7 @@ impl Listening<'_> {
         Ok(cursor)
     }
 
-    async fn take(&mut self, event: Event) -> Result<(), AskError> {
+    async fn take(&mut self, event: ListedEvent) -> Result<(), AdminClientError> {
         let (sequence, attributes) = (event.sequence, event.attributes.into_iter());
         let message = Message {
             deduplication_id: event.deduplication_id,
@@ -198,14 +201,14 @@ impl Listening<'_> {
             writeln!(
                 self.out,
                 "{}",
-                harmless::lines(String::from_utf8_lossy(body).trim_end())
+                escape::lines(String::from_utf8_lossy(body).trim_end())
             )?;
         }
         self.post(sequence, &event).await
     }
 
     /// Posts an event once, as soon as the application takes a connection.
-    async fn post(&mut self, sequence: u64, event: &Received<'_>) -> Result<(), AskError> {
+    async fn post(&mut self, sequence: u64, event: &Received<'_>) -> Result<(), AdminClientError> {
         let Some((to, target)) = self.to.clone() else {
             return Ok(());
         };
@@ -240,7 +243,7 @@ impl Listening<'_> {
         ))
     }
 
-    fn say(&mut self, line: &str) -> Result<(), AskError> {
-        Ok(writeln!(self.out, "{}", harmless::line(line))?)
+    fn say(&mut self, line: &str) -> Result<(), AdminClientError> {
+        Ok(writeln!(self.out, "{}", escape::line(line))?)
     }
 }

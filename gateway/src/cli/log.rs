@@ -16,9 +16,9 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
-use crate::telemetry::About;
+use crate::telemetry::LogContext;
 
-pub use filter::Filter;
+pub use filter::LogFilter;
 
 /// What is logged where RUST_LOG says nothing.
 const DEFAULT: &str = "info";
@@ -28,9 +28,9 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// Writes each line for people. Whose delivery it is about stands at its end.
 #[derive(Debug)]
-pub struct Text;
+pub struct TextFormat;
 
-impl<S, N> FormatEvent<S, N> for Text
+impl<S, N> FormatEvent<S, N> for TextFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -45,7 +45,7 @@ where
         let mut line = String::new();
         format.format_event(context, Writer::new(&mut line), event)?;
         let line = harmless(line.trim_end());
-        match About::current() {
+        match LogContext::current() {
             Some(about) => writeln!(to, "{line} {about}"),
             None => writeln!(to, "{line}"),
         }
@@ -55,9 +55,9 @@ where
 /// Writes each line as one JSON object. A delivery's tenant, source and id stand among the fields of each line about it,
 /// where people's queries look for them, and not in an object of their own.
 #[derive(Debug)]
-pub struct Json;
+pub struct JsonFormat;
 
-impl<S, N> FormatEvent<S, N> for Json
+impl<S, N> FormatEvent<S, N> for JsonFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -68,7 +68,7 @@ where
         mut to: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let about = About::current().map(|about| about.fields());
+        let about = LogContext::current().map(|about| about.fields());
         let about = about.into_iter().flatten();
         let mut fields: Map<_, Value> = about
             .map(|(name, value)| (name.to_owned(), value.into()))
@@ -79,7 +79,7 @@ where
             let own = own.and_then(|own| serde_json::from_str::<Map<_, _>>(&own.fields).ok());
             fields.extend(own.into_iter().flatten());
         }
-        event.record(&mut Fields(&mut fields));
+        event.record(&mut FieldVisitor(&mut fields));
         let mut timestamp = String::new();
         SystemTime.format_time(&mut Writer::new(&mut timestamp))?;
         let (level, target) = (event.metadata().level().as_str(), event.metadata().target());
@@ -105,9 +105,9 @@ fn harmless(line: &str) -> Cow<'_, str> {
 }
 
 /// What an event says, as JSON.
-struct Fields<'a>(&'a mut Map<String, Value>);
+struct FieldVisitor<'a>(&'a mut Map<String, Value>);
 
-impl Fields<'_> {
+impl FieldVisitor<'_> {
     fn add(&mut self, field: &Field, value: impl Into<Value>) {
         // Raw identifiers are named as they are written.
         let name = field.name().trim_start_matches("r#");
@@ -115,7 +115,7 @@ impl Fields<'_> {
     }
 }
 
-impl Visit for Fields<'_> {
+impl Visit for FieldVisitor<'_> {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.add(field, format!("{value:?}"));
     }
@@ -237,9 +237,9 @@ mod tests {
     }
 
     #[derive(Clone, Default)]
-    struct Lines(Arc<Mutex<Vec<u8>>>);
+    struct CapturedLog(Arc<Mutex<Vec<u8>>>);
 
-    impl std::io::Write for Lines {
+    impl std::io::Write for CapturedLog {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             self.0.lock().unwrap().write(bytes)
         }
@@ -252,10 +252,10 @@ mod tests {
     const DELIVERY: Uuid = Uuid::from_u128(7);
 
     /// Returns the line that a log gets while a delivery is at work.
-    async fn line(log: impl FnOnce(Lines) -> Dispatch) -> String {
-        let lines = Lines::default();
+    async fn line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
+        let lines = CapturedLog::default();
         let _log = tracing::dispatcher::set_default(&log(lines.clone()));
-        let about = About {
+        let about = LogContext {
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: DELIVERY,
@@ -269,7 +269,7 @@ mod tests {
     #[tokio::test]
     async fn a_deliverys_names_stand_among_the_fields_of_each_line() {
         let line = line(|to| {
-            let log = tracing_subscriber::fmt().json().event_format(Json);
+            let log = tracing_subscriber::fmt().json().event_format(JsonFormat);
             log.with_writer(move || to.clone()).finish().into()
         });
         let line: Value = serde_json::from_str(&line.await).unwrap();
@@ -288,7 +288,7 @@ mod tests {
     async fn for_people_a_deliverys_names_end_the_line() {
         let line = line(|to| {
             let log = tracing_subscriber::fmt().with_ansi(false);
-            let log = log.event_format(Text).with_writer(move || to.clone());
+            let log = log.event_format(TextFormat).with_writer(move || to.clone());
             log.finish().into()
         });
         let names = format!("tenant=acme source=gh delivery={DELIVERY}\n");

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use data_encoding::HEXLOWER;
-use hookgate_message::harmless;
+use hookgate_message::escape;
 use hookgate_plugin_build::BuildError;
 
 use super::source::SourceError;
@@ -22,10 +22,10 @@ use super::{ConfigFile, help};
 use crate::crypto;
 use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
 
-use crate::kit::scaffold::{self, ScaffoldError};
-use crate::kit::vectors::{self, Presets, Report, VectorsError};
-use crate::plugin::registry::{self, PresetError, RefusedReason};
-use crate::plugin::{Limits, Manifest, Plugin, Sandbox, SandboxError, WasmPlugin, shipped};
+use crate::plugin::registry::{self, LoadError, PresetError};
+use crate::plugin::{Manifest, Plugin, Sandbox, SandboxError, SandboxLimits, WasmPlugin, shipped};
+use crate::plugin_tools::scaffold::{self, ScaffoldError};
+use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport, VectorsError};
 
 /// Makes, builds, shows, tests and measures provider plugins.
 #[derive(Debug, clap::Subcommand)]
@@ -53,7 +53,7 @@ pub enum PluginCommand {
         out: Option<PathBuf>,
         /// Where a preset's plugin is
         #[command(flatten)]
-        upon: Upon,
+        upon: BasePluginArgs,
     },
     /// Builds the plugins of a crate or workspace: cargo, then a component around each module
     #[command(after_help = help::PLUGIN_BUILD)]
@@ -72,7 +72,7 @@ pub enum PluginCommand {
         file: PathBuf,
         /// Where a preset's plugin is
         #[command(flatten)]
-        upon: Upon,
+        upon: BasePluginArgs,
         /// What the plugin may be and cost
         #[command(flatten)]
         limits: RuntimeLimits,
@@ -84,7 +84,7 @@ pub enum PluginCommand {
         file: PathBuf,
         /// Where a preset's plugin is
         #[command(flatten)]
-        upon: Upon,
+        upon: BasePluginArgs,
         /// The signatures, and what must come of each (see Vectors in docs/guides/plugins.md): a file, or a directory of them
         #[arg(long, value_name = "PATH")]
         vectors: PathBuf,
@@ -123,7 +123,7 @@ pub enum PluginCommand {
 
 /// Where a preset's plugin is.
 #[derive(Debug, Clone, Default, clap::Args)]
-pub struct Upon {
+pub struct BasePluginArgs {
     /// The directory of the plugin that a preset is for [default: the preset's own, then the shipped]
     #[arg(long, value_name = "DIR")]
     plugins: Option<PathBuf>,
@@ -140,14 +140,14 @@ pub struct RuntimeLimits {
 /// Whether what was asked for came out well.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
-pub enum Finding {
+pub enum CommandOutcome {
     /// It did: exit code 0.
     Good,
     /// It did not, and that is printed: exit code 1.
     Bad,
 }
 
-impl Finding {
+impl CommandOutcome {
     /// Returns the process's exit code.
     pub fn exit_code(self) -> u8 {
         match self {
@@ -186,7 +186,7 @@ pub enum PluginCommandError {
         /// The file.
         path: PathBuf,
         /// Why.
-        source: Box<RefusedReason>,
+        source: Box<LoadError>,
     },
     /// There is no sandbox to run it in.
     #[error(transparent)]
@@ -214,9 +214,9 @@ pub enum PluginCommandError {
     Output(#[from] io::Error),
 }
 
-fn preset_hint(reason: &RefusedReason) -> &'static str {
+fn preset_hint(reason: &LoadError) -> &'static str {
     match reason {
-        RefusedReason::Preset(PresetError::NoPlugin(_)) => {
+        LoadError::Preset(PresetError::NoPlugin(_)) => {
             "\nhint: `--plugins DIR` names the directory where that is"
         }
         _ => "",
@@ -228,7 +228,7 @@ pub fn run(
     command: PluginCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<Finding, PluginCommandError> {
+) -> Result<CommandOutcome, PluginCommandError> {
     match command {
         PluginCommand::New {
             name,
@@ -240,7 +240,7 @@ pub fn run(
             let to = to.unwrap_or_else(|| PathBuf::from(&name));
             scaffold::write(&to, &name, like.as_deref())?;
             say_next(&to, &name, out)?;
-            Ok(Finding::Good)
+            Ok(CommandOutcome::Good)
         }
         PluginCommand::New {
             name,
@@ -249,14 +249,17 @@ pub fn run(
             out: to,
             upon,
             ..
-        } => preset::make(&preset::Asked::new(name, request, secret, to, upon), out),
+        } => preset::make(
+            &preset::PresetRequest::new(name, request, secret, to, upon),
+            out,
+        ),
         PluginCommand::Build { directory, out: to } => {
             let to = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
             build_plugins(&directory, &to, out, err)
         }
         PluginCommand::Export(command) => command.run(out),
         PluginCommand::Inspect { file, upon, limits } => {
-            let given = Given::read(&file)?;
+            let given = PluginFile::read(&file)?;
             let digest = crypto::sha256(&given.bytes);
             let finding = inspect(&given.load_any(&upon, limits)?, out, err)?;
             writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
@@ -270,10 +273,10 @@ pub fn run(
         } => {
             let presets = options.as_deref().map(vectors::read_presets).transpose()?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
-            let given = Given::read(&file)?;
+            let given = PluginFile::read(&file)?;
             let started = Instant::now();
             let plugin = given.load(limits)?;
-            let loaded = bench::Loaded {
+            let loaded = bench::LoadedPlugin {
                 plugin: &plugin,
                 bytes: given.bytes.len(),
                 compiled_in: started.elapsed(),
@@ -293,10 +296,10 @@ pub fn run(
             let presets = options.as_deref().map(vectors::read_presets);
             let presets = presets.transpose()?.unwrap_or_default();
             let mut vectors = vectors::read(&vectors)?;
-            let given = Given::read(&file)?;
+            let given = PluginFile::read(&file)?;
             let plugin = given.load_any(&upon, limits)?;
             recorded::configure(&mut vectors, plugin.manifest(), &config.config)?;
-            let test = Test {
+            let test = VectorTest {
                 plugin: &plugin,
                 vectors: &vectors,
                 presets: &presets,
@@ -327,22 +330,22 @@ fn read(file: &Path) -> Result<Vec<u8>, PluginCommandError> {
 }
 
 fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
-    let limits = Limits {
+    let limits = SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::of(of.runtimes)
+        ..SandboxLimits::of(of.runtimes)
     };
     Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
 }
 
 /// The plugin or preset that a command is about.
-struct Given {
+struct PluginFile {
     path: PathBuf,
     bytes: Vec<u8>,
     /// Where a preset's plugin may be; `None` for a shipped one.
     directory: Option<PathBuf>,
 }
 
-impl Given {
+impl PluginFile {
     /// Reads a file or, where there is none of that name, takes the shipped provider.
     fn read(file: &Path) -> Result<Self, PluginCommandError> {
         let shipped = file.to_str().filter(|_| !file.exists());
@@ -373,7 +376,11 @@ impl Given {
     }
 
     /// Loads a component, or a preset upon its own.
-    fn load_any(&self, upon: &Upon, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
+    fn load_any(
+        &self,
+        upon: &BasePluginArgs,
+        of: RuntimeLimits,
+    ) -> Result<WasmPlugin, PluginCommandError> {
         if !self.is_preset() {
             return self.load(of);
         }
@@ -391,7 +398,7 @@ fn build_plugins(
     to: &Path,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<Finding, PluginCommandError> {
+) -> Result<CommandOutcome, PluginCommandError> {
     // Progress that cannot be shown is no reason not to build.
     let built = hookgate_plugin_build::build(directory, to, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
@@ -400,14 +407,14 @@ fn build_plugins(
         let (path, bytes) = (plugin.path.display(), plugin.bytes);
         writeln!(out, "{}: {path}, {bytes} bytes", plugin.name)?;
     }
-    Ok(Finding::Good)
+    Ok(CommandOutcome::Good)
 }
 
 fn inspect(
     plugin: &WasmPlugin,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<Finding, PluginCommandError> {
+) -> Result<CommandOutcome, PluginCommandError> {
     let manifest = plugin.manifest();
     show(manifest, out)?;
     let unknown: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
@@ -418,7 +425,7 @@ fn inspect(
             "warning: this gateway does not know the manifest's {keys}"
         )?;
     }
-    Ok(Finding::Good)
+    Ok(CommandOutcome::Good)
 }
 
 /// Returns one line for each thing that the manifest says, and nothing for what it leaves out.
@@ -428,7 +435,7 @@ fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
     let options = manifest.options.iter().map(|spec| ("option", option(spec)));
     let rows = one.into_iter().chain(secrets).chain(options);
     rows.filter(|(_, value)| !value.is_empty())
-        .try_for_each(|(name, value)| writeln!(out, "{name:18}{}", harmless::line(&value)))
+        .try_for_each(|(name, value)| writeln!(out, "{name:18}{}", escape::line(&value)))
 }
 
 fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
@@ -532,16 +539,16 @@ fn described(head: String, description: &str) -> String {
 }
 
 /// A plugin, and what it is held to.
-struct Test<'a> {
+struct VectorTest<'a> {
     plugin: &'a WasmPlugin,
     vectors: &'a [vectors::Vector],
-    presets: &'a Presets,
+    presets: &'a OptionsFile,
 }
 
-impl Test<'_> {
-    fn run(&self, is_preset: bool) -> io::Result<Report> {
+impl VectorTest<'_> {
+    fn run(&self, is_preset: bool) -> io::Result<VectorReport> {
         let provider = is_preset.then_some(&*self.plugin.manifest().name);
-        let plugin = recorded::Fetching(self.plugin, super::operator::runtime()?);
+        let plugin = recorded::KeyFetchingPlugin(self.plugin, super::admin_client::runtime()?);
         Ok(vectors::run_of(
             provider,
             &plugin,
@@ -550,9 +557,9 @@ impl Test<'_> {
         ))
     }
 
-    fn why(&self, line: &vectors::Line) -> Vec<String> {
+    fn why(&self, line: &vectors::VectorResult) -> Vec<String> {
         let vector = self.vectors.get(line.place - 1);
-        let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expect::Valid;
+        let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expectation::Valid;
         let failed = vector.filter(is_valid).filter(|_| !line.passed);
         failed.map_or_else(Vec::new, |vector| {
             vectors::explain(self.plugin, vector, self.presets)
@@ -561,10 +568,10 @@ impl Test<'_> {
 
     fn tell(
         &self,
-        report: &Report,
+        report: &VectorReport,
         explain: bool,
         out: &mut dyn Write,
-    ) -> Result<Finding, PluginCommandError> {
+    ) -> Result<CommandOutcome, PluginCommandError> {
         let name = &self.plugin.manifest().name;
         for line in &report.lines {
             writeln!(out, "{line}")?;
@@ -587,14 +594,14 @@ impl Test<'_> {
             report.failed()
         )?;
         Ok(if report.is_success() {
-            Finding::Good
+            CommandOutcome::Good
         } else {
-            Finding::Bad
+            CommandOutcome::Bad
         })
     }
 }
 
-fn skipped(report: &Report) -> String {
+fn skipped(report: &VectorReport) -> String {
     let schemes = report.skipped.iter();
     let schemes: Vec<_> = schemes.map(|(name, n)| format!("{name} ({n})")).collect();
     let count: usize = report.skipped.values().sum();

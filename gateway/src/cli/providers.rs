@@ -10,8 +10,8 @@ use super::{CONFIG, FAILED, OK};
 use crate::config;
 use crate::config::settings::PluginDirectory;
 use crate::plugin::manifest::Evidence;
-use crate::plugin::registry::{Loader, Pins, Registry};
-use crate::plugin::{Limits, Manifest, Sandbox};
+use crate::plugin::registry::{Loader, PinnedDigests, Registry};
+use crate::plugin::{Manifest, Sandbox, SandboxLimits};
 
 /// How far a column is padded: the few longer schemes move the rest of their own rows.
 const WIDEST: usize = 75;
@@ -37,7 +37,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
     let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
         None => {
             let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
-            (directory, Limits::default())
+            (directory, SandboxLimits::default())
         }
         Some(file) => match config::open(file) {
             Ok(loaded) => {
@@ -61,14 +61,14 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn
 
 fn list(
     directory: &PluginDirectory,
-    limits: Limits,
+    limits: SandboxLimits,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), String> {
     let sandbox = Sandbox::new(limits).map_err(|error| error.to_string())?;
     let loader = Loader {
         sandbox: &sandbox,
-        pins: &Pins::new(),
+        pins: &PinnedDigests::new(),
         before: &Registry::default(),
     };
     let registry = Registry::load(loader, directory.to_read(), []).map_err(|error| {

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use hookgate_config::starter::store_secret;
 
 use super::{CONFIG, ConfigFile, FAILED, OK, help, here};
-use crate::config::fetched::Fetched;
+use crate::config::aws_environment::AwsEnvironment;
 use crate::config::secret::SecretRef;
 use crate::config::settings::QUEUE_LISTEN;
 use crate::config::{self, Settings};
@@ -59,7 +59,7 @@ enum KeysError {
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
     // Read in spite of its errors: the lack of a key is one.
-    let settings = match config::read(&file.config, &Fetched::text_of(&file.config)) {
+    let settings = match config::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
             let _ = writeln!(err, "{problems}");
@@ -95,7 +95,7 @@ fn new_key(
         let beside = || SecretRef::File(config::directory_of(config).join(format!("{id}.key")));
         configured.get(id).cloned().unwrap_or_else(beside)
     };
-    let fetched = Fetched::secrets_of(settings, settings.access_keys());
+    let fetched = AwsEnvironment::secrets_of(settings, settings.access_keys());
     let id = id.map(str::to_owned).or_else(|| {
         let known = configured.keys().filter_map(|id| key_id(id).ok());
         let mut ids = known.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
@@ -142,7 +142,7 @@ fn new_key(
     Ok(exports(&id, &secret, settings, out)?)
 }
 
-fn exists(place: &SecretRef, fetched: &Fetched) -> bool {
+fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
     match place {
         SecretRef::File(path) => path.exists(),
         SecretRef::Env(_) | SecretRef::Aws(_) => place.read(fetched).is_ok(),

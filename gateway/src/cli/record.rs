@@ -7,15 +7,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hookgate_config::problem::io_reason;
-use hookgate_message::harmless;
+use hookgate_message::escape;
 
-use super::operator::runtime;
+use super::admin_client::runtime;
 use super::source::{self, SourceError};
 use super::{CONFIG, ConfigFile, FAILED, here};
 use crate::config::{self, Settings};
-use crate::http::recorder::{Exchange, Recorder, Seen};
+use crate::http::recorder::{Exchange, Recorder, RecorderEvent};
 use crate::http::{self, ListenError, route};
-use crate::kit::recordings::Recordings;
+use crate::plugin_tools::recordings::Recordings;
 
 /// What to record, and where.
 #[derive(Debug, clap::Args)]
@@ -81,7 +81,7 @@ impl RecordCommand {
         }
         let listener = http::listen(self.listen, "--listen").await?;
         let files = Recordings::open(&self.out);
-        let mut keeper = Keeper {
+        let mut keeper = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,
             providers,
             left: self.limit,
@@ -104,13 +104,13 @@ impl RecordCommand {
         ));
         while let Some(seen) = seen.recv().await {
             let line = match &seen {
-                Seen::Passed(exchange, _) => keeper.keep(exchange),
-                Seen::Unread(path, status) => format!(
+                RecorderEvent::Passed(exchange, _) => keeper.keep(exchange),
+                RecorderEvent::Unread(path, status) => format!(
                     "{}  {status}  not kept: its body is beyond `server.max_body` or `server.body_timeout`",
                     shown(path)
                 ),
             };
-            writeln!(out, "{}", harmless::line(&line))?;
+            writeln!(out, "{}", escape::line(&line))?;
         }
         Ok(())
     }
@@ -127,14 +127,14 @@ impl RecordCommand {
     }
 }
 
-struct Keeper {
+struct RecordingWriter {
     files: Recordings,
     providers: BTreeMap<String, String>,
     /// How many files may still be written.
     left: usize,
 }
 
-impl Keeper {
+impl RecordingWriter {
     /// Writes a delivery's file, and returns a line that says what became of it.
     fn keep(&mut self, exchange: &Exchange) -> String {
         let answer = match &exchange.reply {

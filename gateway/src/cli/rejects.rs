@@ -7,12 +7,12 @@ use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use hookgate_message::harmless;
+use hookgate_message::escape;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::operator::{AdminAddress, AskError, exit_code, runtime};
+use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
 use super::{help, table};
 
 /// The commands on refused deliveries.
@@ -26,7 +26,7 @@ pub enum RejectsCommand {
         limit: usize,
         /// Which of them
         #[command(flatten)]
-        filter: Filter,
+        filter: RejectFilter,
         /// Where the admin listener is
         #[command(flatten)]
         admin: AdminAddress,
@@ -42,7 +42,7 @@ pub enum RejectsCommand {
         delivery: Option<Uuid>,
         /// Which of them
         #[command(flatten)]
-        filter: Filter,
+        filter: RejectFilter,
         /// Where the admin listener is
         #[command(flatten)]
         admin: AdminAddress,
@@ -59,7 +59,7 @@ fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
 
 /// Which refusals are wanted: those that fit all that is given.
 #[derive(Debug, clap::Args)]
-pub struct Filter {
+pub struct RejectFilter {
     /// Only of this source
     #[arg(long, value_name = "TENANT/SOURCE")]
     source: Option<String>,
@@ -68,7 +68,7 @@ pub struct Filter {
     status: Option<u16>,
 }
 
-impl Filter {
+impl RejectFilter {
     /// Returns what the admin listener is asked for so many.
     fn target(&self, limit: usize) -> String {
         let mut target = format!("/rejects?limit={limit}");
@@ -88,7 +88,7 @@ pub(super) fn run(command: &RejectsCommand, out: &mut dyn Write, err: &mut dyn W
     exit_code(print(command, out), err)
 }
 
-fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AskError> {
+fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
     let (RejectsCommand::List { admin, json, .. } | RejectsCommand::Show { admin, json, .. }) =
         command;
     let (from, runtime) = (admin.resolve()?, runtime()?);
@@ -100,11 +100,11 @@ fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AskError> 
         } => get(format!("/rejects/{id}"))?,
         RejectsCommand::Show { filter, .. } => {
             let newest = get(filter.target(1))?["rejects"].get(0).cloned();
-            newest.ok_or_else(|| AskError::Absent("no such refusal is kept".into()))?
+            newest.ok_or_else(|| AdminClientError::Absent("no such refusal is kept".into()))?
         }
     };
     match command {
-        _ if *json => writeln!(out, "{}", harmless::lines(&format!("{found:#}")))?,
+        _ if *json => writeln!(out, "{}", escape::lines(&format!("{found:#}")))?,
         RejectsCommand::List { .. } => list(&found, out)?,
         RejectsCommand::Show { .. } => show(&found, out)?,
     }
@@ -176,7 +176,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         Some(bytes) => format!("{bytes} bytes, {digest}"),
         None => "not read, and of no announced size".into(),
     };
-    line("body", &harmless::line(&body))?;
+    line("body", &escape::line(&body))?;
     for (place, header) in items(&request["headers"]).enumerate() {
         let title = if place == 0 { "headers" } else { "" };
         line(title, &[text(&header[0]), text(&header[1])].join(": "))?;
@@ -190,7 +190,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
 /// Returns what explains a refusal, by names in words.
 fn clues(reject: &Value) -> impl Iterator<Item = (String, String)> {
     let all = reject["explanation"].as_object().into_iter().flatten();
-    all.map(|(name, clue)| (harmless::line(&name.replace('_', " ")), text(clue)))
+    all.map(|(name, clue)| (escape::line(&name.replace('_', " ")), text(clue)))
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -206,7 +206,7 @@ fn time(reject: &Value) -> String {
 fn text(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
-        Value::String(text) => harmless::line(text),
-        other => harmless::line(&other.to_string()),
+        Value::String(text) => escape::line(text),
+        other => escape::line(&other.to_string()),
     }
 }

@@ -3,20 +3,20 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use hookgate_message::harmless;
+use hookgate_message::escape;
 
-use super::operator::runtime;
+use super::admin_client::runtime;
 use super::send::{post, show};
-use super::source::{self, SourceError, Sources};
+use super::source::{self, ConfiguredSources, SourceError};
 use super::{CONFIG, ConfigFile, FAILED, OK};
 use crate::clock::{Clock as _, SystemClock};
-use crate::config::{self, Loaded};
+use crate::config::{self, LoadedConfig};
 use crate::delivery::RejectKind;
-use crate::http::client::{ClientError, Reply};
+use crate::http::client::{BufferedResponse, ClientError};
 use crate::http::route;
-use crate::kit::vectors::{self, Expect, Vector, VectorsError};
 use crate::outcome::Outcome;
-use crate::plugin::sample::{self, Request, SampleError};
+use crate::plugin::sample::{self, SampleError, SampleRequest};
+use crate::plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 
 /// What to send again, and where to.
 #[derive(Debug, clap::Args)]
@@ -69,7 +69,7 @@ pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Wri
 
 impl ReplayCommand {
     /// Returns how many were answered otherwise than expected.
-    fn run(&self, loaded: &Loaded, out: &mut dyn Write) -> Result<usize, ReplayError> {
+    fn run(&self, loaded: &LoadedConfig, out: &mut dyn Write) -> Result<usize, ReplayError> {
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let mut files = Vec::new();
         for path in &self.files {
@@ -77,19 +77,22 @@ impl ReplayCommand {
         }
         // Nothing is sent where a file is bad, and one file at a time is in memory.
         files.iter().try_for_each(|file| read(file).map(drop))?;
-        let sources = self.sign.then(|| Sources::of(loaded)).transpose()?;
+        let sources = self
+            .sign
+            .then(|| ConfiguredSources::of(loaded))
+            .transpose()?;
         let (runtime, mut odd) = (runtime()?, 0);
         for file in &files {
             for (mut request, expect) in read(file)? {
-                if let (Some(sources), Expect::Valid) = (&sources, expect) {
+                if let (Some(sources), Expectation::Valid) = (&sources, expect) {
                     request = signed(sources, &request, file)?;
                 }
-                let name = harmless::line(&file.display().to_string());
+                let name = escape::line(&file.display().to_string());
                 writeln!(
                     out,
                     "{name}: {} {to}/in/{}",
                     request.method,
-                    harmless::line(source_of(&request))
+                    escape::line(source_of(&request))
                 )?;
                 let reply = runtime.block_on(post(&to, request))?;
                 show(&reply, out)?;
@@ -97,8 +100,8 @@ impl ReplayCommand {
                     writeln!(out, "hint: {hint}")?;
                 }
                 odd += usize::from(match expect {
-                    Expect::Valid => !reply.status.is_success(),
-                    Expect::Invalid => {
+                    Expectation::Valid => !reply.status.is_success(),
+                    Expectation::Invalid => {
                         !reply.status.is_client_error()
                             && !says(&reply, RejectKind::MissingSignature)
                     }
@@ -108,13 +111,13 @@ impl ReplayCommand {
         Ok(odd)
     }
 
-    fn hint(&self, reply: &Reply, expect: Expect) -> Option<&'static str> {
+    fn hint(&self, reply: &BufferedResponse, expect: Expectation) -> Option<&'static str> {
         let is_outdated = says(reply, RejectKind::Stale) || says(reply, RejectKind::BadSignature);
         if reply.headers.contains_key("hookgate-duplicate") {
             Some(
                 "the gateway knows this event; after `hookgate claims forget` it is queued once more",
             )
-        } else if is_outdated && expect == Expect::Valid && !self.sign {
+        } else if is_outdated && expect == Expectation::Valid && !self.sign {
             Some("`--sign` signs it anew, for this moment and with the source's secret")
         } else {
             None
@@ -122,14 +125,14 @@ impl ReplayCommand {
     }
 }
 
-fn says(reply: &Reply, kind: RejectKind) -> bool {
+fn says(reply: &BufferedResponse, kind: RejectKind) -> bool {
     reply.body == Outcome::Rejected(kind).answer(None).body
 }
 
 /// Returns the requests of a file, and what is expected of each.
-fn read(file: &Path) -> Result<Vec<(Request, Expect)>, ReplayError> {
+fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, ReplayError> {
     let request = |vector: Vector| {
-        let request = Request {
+        let request = SampleRequest {
             method: vector.method,
             target: vector.recorded?.target,
             headers: vector.headers,
@@ -143,11 +146,15 @@ fn read(file: &Path) -> Result<Vec<(Request, Expect)>, ReplayError> {
     all.ok_or_else(|| ReplayError::NotRecorded(file.into()))
 }
 
-fn source_of(request: &Request) -> &str {
+fn source_of(request: &SampleRequest) -> &str {
     route(&request.target).map_or("", |(source, _)| source)
 }
 
-fn signed(sources: &Sources<'_>, old: &Request, file: &Path) -> Result<Request, ReplayError> {
+fn signed(
+    sources: &ConfiguredSources<'_>,
+    old: &SampleRequest,
+    file: &Path,
+) -> Result<SampleRequest, ReplayError> {
     let name = source_of(old);
     let (source, path) = (sources.get(name)?, format!("/in/{name}"));
     let signed = sample::sign_again(
@@ -159,7 +166,7 @@ fn signed(sources: &Sources<'_>, old: &Request, file: &Path) -> Result<Request, 
     );
     signed.map_err(|error| ReplayError::Sign {
         path: file.into(),
-        reason: harmless::line(&match error {
+        reason: escape::line(&match error {
             SampleError::Refused { reason, .. } => format!("the plugin refuses it: {reason}"),
             other => other.to_string(),
         }),

@@ -7,15 +7,15 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use hookgate_message::harmless;
+use hookgate_message::escape;
 
-use super::operator::runtime;
-use super::source::{self, SourceError, Sources};
+use super::admin_client::runtime;
+use super::source::{self, ConfiguredSources, SourceError};
 use super::{ConfigFile, FAILED, OK};
 use crate::clock::{Clock, SystemClock};
 use crate::config;
-use crate::http::client::{self, ClientError, Destination, Reply};
-use crate::plugin::sample::{self, Draft, Request, SampleError};
+use crate::http::client::{self, BufferedResponse, ClientError, Endpoint};
+use crate::plugin::sample::{self, SampleError, SampleRequest, SampleValues};
 
 /// What to send, and where to.
 #[derive(Debug, clap::Args)]
@@ -82,7 +82,7 @@ impl SendCommand {
         // No other source's secret is fetched.
         let all = &mut loaded.settings.sources;
         all.retain(|source| format!("{}/{}", source.tenant, source.name) == name);
-        let sources = Sources::of(&loaded)?;
+        let sources = ConfiguredSources::of(&loaded)?;
         let source = sources.get(&name)?;
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let body = self.body.as_deref().map(read).transpose()?;
@@ -99,9 +99,9 @@ impl SendCommand {
         Ok(good)
     }
 
-    fn draft(&self, source: &str, body: Option<Bytes>) -> Draft {
+    fn draft(&self, source: &str, body: Option<Bytes>) -> SampleValues {
         let id = self.id.clone();
-        Draft {
+        SampleValues {
             path: format!("/in/{source}"),
             id: id.unwrap_or_else(|| format!("send-{}", uuid::Uuid::now_v7())),
             now_ms: SystemClock.wall_ms(),
@@ -119,8 +119,11 @@ fn read(path: &Path) -> Result<Bytes, SendError> {
     Ok(bytes.into())
 }
 
-pub(super) async fn post(to: &Destination, request: Request) -> Result<Reply, ClientError> {
-    let Request {
+pub(super) async fn post(
+    to: &Endpoint,
+    request: SampleRequest,
+) -> Result<BufferedResponse, ClientError> {
+    let SampleRequest {
         method,
         target,
         headers,
@@ -131,7 +134,7 @@ pub(super) async fn post(to: &Destination, request: Request) -> Result<Reply, Cl
 }
 
 /// Prints the status, the headers that say what became of the delivery, and the body.
-pub(super) fn show(reply: &Reply, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", reply.status)?;
     let tells = |name: &str| name.starts_with("hookgate-") || name == "retry-after";
     for (name, value) in &reply.headers {
@@ -142,7 +145,7 @@ pub(super) fn show(reply: &Reply, out: &mut dyn Write) -> io::Result<()> {
     if !reply.body.is_empty() {
         // The answer to a handshake repeats its sender's text.
         let body = String::from_utf8_lossy(&reply.body);
-        writeln!(out, "{}", harmless::lines(body.trim_end()))?;
+        writeln!(out, "{}", escape::lines(body.trim_end()))?;
     }
     Ok(())
 }

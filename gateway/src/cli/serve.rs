@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::{CONFIG, FAILED, OK};
-use crate::service::{Refusal, Service};
+use crate::service::{Service, ServiceError};
 
 /// Serves until a signal.
 pub(super) fn run(file: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
@@ -26,9 +26,9 @@ pub(super) fn run(file: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     });
     let (code, message) = match served {
         Ok(()) => return OK,
-        Err(Refusal::Configuration(problems)) => (CONFIG, problems.to_string()),
-        Err(Refusal::Failed(why)) => (FAILED, format!("error: {why}")),
-        Err(hurried @ Refusal::Hurried) => (FAILED, hurried.to_string()),
+        Err(ServiceError::Configuration(problems)) => (CONFIG, problems.to_string()),
+        Err(ServiceError::Failed(why)) => (FAILED, format!("error: {why}")),
+        Err(hurried @ ServiceError::Hurried) => (FAILED, hurried.to_string()),
     };
     let _ = writeln!(err, "{message}");
     code

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use crate::clock::{SharedClock, SystemClock};
-use crate::config::fetched::Fetched;
+use crate::config::aws_environment::AwsEnvironment;
 use crate::config::problem::nearest;
-use crate::config::{Loaded, Problems, Settings};
-use crate::http::client::{Destination, UrlError};
+use crate::config::{LoadedConfig, Problems, Settings};
+use crate::http::client::{Endpoint, UrlError};
 use crate::http::tls;
 use crate::plugin::registry::Registry;
-use crate::plugin::{Sandbox, SandboxError, Setup, WasmPlugin};
-use crate::tenants::{Policy, Tenants};
+use crate::plugin::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
+use crate::tenants::{SourcePolicy, Tenants};
 
 /// The most sources that are named to somebody who named one that is none.
 const MOST_NAMED: usize = 20;
@@ -58,7 +58,7 @@ fn known(named: &str, mut all: Vec<String>) -> String {
 }
 
 /// Returns where the gateway takes deliveries: at `to`, or where its configuration says.
-pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Destination, SourceError> {
+pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint, SourceError> {
     let own = settings.tls.as_ref().map(tls::own_certificate).transpose();
     let (url, own) = if let Some(to) = to {
         // A certificate that cannot be read is no matter where another gateway is spoken to.
@@ -68,7 +68,7 @@ pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Destinati
         let scheme = if own.is_some() { "https" } else { "http" };
         (format!("{scheme}://{}", super::here(settings.listen)), own)
     };
-    match Destination::of_url(&url, own) {
+    match Endpoint::of_url(&url, own) {
         Ok((destination, target)) if target == "/" => Ok(destination),
         Err(UrlError::Tls(error)) => Err(SourceError::Tls(error.to_string())),
         _ => Err(SourceError::Address(url)),
@@ -76,31 +76,32 @@ pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Destinati
 }
 
 /// The sources of a configuration, with their plugins and secrets, as the gateway has them.
-pub(super) struct Sources<'a> {
-    loaded: &'a Loaded,
+pub(super) struct ConfiguredSources<'a> {
+    loaded: &'a LoadedConfig,
     registry: Registry,
     tenants: Tenants,
     /// Where the values of their secrets are.
-    pub secrets: Fetched,
+    pub secrets: AwsEnvironment,
     /// Ends the sandboxes' clock when it is dropped.
     _sandbox: Sandbox,
 }
 
 /// A source that can work.
-pub(super) struct Prepared<'a> {
+pub(super) struct UsableSource<'a> {
     pub plugin: &'a WasmPlugin,
-    pub setup: &'a Arc<Setup>,
-    pub policy: &'a Policy,
+    pub setup: &'a Arc<SourceSetup>,
+    pub policy: &'a SourcePolicy,
 }
 
-impl<'a> Sources<'a> {
+impl<'a> ConfiguredSources<'a> {
     /// Compiles the plugins and reads the secrets.
-    pub(super) fn of(loaded: &'a Loaded) -> Result<Self, SourceError> {
+    pub(super) fn of(loaded: &'a LoadedConfig) -> Result<Self, SourceError> {
         let sandbox = Sandbox::new(loaded.settings.plugin.clone())?;
         let (registry, _) = loaded.plugins(&sandbox);
         let (clock, telemetry): (SharedClock, _) = (Arc::new(SystemClock), Arc::default());
         let (keys, _) = loaded.keys(&clock, &telemetry);
-        let secrets = Fetched::secrets_of(&loaded.settings, loaded.settings.source_secrets());
+        let secrets =
+            AwsEnvironment::secrets_of(&loaded.settings, loaded.settings.source_secrets());
         let (tenants, _) = loaded.tenants(&registry, &secrets, &telemetry, keys.as_ref());
         Ok(Self {
             loaded,
@@ -112,7 +113,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns a source by its name, TENANT/SOURCE.
-    pub(super) fn get(&self, name: &str) -> Result<Prepared<'_>, SourceError> {
+    pub(super) fn get(&self, name: &str) -> Result<UsableSource<'_>, SourceError> {
         let found = name.split_once('/');
         let Some(source) = found.and_then(|(tenant, name)| self.tenants.find(tenant, name)) else {
             meant(Some(name), &self.loaded.settings)?;
@@ -121,7 +122,7 @@ impl<'a> Sources<'a> {
         let ready = source.state.as_ref();
         let ready = ready.map_err(|state| SourceError::Unavailable(state.reason.clone()))?;
         let plugin = self.registry.get(&ready.plugin.manifest().name);
-        Ok(Prepared {
+        Ok(UsableSource {
             plugin: plugin.ok_or_else(unexplained)?,
             setup: &ready.setup,
             policy: &source.policy,

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 /// A clock that is compared with this machine's.
 #[derive(Debug)]
-pub struct Skew {
+pub struct ClockSkew {
     backend: &'static str,
     /// ms that it is certainly ahead; negative where it is behind.
     ahead_ms: AtomicI64,
 }
 
-impl Skew {
+impl ClockSkew {
     /// Makes one of a backend that has not told its time yet.
     pub fn of(backend: &'static str) -> Self {
         Self {
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn a_stamp_made_during_the_call_is_no_skew() {
-        let skew = Skew::of("redis");
+        let skew = ClockSkew::of("redis");
         for stamp in [10_000, 10_900, 11_000] {
             skew.observe(10_000, 11_000, stamp, EXACT);
             assert_eq!(skew.apart(), Duration::ZERO);
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn a_whole_second_is_no_skew_within_itself() {
-        let skew = Skew::of("sqs");
+        let skew = ClockSkew::of("sqs");
         skew.observe(10_999, 11_005, 10_000, SECOND);
         assert_eq!(skew.apart(), Duration::ZERO);
         skew.observe(12_500, 12_505, 10_000, SECOND);
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_ahead_is_told_from_one_that_is_behind() {
-        let skew = Skew::of("redis");
+        let skew = ClockSkew::of("redis");
         skew.observe(10_000, 10_010, 13_010, EXACT);
         assert_eq!((skew.apart(), skew.ahead_seconds()), (3 * SECOND, 3.0));
         skew.observe(10_000, 10_010, 7_000, EXACT);

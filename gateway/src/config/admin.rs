@@ -1,13 +1,13 @@
 //! Who may ask the admin listener: the token's value, made into a key.
 
-use super::Loaded;
+use super::LoadedConfig;
 use super::problem::{KeyPath, Problem, Problems};
-use super::secret::{SecretRef, Surroundings};
+use super::secret::{Environment, SecretRef};
 use crate::crypto::{Key, KeyForm};
 
-impl Loaded {
+impl LoadedConfig {
     /// Returns the admin listener's token; `None` where none is configured or, with a problem, where it is of no use.
-    pub fn admin_token(&self, surroundings: &impl Surroundings) -> (Option<Key>, Problems) {
+    pub fn admin_token(&self, surroundings: &impl Environment) -> (Option<Key>, Problems) {
         let mut problems = self.problems.none();
         let path = KeyPath::new(&["admin", "token"]);
         let key = self.settings.admin_token.as_ref().and_then(|at| {
@@ -25,7 +25,7 @@ impl Loaded {
 }
 
 /// Returns a token as it stands in a header, or why it cannot.
-pub fn token(at: &SecretRef, surroundings: &impl Surroundings) -> Result<Key, String> {
+pub fn token(at: &SecretRef, surroundings: &impl Environment) -> Result<Key, String> {
     let value = at.read(surroundings)?;
     let is_text = value.expose().iter().all(u8::is_ascii_graphic);
     if !is_text {

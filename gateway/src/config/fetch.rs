@@ -7,20 +7,20 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use super::Loaded;
+use super::LoadedConfig;
 use super::problem::{KeyPath, Problem, Problems};
 use crate::clock::SharedClock;
-use crate::keys::Keys;
-use crate::keys::https::Https;
+use crate::keys::KeyCache;
+use crate::keys::https::HttpsFetcher;
 use crate::telemetry::SharedTelemetry;
 
-impl Loaded {
+impl LoadedConfig {
     /// Returns what fetches keys by URL; `None` where no source does.
     pub fn keys(
         &self,
         clock: &SharedClock,
         telemetry: &SharedTelemetry,
-    ) -> (Option<Arc<Keys>>, Problems) {
+    ) -> (Option<Arc<KeyCache>>, Problems) {
         let mut problems = self.problems.none();
         if self.settings.sources.iter().all(|s| s.key_hosts.is_empty()) {
             return (None, problems);
@@ -32,10 +32,10 @@ impl Loaded {
         };
         problems.add_all(found);
         self.document.locate(&mut problems);
-        let https = Https::new(roots.clone(), fetch.addresses.clone());
+        let https = HttpsFetcher::new(roots.clone(), fetch.addresses.clone());
         let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
         (
-            Some(Keys::new(Box::new(https), roots, clock, telemetry)),
+            Some(KeyCache::new(Box::new(https), roots, clock, telemetry)),
             problems,
         )
     }

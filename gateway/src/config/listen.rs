@@ -11,13 +11,13 @@ use tokio_rustls::TlsAcceptor;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::queue::{Listen, SQS_MOST};
-use super::secret::{SecretRef, Surroundings};
+use super::secret::{Environment, SecretRef};
 use super::units::shown;
-use super::{Config, Loaded};
+use super::{Config, LoadedConfig};
 use crate::crypto::sigv4::AccessSecret;
 use crate::http::sqs::{AccessKeys, key_id};
 use crate::http::tls::{self, TlsFiles};
-use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, Policy};
+use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
 
 /// Where consumers call, and who they are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +104,7 @@ fn tls_files(listen: &Listen, directory: &Path, problems: &mut Problems) -> Opti
 }
 
 /// Returns how long messages are kept and hidden.
-pub(super) fn policy(config: &Config, problems: &mut Problems) -> Policy {
+pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let at = |key| KeyPath::new(&["queue", "embedded", key]);
     let least = Duration::from_mins(1);
@@ -126,7 +126,7 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> Policy {
         let what = format!("{} is not within 1 second and 12 hours", shown(visibility));
         problems.add_new(Problem::error(at("visibility"), what));
     }
-    Policy {
+    QueuePolicy {
         retention: embedded.retention.0,
         dead_retention: embedded.dead_letter_retention.0,
         max_receives: embedded.max_receives,
@@ -140,11 +140,11 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> Policy {
     }
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Returns the access keys of consumers, and what serves TLS to them; a problem for each that cannot be had.
     pub fn consumers(
         &self,
-        surroundings: &impl Surroundings,
+        surroundings: &impl Environment,
     ) -> (AccessKeys, Option<TlsAcceptor>, Problems) {
         let mut problems = self.problems.none();
         let mut keys = AccessKeys::new();

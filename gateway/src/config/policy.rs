@@ -10,12 +10,14 @@ use std::time::Duration;
 use super::problem::{KeyPath, Problem};
 use super::settings::{SourceSettings, TOLERANCE};
 use super::units::{LONGEST, shown};
-use crate::delivery::Label;
+use crate::delivery::EventPart;
 use crate::delivery::url::Url;
 use crate::pipeline::Timing;
 use crate::plugin::Manifest;
 use crate::plugin::manifest::{Sample, SignedTime};
-use crate::tenants::{IdentityRules, InFlightPolicy, NoEventId, Policy, Repeat, SameId, Source};
+use crate::tenants::{
+    IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
+};
 
 /// The longest lease that a slow provider gives, and that of one whose retries are unknown.
 pub(super) const MAX_LEASE: Duration = Duration::from_secs(30);
@@ -37,7 +39,7 @@ const TTL_HINT: &str =
 /// What is known of a provider.
 #[derive(Debug, Clone, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub(super) struct Provider {
+pub(super) struct ProviderFacts {
     timeout: Option<Duration>,
     first_retry: Option<Duration>,
     retry_window: Option<Duration>,
@@ -53,7 +55,7 @@ pub(super) struct Provider {
     signs_time: bool,
 }
 
-impl Provider {
+impl ProviderFacts {
     pub(super) fn of(manifest: &Manifest) -> Self {
         let retry_window = match manifest.max_attempts {
             Some(1) => Some(Duration::ZERO),
@@ -134,20 +136,24 @@ fn holds_time(sample: &Sample) -> bool {
 }
 
 /// Returns the source's policy.
-pub(super) fn policy(source: &SourceSettings, provider: &Provider, timing: &Timing) -> Policy {
+pub(super) fn policy(
+    source: &SourceSettings,
+    provider: &ProviderFacts,
+    timing: &Timing,
+) -> SourcePolicy {
     let floor = timing.lease_floor();
     let lease = provider.lease(floor);
     let least = timing.window + lease;
     let same_id = match provider.body_stable {
-        true => SameId::Distinct,
-        false => SameId::Compared,
+        true => SameIdPolicy::Distinct,
+        false => SameIdPolicy::Compared,
     };
     let repeat = match provider.is_thin {
-        true => Repeat::Deliver,
-        false => Repeat::Duplicate,
+        true => RepeatPolicy::Deliver,
+        false => RepeatPolicy::Duplicate,
     };
     let redelivery_after = REDELIVERY_AFTER.max(provider.retry_window.unwrap_or_default());
-    Policy {
+    SourcePolicy {
         ordering: source.ordering,
         max_age: source.max_age.or(provider.max_age).unwrap_or(TOLERANCE),
         max_future: source.max_future,
@@ -176,8 +182,8 @@ pub(super) fn policy(source: &SourceSettings, provider: &Provider, timing: &Timi
 /// Returns what the provider's ways have against the policy.
 pub(super) fn check(
     settings: &SourceSettings,
-    policy: &Policy,
-    provider: &Provider,
+    policy: &SourcePolicy,
+    provider: &ProviderFacts,
     timing: &Timing,
 ) -> Vec<Problem> {
     let source = &settings.path();
@@ -191,7 +197,11 @@ pub(super) fn check(
 }
 
 /// Checks that the provider's own retries do not count as redeliveries that somebody asked for.
-fn check_redelivery(policy: &Policy, provider: &Provider, source: &KeyPath) -> Option<Problem> {
+fn check_redelivery(
+    policy: &SourcePolicy,
+    provider: &ProviderFacts,
+    source: &KeyPath,
+) -> Option<Problem> {
     let (after, window) = (policy.redelivery_after?, provider.retry_window);
     if window.is_some_and(|window| window <= after) {
         return None;
@@ -217,8 +227,8 @@ fn check_redelivery(policy: &Policy, provider: &Provider, source: &KeyPath) -> O
 }
 
 fn check_claim_ttl(
-    policy: &Policy,
-    provider: &Provider,
+    policy: &SourcePolicy,
+    provider: &ProviderFacts,
     least: Duration,
     source: &KeyPath,
 ) -> Option<Problem> {
@@ -248,14 +258,14 @@ fn check_claim_ttl(
 }
 
 fn check_content_ttl(
-    policy: &Policy,
-    provider: &Provider,
+    policy: &SourcePolicy,
+    provider: &ProviderFacts,
     least: Duration,
     source: &KeyPath,
 ) -> Option<Problem> {
     let path = source.then("content_ttl");
     let ttl = policy.content_ttl;
-    if policy.repeat == Repeat::Deliver {
+    if policy.repeat == RepeatPolicy::Deliver {
         return None;
     }
     if ttl < least {
@@ -276,7 +286,11 @@ fn check_content_ttl(
     Some(Problem::warning(path, what))
 }
 
-fn check_max_age(policy: &Policy, provider: &Provider, source: &KeyPath) -> Option<Problem> {
+fn check_max_age(
+    policy: &SourcePolicy,
+    provider: &ProviderFacts,
+    source: &KeyPath,
+) -> Option<Problem> {
     let path = source.then("max_age");
     let age = shown(policy.max_age);
     if !provider.signs_time {
@@ -346,7 +360,7 @@ pub fn rule(source: &Source) -> Option<String> {
     let ready = source.state.as_ref().ok()?;
     let (rules, policy) = (&ready.identity, &source.policy);
     let manifest = ready.plugin.manifest();
-    if policy.repeat == Repeat::Deliver {
+    if policy.repeat == RepeatPolicy::Deliver {
         return Some(
             "each delivery is an event of its own, flagged `possible-duplicate` (`repeat`)".into(),
         );
@@ -362,11 +376,11 @@ pub fn rule(source: &Source) -> Option<String> {
         format!("an event is {without_id}: each attempt has another id")
     } else {
         let by = match policy.same_id {
-            SameId::Compared => {
+            SameIdPolicy::Compared => {
                 "its id; another content under it is another event, flagged `same-id`"
             }
-            SameId::Distinct => "its id and content",
-            SameId::Alone => "its id, whatever the content is",
+            SameIdPolicy::Distinct => "its id and content",
+            SameIdPolicy::Alone => "its id, whatever the content is",
         };
         format!(
             "an event is known by {by} (`same_id_other_body`); without an id it is {without_id}"
@@ -375,7 +389,7 @@ pub fn rule(source: &Source) -> Option<String> {
     if !rules.unsigned.is_empty() {
         let names: Vec<_> = rules.unsigned.iter().map(|label| label.name()).collect();
         text = format!("{text}; not signed: {}", names.join(", "));
-        if rules.unsigned.contains(&Label::Id) && !rules.id_per_attempt {
+        if rules.unsigned.contains(&EventPart::Id) && !rules.id_per_attempt {
             text += ", so whoever captured a delivery can send it as another event";
         }
     }

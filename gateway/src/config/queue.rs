@@ -18,7 +18,7 @@ use super::{Config, data_directory};
 use crate::delivery::MAX_MESSAGE;
 use crate::inspect::Retention;
 use crate::pipeline::Timing;
-use crate::queue::consume::{LimitsFrom, Policy};
+use crate::queue::consume::{LimitsFrom, QueuePolicy};
 use crate::queue::sqs::SqsSettings;
 
 /// The default address of the consumers' listener.
@@ -94,7 +94,7 @@ pub(crate) struct EmbeddedQueue {
 
 impl Default for EmbeddedQueue {
     fn default() -> Self {
-        let policy = Policy::default();
+        let policy = QueuePolicy::default();
         Self {
             retention: Time(policy.retention),
             dead_letter_retention: Time(policy.dead_retention),
@@ -176,7 +176,7 @@ pub(crate) struct Pressure {
 
 impl Default for Pressure {
     fn default() -> Self {
-        let limits = crate::pressure::Limits::default();
+        let limits = crate::pressure::PressureLimits::default();
         Self {
             high_water: limits.high_water,
             low_water: None,

@@ -93,9 +93,9 @@ fn kind(of: &str) -> &'static str {
         "Rate" => "rate",
         "Time" => "duration",
         "Ttl" => "duration or `\"auto\"`",
-        "String" | "StoreKind" | "QueueKind" | "Ordering" | "NoEventId" | "SameId" | "Repeat"
-        | "InFlightPolicy" | "ClaimOutage" | "Redelivery" | "SecretRef" | "SignedBody"
-        | "LimitsFrom" => "text",
+        "String" | "StoreKind" | "QueueKind" | "Ordering" | "NoEventId" | "SameIdPolicy"
+        | "RepeatPolicy" | "InFlightPolicy" | "ClaimOutage" | "Redelivery" | "SecretRef"
+        | "SignedBody" | "LimitsFrom" => "text",
         "usize" | "u64" | "u32" => "number",
         "bool" => "`true` or `false`",
         "PathBuf" => "path",

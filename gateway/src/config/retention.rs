@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::Loaded;
+use super::LoadedConfig;
 use super::policy::AUTO_TTL;
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::QueueSettings;
@@ -26,7 +26,7 @@ pub fn follows_unknown(queue: &QueueSettings) -> Duration {
     queue.longest_retention().map_or(AUTO_TTL, follows)
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Tells what becomes of the messages in an embedded queue, and finds the TTLs that do not outlive them.
     pub fn embedded_limits(&self) -> Problems {
         let mut problems = self.problems.none();

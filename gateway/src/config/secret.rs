@@ -1,11 +1,13 @@
 //! Secrets as [`hookgate_config::secret`] reads them, and the passwords of Redis.
 
-pub use hookgate_config::secret::{Process, SecretRef, SecretRefs, SecretValue, Surroundings};
+pub use hookgate_config::secret::{
+    Environment, ProcessEnvironment, SecretRef, SecretRefs, SecretValue,
+};
 
 use crate::store::redis::Password;
 
 /// Returns a password: the value as text, or why it cannot be had.
-pub fn password(at: &SecretRef, from: &impl Surroundings) -> Result<Password, String> {
+pub fn password(at: &SecretRef, from: &impl Environment) -> Result<Password, String> {
     let value = at.read(from)?;
     if let Some(oddity) = value.oddity() {
         tracing::warn!("{at} is odd: {oddity}");

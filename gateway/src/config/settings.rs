@@ -17,9 +17,9 @@ use crate::http::tls::TlsFiles;
 use crate::keys::HostPattern;
 use crate::pipeline::Timing;
 use crate::plugin::SignedBody;
-use crate::plugin::registry::Pins;
-use crate::queue::consume::Policy;
-use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, Repeat, SameId};
+use crate::plugin::registry::PinnedDigests;
+use crate::queue::consume::QueuePolicy;
+use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 use crate::{http, plugin, pressure};
 
 pub use super::queue::{QUEUE_LISTEN, QueueSettings};
@@ -42,21 +42,21 @@ pub struct Settings {
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
     /// The limits of connections and requests.
-    pub http: http::Limits,
+    pub http: http::ConnectionLimits,
     /// The time that the gateway serves on after SIGTERM.
     pub drain_delay: Duration,
     /// Where the plugins are.
     pub plugin_directory: PluginDirectory,
     /// The digests that plugins' files must have.
-    pub pins: Pins,
+    pub pins: PinnedDigests,
     /// The time between looks for changed files; `None` if the gateway never looks.
     pub watch: Option<Duration>,
     /// The limits of a plugin, and the directory of compiled ones.
-    pub plugin: plugin::Limits,
+    pub plugin: plugin::SandboxLimits,
     /// The claim store and the queue.
     pub backend: BackendSettings,
     /// When new events are refused because too much waits.
-    pub pressure: pressure::Limits,
+    pub pressure: pressure::PressureLimits,
     /// The listener for consumers of the embedded queue, if any.
     pub consumers: Option<ConsumerSettings>,
     /// The settings for keys by URL.
@@ -179,7 +179,7 @@ pub struct BackendSettings {
     /// The queue.
     pub queue: QueueSettings,
     /// The retention and visibility of an embedded queue's messages.
-    pub policy: Policy,
+    pub policy: QueuePolicy,
 }
 
 impl BackendSettings {
@@ -243,9 +243,9 @@ pub struct SourceSettings {
     /// The policy for an event without an id; `None` leaves it to the plugin.
     pub no_event_id: Option<NoEventId>,
     /// The policy for another content under a known id; `None` leaves it to the plugin.
-    pub same_id_other_body: Option<SameId>,
+    pub same_id_other_body: Option<SameIdPolicy>,
     /// The policy for a delivery that equals an earlier one; `None` leaves it to the plugin.
-    pub repeat: Option<Repeat>,
+    pub repeat: Option<RepeatPolicy>,
     /// The policy for an event whose owner is at work; `None` leaves it to the plugin.
     pub in_flight: Option<InFlightPolicy>,
     /// The policy while the claim store is out of reach.

@@ -3,7 +3,7 @@
 use super::Config;
 use super::problem::{KeyPath, Problem};
 use crate::delivery::MAX_MESSAGE;
-use crate::http::Limits;
+use crate::http::ConnectionLimits;
 
 /// What a message holds beside its body, in bytes: the attribute `hookgate`, of at most 8 KiB, and the others, which
 /// are shorter together.
@@ -12,7 +12,7 @@ const ATTRIBUTES: usize = 12 << 10;
 /// Compares the largest body with the largest message, where somebody chose the body's limit or a smaller message.
 pub(super) fn contradiction(config: &Config) -> Option<Problem> {
     let (body, message) = (config.server.max_body(), config.queue.max_message.0);
-    let is_chosen = body != Limits::default().max_body || message < MAX_MESSAGE;
+    let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
     if !is_chosen || body == 0 || message == 0 {
         return None;
     }

@@ -11,30 +11,30 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use super::Loaded;
-use super::policy::{self, Provider};
+use super::LoadedConfig;
+use super::policy::{self, ProviderFacts};
 use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
-use super::secret::Surroundings;
+use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
-use crate::keys::{HostPattern, Keys, Remote};
+use crate::keys::{HostPattern, KeyCache, RemoteKeys};
 use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec};
-use crate::plugin::{Manifest, Plugin, Setup};
+use crate::plugin::{Manifest, Plugin, SourceSetup};
 use crate::telemetry::Telemetry;
-use crate::tenants::{Policy, Ready, Source, Tenants, Unavailable};
-pub use plugins::Plugins;
-use secrets::Secrets;
+use crate::tenants::{ReadySource, Source, SourcePolicy, Tenants, UnavailableSource};
+pub use plugins::PluginCatalog;
+use secrets::SourceSecrets;
 
-impl Loaded {
+impl LoadedConfig {
     /// Returns the live snapshot, and every problem of its sources. A source with an error is in it as unavailable.
     pub fn tenants(
         &self,
-        plugins: &impl Plugins,
-        surroundings: &impl Surroundings,
+        plugins: &impl PluginCatalog,
+        surroundings: &impl Environment,
         telemetry: &Telemetry,
-        keys: Option<&Arc<Keys>>,
+        keys: Option<&Arc<KeyCache>>,
     ) -> (Tenants, Problems) {
         let mut problems = self.problems.none();
-        let about = About { keys, telemetry };
+        let about = SourceContext { keys, telemetry };
         let mut build = |settings: &SourceSettings| {
             let (state, policy, found) =
                 prepare(settings, &self.settings, plugins, surroundings, &about);
@@ -56,29 +56,33 @@ impl Loaded {
 }
 
 /// What all sources share.
-struct About<'a> {
-    keys: Option<&'a Arc<Keys>>,
+struct SourceContext<'a> {
+    keys: Option<&'a Arc<KeyCache>>,
     telemetry: &'a Telemetry,
 }
 
-type Prepared = (Result<Ready, Unavailable>, Policy, Vec<Problem>);
+type PreparedSource = (
+    Result<ReadySource, UnavailableSource>,
+    SourcePolicy,
+    Vec<Problem>,
+);
 
 fn prepare(
     source: &SourceSettings,
     settings: &Settings,
-    plugins: &impl Plugins,
-    surroundings: &impl Surroundings,
-    about: &About<'_>,
-) -> Prepared {
+    plugins: &impl PluginCatalog,
+    surroundings: &impl Environment,
+    about: &SourceContext<'_>,
+) -> PreparedSource {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {
         let mut problems = vec![plugins.lacks(&source.plugin, path.then("plugin"))];
         problems.extend(secrets::unreadable(source, surroundings, &path));
-        let policy = policy::policy(source, &Provider::default(), &settings.timing);
+        let policy = policy::policy(source, &ProviderFacts::default(), &settings.timing);
         return (Err(unavailable(&problems)), policy, problems);
     };
     let manifest = plugin.manifest();
-    let provider = Provider::of(manifest);
+    let provider = ProviderFacts::of(manifest);
     let policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &policy, &path);
     let secrets = secrets::read(source, manifest, surroundings, &path, &mut problems);
@@ -103,7 +107,7 @@ fn prepare(
     (state, policy, problems)
 }
 
-fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable {
+fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {
     let reason = |error: &Problem| match &error.hint {
         Some(hint) if hint.starts_with("did you mean") => {
             format!("{error} ({})", hint.lines().next().unwrap_or_default())
@@ -111,7 +115,7 @@ fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable
         _ => error.to_string(),
     };
     let reasons: Vec<_> = errors.into_iter().map(reason).collect();
-    Unavailable {
+    UnavailableSource {
         reason: reasons.join("; "),
     }
 }
@@ -119,10 +123,10 @@ fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> Unavailable
 fn ready(
     source: &SourceSettings,
     plugin: Arc<dyn Plugin>,
-    secrets: Secrets,
+    secrets: SourceSecrets,
     options: BTreeMap<String, String>,
-    about: &About<'_>,
-) -> Ready {
+    about: &SourceContext<'_>,
+) -> ReadySource {
     let signature_headers = plugin.manifest().signature_headers(&options);
     let identity = policy::identity(plugin.manifest(), &options, source);
     let unguarded = unguarded(source, &options, plugin.manifest());
@@ -137,8 +141,8 @@ fn ready(
     let remote = about.keys.filter(|_| !approved.is_empty());
     let label = format!("/{}/{}", source.tenant, source.name);
     let remote =
-        remote.map(|keys| Remote::new(Arc::clone(keys), &label, approved, named, certificates));
-    let setup = Setup {
+        remote.map(|keys| RemoteKeys::new(Arc::clone(keys), &label, approved, named, certificates));
+    let setup = SourceSetup {
         label,
         keys: secrets.keys,
         odd_secrets: secrets.oddities,
@@ -149,7 +153,7 @@ fn ready(
         challenge,
         lines: Some(about.telemetry.place()),
     };
-    Ready {
+    ReadySource {
         plugin,
         setup: Arc::new(setup),
         signature_headers,
@@ -181,7 +185,7 @@ fn key_names(
     source: &SourceSettings,
     manifest: &Manifest,
     given: &BTreeMap<String, String>,
-    surroundings: &impl Surroundings,
+    surroundings: &impl Environment,
 ) -> BTreeMap<String, String> {
     let names = |secret: &str| {
         let form = manifest
@@ -205,7 +209,7 @@ fn key_names(
 fn check_manifest(
     source: &SourceSettings,
     manifest: &Manifest,
-    policy: &Policy,
+    policy: &SourcePolicy,
     path: &KeyPath,
 ) -> Vec<Problem> {
     let plugin = &manifest.name;

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::secret::Surroundings;
+use super::secret::Environment;
 use super::settings::{BackendSettings, QueueSettings, StoreSettings};
-use super::sources::Plugins;
+use super::sources::PluginCatalog;
 use super::*;
 use crate::delivery::{RejectKind, Rejection, Verdict};
 use crate::inspect::Retention;
-use crate::plugin::{Limits, Plugin, Sandbox};
-use crate::queue::consume::Policy;
+use crate::plugin::{Plugin, Sandbox, SandboxLimits};
+use crate::queue::consume::QueuePolicy;
 use crate::telemetry::Telemetry;
 use crate::tenants::Tenants;
 use crate::testing::FakePlugin;
@@ -46,7 +46,7 @@ impl World {
         self
     }
 
-    fn load(&self) -> Result<Loaded, Problems> {
+    fn load(&self) -> Result<LoadedConfig, Problems> {
         load(Path::new(FILE), self)
     }
 
@@ -70,7 +70,7 @@ impl World {
     }
 }
 
-impl Surroundings for World {
+impl Environment for World {
     fn variable(&self, name: &str) -> Option<Vec<u8>> {
         self.variables
             .get(name)
@@ -88,7 +88,7 @@ impl Surroundings for World {
 
 struct Catalogue;
 
-impl Plugins for Catalogue {
+impl PluginCatalog for Catalogue {
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
         let says = match name {
             "github" => {
@@ -434,9 +434,9 @@ fn a_plugin_directory_that_is_missing_is_told_with_where_paths_start() {
     let loaded = github("[plugins]\ndirectory = \"no-such-directory\"")
         .load()
         .unwrap();
-    let sandbox = Sandbox::new(Limits {
+    let sandbox = Sandbox::new(SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     })
     .unwrap();
     let (registry, problems) = loaded.plugins(&sandbox);
@@ -452,9 +452,9 @@ fn a_file_that_is_no_plugin_is_a_warning() {
     let loaded = github(&format!("[plugins]\ndirectory = \"{at}\""))
         .load()
         .unwrap();
-    let sandbox = Sandbox::new(Limits {
+    let sandbox = Sandbox::new(SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     })
     .unwrap();
     let (_, problems) = loaded.plugins(&sandbox);
@@ -552,9 +552,9 @@ fn an_empty_file_gives_the_defaults() {
                 path: "data".into()
             },
             queue: QueueSettings::Store,
-            policy: Policy {
+            policy: QueuePolicy {
                 is_consumed: false,
-                ..Policy::default()
+                ..QueuePolicy::default()
             },
         }
     );
@@ -671,8 +671,8 @@ fn what_the_source_says_goes_before_what_the_plugin_says() {
     let policy = &tenants.find("acme", "gh").unwrap().policy;
     assert_eq!(policy.in_flight, InFlightPolicy::Wait);
     assert_eq!(policy.no_event_id, NoEventId::Hash);
-    assert_eq!(policy.same_id, SameId::Alone);
-    assert_eq!(policy.repeat, Repeat::Deliver);
+    assert_eq!(policy.same_id, SameIdPolicy::Alone);
+    assert_eq!(policy.repeat, RepeatPolicy::Deliver);
     assert_eq!(policy.claim_ttl, Duration::from_hours(20 * 24));
     assert_eq!(policy.ordering, Ordering::Source);
     assert_eq!(policy.max_future, Duration::from_secs(1));

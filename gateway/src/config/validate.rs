@@ -17,7 +17,7 @@ use super::settings::{FetchSettings, PluginDirectory, Settings};
 use super::units::Ttl;
 use super::{Config, listen, queue, sizes};
 use crate::http::tls::{self, TlsFiles};
-use crate::plugin::registry::Pins;
+use crate::plugin::registry::PinnedDigests;
 use crate::{http, plugin};
 
 /// Returns the settings that the file asks for. Where problems were added they are not to be used.
@@ -89,8 +89,8 @@ fn fixed(ttl: Ttl) -> Option<Duration> {
     }
 }
 
-fn pins(config: &Config, problems: &mut Problems) -> Pins {
-    let mut pins = Pins::new();
+fn pins(config: &Config, problems: &mut Problems) -> PinnedDigests {
+    let mut pins = PinnedDigests::new();
     for (name, text) in &config.plugins.pinned {
         let digest = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok();
         match digest.and_then(|digest| digest.try_into().ok()) {
@@ -200,12 +200,12 @@ fn address(text: &str, section: &str, problems: &mut Problems) -> SocketAddr {
     })
 }
 
-fn http_limits(config: &Config) -> http::Limits {
+fn http_limits(config: &Config) -> http::ConnectionLimits {
     let server = &config.server;
-    let plain = http::Limits::default();
+    let plain = http::ConnectionLimits::default();
     // It was part of `header_timeout` once: who made that longer for a balancer keeps its connections.
     let idle_timeout = plain.idle_timeout.max(server.header_timeout.0);
-    http::Limits {
+    http::ConnectionLimits {
         max_body: server.max_body(),
         max_header_bytes: server.max_header_bytes.0,
         max_headers: server.max_headers,
@@ -221,9 +221,9 @@ fn http_limits(config: &Config) -> http::Limits {
     }
 }
 
-fn plugin_limits(config: &Config, directory: &Path) -> plugin::Limits {
+fn plugin_limits(config: &Config, directory: &Path) -> plugin::SandboxLimits {
     let plugins = &config.plugins;
-    plugin::Limits {
+    plugin::SandboxLimits {
         fuel: plugins.fuel,
         memory: plugins.memory.0,
         output: plugins.output.0,
@@ -231,6 +231,6 @@ fn plugin_limits(config: &Config, directory: &Path) -> plugin::Limits {
         concurrent_calls: plugins.concurrent_calls,
         cache: plugins.cache.as_ref().map(|cache| directory.join(cache)),
         max_body: config.server.max_body(),
-        ..plugin::Limits::of(plugins.runtimes)
+        ..plugin::SandboxLimits::of(plugins.runtimes)
     }
 }

@@ -110,7 +110,7 @@ impl Certificate {
 
 /// What a chain of certificates that comes with a signature has to be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pins {
+pub struct ChainRequirements {
     /// The SHA-256 of roots of which the last certificate is one, in lower-case hexadecimal.
     pub roots: Vec<String>,
     /// The object identifiers of the extension that the first certificate must have, then the second, and so on: what
@@ -122,7 +122,7 @@ pub struct Pins {
 /// ms since 1970.
 pub fn key_of_chain(
     chain: &[Vec<u8>],
-    pins: &Pins,
+    pins: &ChainRequirements,
     now: u64,
 ) -> Result<PublicKey, CertificateError> {
     let refused = |what: webpki::Error| CertificateError::Chain(what.to_string());

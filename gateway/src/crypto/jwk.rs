@@ -13,7 +13,7 @@ use super::{PublicAlgorithm, PublicKey};
 pub struct KeySet(Vec<(Option<String>, PublicKey)>);
 
 #[derive(Deserialize)]
-struct Document {
+struct JwksDocument {
     keys: Vec<serde_json::Value>,
 }
 
@@ -34,7 +34,7 @@ struct Jwk {
 impl KeySet {
     /// Reads a set; `None` where it is not one.
     pub fn read(document: &[u8]) -> Option<Self> {
-        let document: Document = serde_json::from_slice(document).ok()?;
+        let document: JwksDocument = serde_json::from_slice(document).ok()?;
         let keys = document.keys.into_iter().filter_map(|key| {
             let key: Jwk = serde_json::from_value(key).ok()?;
             let signs = key

@@ -10,7 +10,7 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use p521::ecdsa::signature::Verifier as _;
 use serde::Deserialize;
 
-use super::certificate::{self, CertificateError, Pins};
+use super::certificate::{self, CertificateError, ChainRequirements};
 use super::{PublicAlgorithm, PublicKey};
 
 /// The algorithm of a signature under a public key (RFC 7518, section 3.1; RFC 8037).
@@ -69,7 +69,7 @@ impl JwsAlgorithm {
 }
 
 #[derive(Deserialize)]
-struct Header {
+struct JwsHeader {
     alg: String,
     kid: Option<String>,
     #[serde(default)]
@@ -79,7 +79,7 @@ struct Header {
 
 /// A signature in compact form, taken apart.
 pub struct Jws<'a> {
-    header: Header,
+    header: JwsHeader,
     /// As they are written: what is signed is the text.
     head: &'a str,
     payload: &'a str,
@@ -93,7 +93,7 @@ impl<'a> Jws<'a> {
         let mut parts = token.split('.');
         let (head, payload, signature) = (parts.next()?, parts.next()?, parts.next()?);
         let header = BASE64URL_NOPAD.decode(head.as_bytes()).ok()?;
-        let header: Header = serde_json::from_slice(&header).ok()?;
+        let header: JwsHeader = serde_json::from_slice(&header).ok()?;
         let is_one = parts.next().is_none() && header.crit.is_none();
         is_one.then_some(Self {
             header,
@@ -115,7 +115,11 @@ impl<'a> Jws<'a> {
 
     /// Returns the key of the header's first certificate, where its chain ends in a root of `pins`, at `now`, in ms since
     /// 1970.
-    pub fn certified_key(&self, pins: &Pins, now: u64) -> Result<PublicKey, CertificateError> {
+    pub fn certified_key(
+        &self,
+        pins: &ChainRequirements,
+        now: u64,
+    ) -> Result<PublicKey, CertificateError> {
         let decoded = self
             .header
             .x5c

@@ -146,7 +146,7 @@ fn first_fitting(
 
 /// Seconds since 1970, with a fraction or without (RFC 7519, `NumericDate`).
 #[derive(Deserialize)]
-struct Bounds<'a> {
+struct ValidityPeriod<'a> {
     exp: Option<f64>,
     nbf: Option<f64>,
     /// Not read; named so that a second one is refused.
@@ -155,8 +155,8 @@ struct Bounds<'a> {
 }
 
 fn check_time(claims: &RawValue, now: u64) -> Result<(), JwtError> {
-    let bounds = serde_json::from_str::<Bounds<'_>>(claims.get());
-    let Bounds { exp, nbf, .. } = bounds.map_err(|_| JwtError::Malformed)?;
+    let bounds = serde_json::from_str::<ValidityPeriod<'_>>(claims.get());
+    let ValidityPeriod { exp, nbf, .. } = bounds.map_err(|_| JwtError::Malformed)?;
     let now = Duration::from_millis(now).as_secs_f64();
     let whole =
         |seconds| Duration::try_from_secs_f64(seconds).map_or(u64::MAX, |time| time.as_secs());

@@ -24,7 +24,7 @@ impl fmt::Debug for AccessSecret {
 
 /// The time and place that a request was signed for.
 #[derive(Debug, Clone, Copy)]
-pub struct Scope<'a> {
+pub struct SigningScope<'a> {
     /// The moment.
     pub time: SystemTime,
     /// The region.
@@ -49,7 +49,7 @@ impl AccessSecret {
     /// Returns whether this secret made the signature, in constant time. The request has its signed headers alone.
     pub fn verifies(
         &self,
-        scope: Scope<'_>,
+        scope: SigningScope<'_>,
         request: SignableRequest<'_>,
         signature: &str,
     ) -> bool {
@@ -104,7 +104,7 @@ mod tests {
                 SignableBody::Bytes(body),
             );
             secret.verifies(
-                Scope {
+                SigningScope {
                     time,
                     region,
                     service: "iam",

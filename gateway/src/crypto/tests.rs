@@ -7,7 +7,7 @@ fn key(value: &str) -> Key {
 }
 
 fn sign(key: &Key, message: &[u8]) -> Vec<u8> {
-    compute_mac(Mac::Hmac(Hash::Sha256), key, &[Piece::Bytes(message)])
+    compute_mac(Mac::Hmac(Hash::Sha256), key, &[MessagePart::Bytes(message)])
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn hmac_of_rfc_4231_case_2_verifies() {
         .unwrap();
     let keys = [key("Jefe")];
     let message = [
-        Piece::Bytes(b"what do ya want "),
-        Piece::Bytes(b"for nothing?"),
+        MessagePart::Bytes(b"what do ya want "),
+        MessagePart::Bytes(b"for nothing?"),
     ];
     assert_eq!(
         verify_mac(Mac::Hmac(Hash::Sha256), &keys, &message, &signature),
@@ -106,7 +106,7 @@ fn hmac_of_rfc_4231_case_2_verifies() {
 
 #[test]
 fn plain_digests_hash_the_secret_in_its_place() {
-    let message = [Piece::Bytes(b"body"), Piece::ThisKey];
+    let message = [MessagePart::Bytes(b"body"), MessagePart::ThisKey];
     let signature = Hash::Sha1.of(b"bodysecond");
     let keys = [key("first"), key("second")];
     assert_eq!(
@@ -135,10 +135,10 @@ proptest! {
         let chosen = chosen.index(keys.len());
         let signature = sign(&keys[chosen], &body);
         let (head, tail) = body.split_at(split.index(body.len() + 1));
-        let message = [Piece::Bytes(head), Piece::Bytes(tail)];
+        let message = [MessagePart::Bytes(head), MessagePart::Bytes(tail)];
         let mac = Mac::Hmac(Hash::Sha256);
         prop_assert_eq!(verify_mac(mac, &keys, &message, &signature), Some(chosen));
-        prop_assert_eq!(verify_mac(mac, &keys, &[Piece::Bytes(&body)], &signature), Some(chosen));
+        prop_assert_eq!(verify_mac(mac, &keys, &[MessagePart::Bytes(&body)], &signature), Some(chosen));
         keys.remove(chosen);
         prop_assert_eq!(verify_mac(mac, &keys, &message, &signature), None);
     }

@@ -23,7 +23,7 @@ pub fn identity_of(text: &str) -> Option<Identity> {
     Identity::parse(text).or_else(|| event_id(text).map(Identity::Id))
 }
 
-impl Label {
+impl EventPart {
     /// Returns the name that manifests and messages have for it.
     pub fn name(self) -> &'static str {
         match self {
@@ -38,7 +38,7 @@ impl Label {
 /// What of an event a signature may not cover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Label {
+pub enum EventPart {
     /// Its id.
     Id,
     /// Its type.

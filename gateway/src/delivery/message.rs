@@ -11,7 +11,7 @@ use http::{HeaderName, HeaderValue, Method};
 use serde::Serialize;
 
 use super::identity::event_id;
-use super::{Delivery, Event, EventKey, Label, Secret, withheld};
+use super::{CarriedSecret, Delivery, Event, EventKey, EventPart, redact};
 
 /// The largest `hookgate` attribute, in bytes, path and query aside. Headers beyond it are left out, and a flag says
 /// so.
@@ -44,13 +44,13 @@ pub struct Envelope<'a> {
     /// The headers that carry this source's signatures.
     pub signature_headers: &'a [HeaderName],
     /// What the signature does not cover, the body aside.
-    pub unsigned: &'a [Label],
+    pub unsigned: &'a [EventPart],
     /// Whether it covers all of the body.
     pub is_body_signed: bool,
     /// Parameters of the query that hold a token or a signature.
     pub hidden_parameters: &'a [String],
     /// The tokens that the delivery proved itself by.
-    pub tokens: &'a [Secret],
+    pub tokens: &'a [CarriedSecret],
 }
 
 /// What consumers are warned of.
@@ -67,7 +67,7 @@ pub struct Flags {
 impl Envelope<'_> {
     /// Returns the message. It still has to be checked against the queue's size limit.
     pub fn message(&self) -> Message {
-        let (body, encoding) = Encoding::encode(withheld::body(&self.delivery.body, self.tokens));
+        let (body, encoding) = Encoding::encode(redact::body(&self.delivery.body, self.tokens));
         let event = self.event;
         let mut attributes = Vec::with_capacity(MAX_ATTRIBUTES);
         attributes.extend([
@@ -126,16 +126,16 @@ impl Envelope<'_> {
         let (event, delivery) = (self.event, self.delivery);
         let sequence = event.sequence.as_deref().and_then(carried);
         let id = event.id.as_deref().and_then(as_sent);
-        let is_named = |label: &Label| match label {
-            Label::Id => event.id.is_some(),
-            Label::Type => event.event_type.is_some(),
-            Label::Ordering => event.ordering_key.is_some(),
-            Label::Body => false,
+        let is_named = |label: &EventPart| match label {
+            EventPart::Id => event.id.is_some(),
+            EventPart::Type => event.event_type.is_some(),
+            EventPart::Ordering => event.ordering_key.is_some(),
+            EventPart::Body => false,
         };
         let unsigned = self.unsigned.iter().copied().filter(is_named);
-        let body = (!self.is_body_signed && !delivery.body.is_empty()).then_some(Label::Body);
+        let body = (!self.is_body_signed && !delivery.body.is_empty()).then_some(EventPart::Body);
         let query = delivery.query();
-        let query = query.map(|query| withheld::query(query, self.tokens, self.hidden_parameters));
+        let query = query.map(|query| redact::query(query, self.tokens, self.hidden_parameters));
         let context = Context {
             v: CONTEXT_VERSION,
             encoding,
@@ -186,8 +186,8 @@ impl Envelope<'_> {
         let start = json.len();
         for (name, value) in &self.delivery.headers {
             let is_secret = self.signature_headers.contains(name)
-                || withheld::is_withheld(name)
-                || withheld::holds_token(value, self.tokens);
+                || redact::is_withheld(name)
+                || redact::holds_token(value, self.tokens);
             if is_secret {
                 continue;
             }

@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use redb::ReadableTable;
 
-use super::index::{Entry, Index};
-use super::processing::Processing;
-use super::record::{Encoded, RecordError, Tables, encode_claim};
-use super::{Ask, Done};
-use crate::backend::{Acceptance, Accepted};
-use crate::clock::Span;
+use super::index::{MessageIndex, MessageState};
+use super::processing::InFlightClaims;
+use super::record::{EncodedMessage, RecordError, Tables, encode_claim};
+use super::{WriteOperation, WriteResult};
+use crate::backend::{AcceptRequest, AcceptResult};
+use crate::clock::Deadline;
 use crate::crypto;
-use crate::queue::Sent;
+use crate::queue::SendResult;
 use crate::queue::consume::QueueId;
-use crate::store::{Claim, Reopening, Settlement, State, rules};
+use crate::store::{Claim, ClaimState, ReopenRequest, Settlement, rules};
 
 /// The most requests that one commit carries.
 pub(super) const BATCH: usize = 256;
@@ -26,11 +26,11 @@ pub(super) const BATCH: usize = 256;
 pub(super) const SWEEP: usize = 2 * BATCH;
 
 /// A transaction under way.
-pub(super) struct Batch<'a, 'tables> {
+pub(super) struct WriteBatch<'a, 'tables> {
     pub(super) tables: &'a mut Tables<'tables>,
-    pub(super) processing: &'a Processing,
+    pub(super) processing: &'a InFlightClaims,
     /// What can be received. Changed at once: it is read anew after a commit that fails.
-    pub(super) index: &'a mut Index,
+    pub(super) index: &'a mut MessageIndex,
     /// The one moment that everything in it happens at, in ms since 1970.
     pub(super) now: u64,
     /// The deduplication window in ms.
@@ -41,38 +41,46 @@ pub(super) struct Batch<'a, 'tables> {
     pub(super) accepted: Vec<String>,
 }
 
-impl Batch<'_, '_> {
+impl WriteBatch<'_, '_> {
     /// Decides about one request.
-    pub(super) fn ask(&mut self, ask: &Ask) -> Result<Done, RecordError> {
+    pub(super) fn ask(&mut self, ask: &WriteOperation) -> Result<WriteResult, RecordError> {
         match ask {
-            Ask::Accept(ask) => self.accept(&ask.0, &ask.1, &ask.2),
-            Ask::Settle(ask) => self.settle(&ask.0, &ask.1).map(|()| Done::Settled),
-            Ask::Forget(key, asked) => self.forget(key, asked).map(Done::Forgotten),
-            Ask::Send(id, message, lease) => self.send(id, message, lease),
-            Ask::Open | Ask::Tidy => Ok(Done::Opened),
-            Ask::Consume(asked) if asked.is_move() && self.index.is_disk_full => Ok(Done::DiskFull),
-            Ask::Consume(asked) => self.consume(asked).map(Done::Consumed),
+            WriteOperation::Accept(ask) => self.accept(&ask.0, &ask.1, &ask.2),
+            WriteOperation::Settle(ask) => {
+                self.settle(&ask.0, &ask.1).map(|()| WriteResult::Settled)
+            }
+            WriteOperation::Forget(key, asked) => {
+                self.forget(key, asked).map(WriteResult::Forgotten)
+            }
+            WriteOperation::Send(id, message, lease) => self.send(id, message, lease),
+            WriteOperation::Open | WriteOperation::Tidy => Ok(WriteResult::Opened),
+            WriteOperation::Consume(asked) if asked.is_move() && self.index.is_disk_full => {
+                Ok(WriteResult::DiskFull)
+            }
+            WriteOperation::Consume(asked) => self.consume(asked).map(WriteResult::Consumed),
         }
     }
 
     fn accept(
         &mut self,
-        acceptance: &Acceptance,
+        acceptance: &AcceptRequest,
         claim: &[u8],
-        message: &Encoded,
-    ) -> Result<Done, RecordError> {
+        message: &EncodedMessage,
+    ) -> Result<WriteResult, RecordError> {
         let recorded = self.tables.claim(&acceptance.key)?;
         let found = self
             .processing
             .find(&acceptance.key, recorded.clone(), self.now);
         match found {
-            Some(found) if found.state == State::Accepted => {
-                return Ok(Done::Accepted(Accepted::Duplicate(Box::new(found))));
+            Some(found) if found.state == ClaimState::Accepted => {
+                return Ok(WriteResult::Accepted(AcceptResult::Duplicate(Box::new(
+                    found,
+                ))));
             }
             Some(found) if acceptance.closes != Some(found.token) => {
-                return Ok(Done::Accepted(Accepted::Open(Box::new(found))));
+                return Ok(WriteResult::Accepted(AcceptResult::Open(Box::new(found))));
             }
-            _ if self.index.is_disk_full => return Ok(Done::DiskFull),
+            _ if self.index.is_disk_full => return Ok(WriteResult::DiskFull),
             _ => {}
         }
         let id = &acceptance.message.deduplication_id;
@@ -86,7 +94,7 @@ impl Batch<'_, '_> {
             self.record(&acceptance.key, &acceptance.claim, claim, Some(self.next))?;
             self.hold(message)?;
         }
-        Ok(Done::Accepted(Accepted::New))
+        Ok(WriteResult::Accepted(AcceptResult::New))
     }
 
     fn settle(&mut self, settlement: &Settlement, claim: &[u8]) -> Result<(), RecordError> {
@@ -98,7 +106,7 @@ impl Batch<'_, '_> {
         Ok(())
     }
 
-    fn forget(&mut self, key: &str, asked: &Reopening) -> Result<bool, RecordError> {
+    fn forget(&mut self, key: &str, asked: &ReopenRequest) -> Result<bool, RecordError> {
         let recorded = self.tables.claim(key)?;
         let Some(next) = rules::forget(recorded.as_ref(), asked, self.now) else {
             return Ok(false);
@@ -113,26 +121,31 @@ impl Batch<'_, '_> {
     }
 
     /// Looks at the lease: what follows is one commit.
-    fn send(&mut self, id: &str, message: &Encoded, lease: &Span) -> Result<Done, RecordError> {
+    fn send(
+        &mut self,
+        id: &str,
+        message: &EncodedMessage,
+        lease: &Deadline,
+    ) -> Result<WriteResult, RecordError> {
         if !lease.is_running() {
-            return Ok(Done::LeaseEnded);
+            return Ok(WriteResult::LeaseEnded);
         }
         let recorded = self.tables.claim(id)?;
         if self.is_remembered(id, recorded.as_ref())? {
-            return Ok(Done::Sent(Sent::Deduplicated));
+            return Ok(WriteResult::Sent(SendResult::Deduplicated));
         }
         if self.index.is_disk_full {
-            return Ok(Done::DiskFull);
+            return Ok(WriteResult::DiskFull);
         }
         self.tables.remember(id, self.now, self.next)?;
         self.hold(message)?;
-        Ok(Done::Sent(Sent::New))
+        Ok(WriteResult::Sent(SendResult::New))
     }
 
     /// Returns whether a deduplication id was sent inside the window; `first` is the claim whose key it is.
     fn is_remembered(&self, id: &str, first: Option<&Claim>) -> Result<bool, RecordError> {
         let accepted =
-            first.filter(|claim| claim.state == State::Accepted && claim.generation == 0);
+            first.filter(|claim| claim.state == ClaimState::Accepted && claim.generation == 0);
         let accepted_at = accepted.and_then(|claim| claim.accepted_at);
         let sent_at = self.tables.sent.get(id)?.map(|sent_at| sent_at.value());
         let is_inside = |sent_at: u64| self.now < sent_at + self.window;
@@ -150,20 +163,20 @@ impl Batch<'_, '_> {
         self.tables.claims.insert(key, record)?;
         let number = number.unwrap_or_else(|| number_of(key));
         self.tables.expiry.insert((claim.expires_at, number), key)?;
-        if claim.state == State::Accepted {
+        if claim.state == ClaimState::Accepted {
             self.accepted.push(key.to_owned());
         }
         Ok(())
     }
 
-    fn hold(&mut self, message: &Encoded) -> Result<(), RecordError> {
+    fn hold(&mut self, message: &EncodedMessage) -> Result<(), RecordError> {
         let record = message.record(self.next, self.now);
         self.tables.messages.insert(self.next, record.as_slice())?;
-        let entry = Entry {
+        let entry = MessageState {
             group: Arc::clone(&message.group),
             bytes: record.len() as u64,
             since: self.now,
-            ..Entry::default()
+            ..MessageState::default()
         };
         self.index.add(QueueId::Events, self.next, entry, self.now);
         self.next += 1;

@@ -5,7 +5,7 @@ use redb::{ReadTransaction, ReadableDatabase, ReadableTableMetadata};
 use super::Embedded;
 use super::record::{self, RecordError};
 use crate::queue::consume::QueueId;
-use crate::queue::{Browse, Held, QueueError, Summary};
+use crate::queue::{Browse, QueueError, QueueSummary, StoredMessage};
 
 impl Embedded {
     fn browse<T>(
@@ -24,7 +24,7 @@ impl Embedded {
 }
 
 impl Browse for Embedded {
-    fn list(&self, after: u64, limit: usize) -> Result<Vec<Held>, QueueError> {
+    fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
         self.browse(|transaction| {
             let messages = transaction.open_table(record::MESSAGES)?;
             let received = transaction.open_table(record::RECEIVED)?;
@@ -44,10 +44,10 @@ impl Browse for Embedded {
         self.browse(|transaction| Ok(transaction.open_table(record::MESSAGES)?.len()?))
     }
 
-    fn summary(&self) -> Option<Summary> {
+    fn summary(&self) -> Option<QueueSummary> {
         let (index, now) = (self.queues.index(), self.clock.wall_ms());
         let [events, dead] = QueueId::ALL.map(|queue| index.state(queue, now));
-        Some(Summary {
+        Some(QueueSummary {
             visible: events.depth.visible,
             in_flight: events.depth.in_flight,
             oldest_seconds: events.oldest.as_secs(),

@@ -19,13 +19,13 @@ pub(super) const AT_START: Duration = Duration::from_mins(5);
 
 /// The bytes of messages and claims in a database.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Stored {
+pub(super) struct StoredBytes {
     pub(super) now: u64,
     /// The most since the last compaction, which the file still has room for.
     pub(super) peak: u64,
 }
 
-impl Stored {
+impl StoredBytes {
     /// Returns whether to compact after so long without a commit.
     pub(super) fn is_due(self, idle: Duration, is_disk_full: bool) -> bool {
         let freed = self.peak.saturating_sub(self.now);
@@ -55,7 +55,7 @@ mod tests {
             (4_990, 5_000, 600, true, false),
             (0, 0, 600, true, false),
         ] {
-            let stored = Stored {
+            let stored = StoredBytes {
                 now: now << 20,
                 peak: peak << 20,
             };

@@ -12,29 +12,31 @@ use redb::{Database, ReadableDatabase, ReadableTable};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::batch::Batch;
-use super::index::{Entry, Index, Picked};
-use super::record::{self, Encoded, RecordError};
-use super::{Ask, Done, Embedded, ended};
+use super::batch::WriteBatch;
+use super::index::{MessageIndex, MessageState, ReceiveSelection};
+use super::record::{self, EncodedMessage, RecordError};
+use super::{Embedded, WriteOperation, WriteResult, ended};
 use crate::clock::millis;
-use crate::queue::consume::{Consume, Handle, HandleError, MoveTask, Policy, QueueId, Receive};
-use crate::queue::consume::{LimitsFrom, State, Taken};
-use crate::queue::{Depth, Held, Limits, QueueError};
+use crate::queue::consume::{
+    Consume, HandleError, MoveTask, QueueId, QueuePolicy, ReceiptHandle, ReceiveRequest,
+};
+use crate::queue::consume::{LimitsFrom, QueueState, ReceivedMessage};
+use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage};
 use crate::store::StoreError;
 
 /// Messages that one transaction deletes or moves on behalf of one request.
 pub(super) const AT_ONCE: usize = 2_000;
 
 /// What a consumer asks the writer for.
-pub(super) enum Asked {
+pub(super) enum ConsumeOperation {
     Receive {
         queue: QueueId,
         max: usize,
         hide_ms: u64,
         attempt: Option<String>,
     },
-    Delete(Vec<Handle>),
-    Hide(Vec<(Handle, u64)>),
+    Delete(Vec<ReceiptHandle>),
+    Hide(Vec<(ReceiptHandle, u64)>),
     /// What is before this sequence.
     Purge(QueueId, u64),
     /// Dead letters before this sequence, so many.
@@ -43,46 +45,46 @@ pub(super) enum Asked {
     Expire,
 }
 
-impl Asked {
+impl ConsumeOperation {
     pub(super) fn is_move(&self) -> bool {
         matches!(self, Self::Revive(..))
     }
 }
 
 /// What came of it, durably.
-pub(super) enum Told {
-    Given(Vec<(u64, Entry)>),
+pub(super) enum ConsumeResult {
+    Given(Vec<(u64, MessageState)>),
     Each(Vec<Result<(), HandleError>>),
     Removed(usize),
 }
 
 /// What the writer and those who wait for messages share.
-pub(super) struct Queues {
-    index: Mutex<Index>,
+pub(super) struct SharedQueues {
+    index: Mutex<MessageIndex>,
     /// Told after each commit.
     pub(super) changed: Notify,
-    pub(super) policy: Policy,
+    pub(super) policy: QueuePolicy,
     /// Held while the database is away to be compacted.
     pub(super) compacting: Mutex<()>,
 }
 
-impl Queues {
-    pub(super) fn new(policy: Policy) -> Self {
+impl SharedQueues {
+    pub(super) fn new(policy: QueuePolicy) -> Self {
         Self {
-            index: Mutex::new(Index::new(policy.clone())),
+            index: Mutex::new(MessageIndex::new(policy.clone())),
             changed: Notify::new(),
             policy,
             compacting: Mutex::default(),
         }
     }
 
-    pub(super) fn index(&self) -> MutexGuard<'_, Index> {
+    pub(super) fn index(&self) -> MutexGuard<'_, MessageIndex> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads what there is anew. That takes seconds for a deep queue, so the lock is taken only at the end.
     pub(super) fn load(&self, database: &Database, now: u64) -> Result<(), RecordError> {
-        let mut index = Index::new(self.policy.clone());
+        let mut index = MessageIndex::new(self.policy.clone());
         let transaction = database.begin_read()?;
         if let Some(from) = record::limited_from(&transaction)? {
             index.begin_limits(from, now);
@@ -101,11 +103,11 @@ impl Queues {
             for entry in messages.iter()? {
                 let (sequence, record) = entry?;
                 let (sequence, head) = (sequence.value(), record::read_head(record.value())?);
-                let mut entry = Entry {
+                let mut entry = MessageState {
                     group: head.message.group_id.into(),
                     bytes: record.value().len() as u64,
                     since: head.sent_at,
-                    ..Entry::default()
+                    ..MessageState::default()
                 };
                 if let Some(row) = rows.remove(&sequence) {
                     entry.take(row);
@@ -121,8 +123,8 @@ impl Queues {
     }
 }
 
-impl Entry {
-    fn take(&mut self, row: record::Received) {
+impl MessageState {
+    fn take(&mut self, row: record::ReceiveRecord) {
         let (since, receives, first_received, received, nonce, hidden_until) = row;
         if since > 0 {
             self.since = since;
@@ -131,7 +133,7 @@ impl Entry {
         (self.nonce, self.hidden_until) = (nonce, hidden_until);
     }
 
-    fn row(&self) -> record::Received {
+    fn row(&self) -> record::ReceiveRecord {
         (
             self.since,
             self.receives,
@@ -143,23 +145,26 @@ impl Entry {
     }
 }
 
-impl Batch<'_, '_> {
+impl WriteBatch<'_, '_> {
     /// Does what a consumer asks for.
-    pub(super) fn consume(&mut self, asked: &Asked) -> Result<Told, RecordError> {
+    pub(super) fn consume(
+        &mut self,
+        asked: &ConsumeOperation,
+    ) -> Result<ConsumeResult, RecordError> {
         match asked {
-            Asked::Receive {
+            ConsumeOperation::Receive {
                 queue,
                 max,
                 hide_ms,
                 attempt,
             } => {
-                if self.index.limits() == Limits::Pending {
+                if self.index.limits() == LimitsStatus::Pending {
                     self.tables.set_limited_from(self.next)?;
                     self.index.begin_limits(self.next, self.now);
                 }
                 self.expire(*queue, AT_ONCE)?;
                 let attempt = attempt.as_deref();
-                let Picked { given, dead } =
+                let ReceiveSelection { given, dead } =
                     self.index.pick(*queue, *max, *hide_ms, attempt, self.now);
                 for (sequence, entry) in &given {
                     self.tables.received.insert(sequence, entry.row())?;
@@ -173,43 +178,43 @@ impl Batch<'_, '_> {
                     );
                     self.move_to(QueueId::Dead, sequence, entry)?;
                 }
-                Ok(Told::Given(given))
+                Ok(ConsumeResult::Given(given))
             }
-            Asked::Delete(handles) => {
+            ConsumeOperation::Delete(handles) => {
                 let each = handles.iter().map(|handle| self.delete(*handle));
-                each.collect::<Result<_, _>>().map(Told::Each)
+                each.collect::<Result<_, _>>().map(ConsumeResult::Each)
             }
-            Asked::Hide(handles) => {
+            ConsumeOperation::Hide(handles) => {
                 let each = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
-                each.collect::<Result<_, _>>().map(Told::Each)
+                each.collect::<Result<_, _>>().map(ConsumeResult::Each)
             }
-            Asked::Purge(queue, before) => {
+            ConsumeOperation::Purge(queue, before) => {
                 let purged = self.index.purge(*queue, *before, AT_ONCE, self.now);
                 for sequence in &purged {
                     self.tables.queue(*queue).remove(sequence)?;
                 }
-                Ok(Told::Removed(purged.len()))
+                Ok(ConsumeResult::Removed(purged.len()))
             }
-            Asked::Revive(before, limit) => {
+            ConsumeOperation::Revive(before, limit) => {
                 let limit = (*limit).min(AT_ONCE);
                 let leaving = self.index.leave(QueueId::Dead, *before, limit, self.now);
                 let moved = leaving.len();
                 for (sequence, entry) in leaving {
                     self.move_to(QueueId::Events, sequence, entry)?;
                 }
-                Ok(Told::Removed(moved))
+                Ok(ConsumeResult::Removed(moved))
             }
-            Asked::Expire => {
+            ConsumeOperation::Expire => {
                 let mut expired = 0;
                 for queue in QueueId::ALL {
                     expired += self.expire(queue, AT_ONCE)?;
                 }
-                Ok(Told::Removed(expired))
+                Ok(ConsumeResult::Removed(expired))
             }
         }
     }
 
-    fn delete(&mut self, handle: Handle) -> Result<Result<(), HandleError>, RecordError> {
+    fn delete(&mut self, handle: ReceiptHandle) -> Result<Result<(), HandleError>, RecordError> {
         if handle.sequence >= self.next {
             return Ok(Err(HandleError::Unknown));
         }
@@ -234,7 +239,7 @@ impl Batch<'_, '_> {
 
     fn hide(
         &mut self,
-        handle: Handle,
+        handle: ReceiptHandle,
         hide_ms: u64,
     ) -> Result<Result<(), HandleError>, RecordError> {
         if handle.sequence >= self.next {
@@ -256,7 +261,12 @@ impl Batch<'_, '_> {
     }
 
     /// Moves a message to the end of the other queue. Moved back, it counts as never received.
-    fn move_to(&mut self, to: QueueId, from: u64, mut entry: Entry) -> Result<(), RecordError> {
+    fn move_to(
+        &mut self,
+        to: QueueId,
+        from: u64,
+        mut entry: MessageState,
+    ) -> Result<(), RecordError> {
         let source = match to {
             QueueId::Dead => QueueId::Events,
             QueueId::Events => {
@@ -270,7 +280,7 @@ impl Batch<'_, '_> {
             return Ok(());
         };
         self.remove(source, from)?;
-        let record = Encoded::of(&held.message)?.record(self.next, held.sent_at);
+        let record = EncodedMessage::of(&held.message)?.record(self.next, held.sent_at);
         self.tables.queue(to).insert(self.next, record.as_slice())?;
         (entry.since, entry.hidden_until) = (self.now, 0);
         self.tables.received.insert(self.next, entry.row())?;
@@ -310,18 +320,21 @@ impl Batch<'_, '_> {
 }
 
 impl Embedded {
-    pub(super) async fn consume(&self, asked: Asked) -> Result<Told, QueueError> {
-        told(self.ask(Ask::Consume(asked)).await)
+    pub(super) async fn consume(
+        &self,
+        asked: ConsumeOperation,
+    ) -> Result<ConsumeResult, QueueError> {
+        told(self.ask(WriteOperation::Consume(asked)).await)
     }
 
     /// Returns the messages that were given out, read after the commit that hides them.
     async fn read(
         &self,
         queue: QueueId,
-        given: Vec<(u64, Entry)>,
-    ) -> Result<Vec<Taken>, QueueError> {
+        given: Vec<(u64, MessageState)>,
+    ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let database = self.database().await.map_err(refused)?;
-        let read = || -> Result<Vec<Taken>, RecordError> {
+        let read = || -> Result<Vec<ReceivedMessage>, RecordError> {
             let transaction = database.begin_read()?;
             let messages = transaction.open_table(record::queue(queue))?;
             let mut taken = Vec::with_capacity(given.len());
@@ -330,13 +343,13 @@ impl Embedded {
                     continue;
                 };
                 let held = record::decode_message(record.value())?;
-                taken.push(Taken {
-                    handle: Handle {
+                taken.push(ReceivedMessage {
+                    handle: ReceiptHandle {
                         queue,
                         sequence,
                         nonce: entry.nonce,
                     },
-                    held: Held {
+                    held: StoredMessage {
                         receives: entry.receives,
                         visible_at: entry.hidden_until,
                         ..held
@@ -351,8 +364,8 @@ impl Embedded {
     }
 
     /// Returns the depth to compare with the water marks, or `None` while they do not hold.
-    pub async fn pressing(&self) -> Option<Result<Depth, QueueError>> {
-        if self.queues.index().limits() != Limits::On {
+    pub async fn pressing(&self) -> Option<Result<QueueDepth, QueueError>> {
+        if self.queues.index().limits() != LimitsStatus::On {
             return None;
         }
         let state = self.swept_state(QueueId::Events).await;
@@ -360,17 +373,19 @@ impl Embedded {
     }
 
     /// Returns how many messages there are, after those are gone that were kept for long enough.
-    pub async fn swept_state(&self, queue: QueueId) -> Result<State, QueueError> {
+    pub async fn swept_state(&self, queue: QueueId) -> Result<QueueState, QueueError> {
         if self.queues.index().has_expired(self.clock.wall_ms()) {
-            while let Told::Removed(AT_ONCE..) = self.consume(Asked::Expire).await? {}
+            while let ConsumeResult::Removed(AT_ONCE..) =
+                self.consume(ConsumeOperation::Expire).await?
+            {}
         }
         Ok(self.state(queue))
     }
 }
 
-pub(super) fn told(done: Result<Done, StoreError>) -> Result<Told, QueueError> {
+pub(super) fn told(done: Result<WriteResult, StoreError>) -> Result<ConsumeResult, QueueError> {
     match done.map_err(refused)? {
-        Done::Consumed(told) => Ok(told),
+        WriteResult::Consumed(told) => Ok(told),
         _ => Err(refused(ended())),
     }
 }
@@ -383,15 +398,19 @@ pub(super) fn refused(error: StoreError) -> QueueError {
     }
 }
 
-fn each(told: Told) -> Vec<Result<(), HandleError>> {
+fn each(told: ConsumeResult) -> Vec<Result<(), HandleError>> {
     match told {
-        Told::Each(each) => each,
-        Told::Given(_) | Told::Removed(_) => Vec::new(),
+        ConsumeResult::Each(each) => each,
+        ConsumeResult::Given(_) | ConsumeResult::Removed(_) => Vec::new(),
     }
 }
 
 impl Consume for Embedded {
-    async fn receive(&self, queue: QueueId, asked: &Receive) -> Result<Vec<Taken>, QueueError> {
+    async fn receive(
+        &self,
+        queue: QueueId,
+        asked: &ReceiveRequest,
+    ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let ends = Instant::now() + asked.wait;
         loop {
             let mut changed = std::pin::pin!(self.queues.changed.notified());
@@ -400,16 +419,16 @@ impl Consume for Embedded {
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
                 let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
-                (is_ready, index.limits() == Limits::Pending, next)
+                (is_ready, index.limits() == LimitsStatus::Pending, next)
             };
             if is_ready || is_first {
-                let told = self.consume(Asked::Receive {
+                let told = self.consume(ConsumeOperation::Receive {
                     queue,
                     max: asked.max,
                     hide_ms: millis(asked.visibility),
                     attempt: asked.attempt.clone(),
                 });
-                if let Told::Given(given) = told.await?
+                if let ConsumeResult::Given(given) = told.await?
                     && !given.is_empty()
                 {
                     return self.read(queue, given).await;
@@ -432,19 +451,23 @@ impl Consume for Embedded {
     async fn delete(
         &self,
         _: QueueId,
-        handles: Vec<Handle>,
+        handles: Vec<ReceiptHandle>,
     ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
-        self.consume(Asked::Delete(handles)).await.map(each)
+        self.consume(ConsumeOperation::Delete(handles))
+            .await
+            .map(each)
     }
 
     async fn hide(
         &self,
         _: QueueId,
-        handles: Vec<(Handle, Duration)>,
+        handles: Vec<(ReceiptHandle, Duration)>,
     ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
         let handles = handles.into_iter();
         let handles = handles.map(|(handle, hidden)| (handle, millis(hidden)));
-        self.consume(Asked::Hide(handles.collect())).await.map(each)
+        self.consume(ConsumeOperation::Hide(handles.collect()))
+            .await
+            .map(each)
     }
 
     async fn purge(&self, queue: QueueId) -> Result<bool, QueueError> {
@@ -453,15 +476,17 @@ impl Consume for Embedded {
             return Ok(false);
         }
         let before = self.next_sequence().await?;
-        while let Told::Removed(AT_ONCE) = self.consume(Asked::Purge(queue, before)).await? {}
+        while let ConsumeResult::Removed(AT_ONCE) =
+            self.consume(ConsumeOperation::Purge(queue, before)).await?
+        {}
         Ok(true)
     }
 
-    fn state(&self, queue: QueueId) -> State {
+    fn state(&self, queue: QueueId) -> QueueState {
         self.queues.index().state(queue, self.clock.wall_ms())
     }
 
-    fn policy(&self) -> &Policy {
+    fn policy(&self) -> &QueuePolicy {
         &self.queues.policy
     }
 

@@ -24,7 +24,7 @@ const SLOW_TO_OPEN: u64 = 256 << 20;
 
 /// Why the database cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum DatabaseOpenError {
     /// The directory or a file in it cannot be used.
     #[error("cannot use {}: {reason}\nhint: {}", path.display(), hint(reason))]
     Io {
@@ -116,35 +116,35 @@ fn hint(reason: &io::Error) -> &'static str {
 }
 
 /// An open database.
-pub(super) struct Opened {
+pub(super) struct OpenDatabase {
     pub(super) database: Database,
     /// The sequence of the next message.
     pub(super) next: u64,
     /// Where that is noted after each commit, if anywhere.
-    pub(super) mark: Option<Mark>,
+    pub(super) mark: Option<SequenceFile>,
 }
 
 /// Opens the database of this directory and checks every page of it; makes it where there has never been one.
-pub(super) fn open(directory: &Path) -> Result<Opened, OpenError> {
+pub(super) fn open(directory: &Path) -> Result<OpenDatabase, DatabaseOpenError> {
     let database = open_file(directory)?;
     let path = directory.join(DATABASE);
-    let next = next_sequence(&database).map_err(|error| OpenError::Damaged {
+    let next = next_sequence(&database).map_err(|error| DatabaseOpenError::Damaged {
         path: path.clone(),
         reason: error.to_string(),
     })?;
     let mark_path = directory.join(MARK);
-    let mark = Mark::open(&mark_path).map_err(|reason| OpenError::Io {
+    let mark = SequenceFile::open(&mark_path).map_err(|reason| DatabaseOpenError::Io {
         path: mark_path.clone(),
         reason,
     })?;
     match mark.next {
-        Some(marked) if marked > next => Err(OpenError::Behind {
+        Some(marked) if marked > next => Err(DatabaseOpenError::Behind {
             path,
             mark: mark_path,
             last: marked - 1,
             held: next - 1,
         }),
-        _ => Ok(Opened {
+        _ => Ok(OpenDatabase {
             database,
             next,
             mark: Some(mark),
@@ -154,8 +154,8 @@ pub(super) fn open(directory: &Path) -> Result<Opened, OpenError> {
 
 /// Looks whether the database of this directory could be opened, and changes nothing: a running gateway has it, or none
 /// was ever there. Damage inside the file, and whether another process has it, shows only to whoever opens it.
-pub fn try_directory(directory: &Path) -> Result<(), OpenError> {
-    let unusable = |path: &Path, reason: io::Error| OpenError::Io {
+pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
+    let unusable = |path: &Path, reason: io::Error| DatabaseOpenError::Io {
         path: path.to_owned(),
         reason,
     };
@@ -183,7 +183,7 @@ pub fn try_directory(directory: &Path) -> Result<(), OpenError> {
     let (path, marker) = (directory.join(DATABASE), directory.join(MARKER));
     match fs::read_to_string(&marker) {
         Ok(text) if text == MARKER_TEXT => {}
-        Ok(found) => return Err(OpenError::Format { marker, found }),
+        Ok(found) => return Err(DatabaseOpenError::Format { marker, found }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(unusable(&marker, error)),
     }
@@ -193,7 +193,7 @@ pub fn try_directory(directory: &Path) -> Result<(), OpenError> {
             opened.map(drop).map_err(|error| unusable(&path, error))
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(unusable(&path, error)),
-        _ => Err(OpenError::Missing { path, marker }),
+        _ => Err(DatabaseOpenError::Missing { path, marker }),
     }
 }
 
@@ -206,12 +206,12 @@ pub fn last_sequence(directory: &Path) -> Option<u64> {
 /// The next sequence, noted in a file of its own after each commit. It is not synced: it may be behind the
 /// database, after a power cut, but never ahead of it. Where it is ahead, acknowledged commits are gone: the
 /// database takes a damaged last commit for one that was never finished.
-pub(super) struct Mark {
+pub(super) struct SequenceFile {
     file: File,
     next: Option<u64>,
 }
 
-impl Mark {
+impl SequenceFile {
     fn open(path: &Path) -> io::Result<Self> {
         let mut options = File::options();
         let file = options
@@ -235,22 +235,22 @@ impl Mark {
     }
 }
 
-fn open_file(directory: &Path) -> Result<Database, OpenError> {
+fn open_file(directory: &Path) -> Result<Database, DatabaseOpenError> {
     let io_error = |path: &Path| {
         let path = path.to_owned();
-        move |reason| OpenError::Io { path, reason }
+        move |reason| DatabaseOpenError::Io { path, reason }
     };
     fs::create_dir_all(directory).map_err(io_error(directory))?;
     let (path, marker) = (directory.join(DATABASE), directory.join(MARKER));
     match fs::read_to_string(&marker) {
         Ok(text) if text == MARKER_TEXT => existing(path, marker),
-        Ok(found) => Err(OpenError::Format { marker, found }),
+        Ok(found) => Err(DatabaseOpenError::Format { marker, found }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let database = fresh(&path)?;
             write_marker(directory, &marker).map_err(io_error(&marker))?;
             Ok(database)
         }
-        Err(reason) => Err(OpenError::Io {
+        Err(reason) => Err(DatabaseOpenError::Io {
             path: marker,
             reason,
         }),
@@ -258,7 +258,7 @@ fn open_file(directory: &Path) -> Result<Database, OpenError> {
 }
 
 /// Opens a database that is there. One of an earlier release gets the tables that it lacks; that release still reads it.
-fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, OpenError> {
+fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, DatabaseOpenError> {
     match fs::metadata(&path) {
         Ok(metadata) if metadata.len() > 0 => {
             if metadata.len() > SLOW_TO_OPEN {
@@ -269,15 +269,15 @@ fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, OpenError> {
             make_tables(&database).map_err(|error| unwritten(&path, error))?;
             Ok(database)
         }
-        Ok(_) => Err(OpenError::Missing { path, marker }),
+        Ok(_) => Err(DatabaseOpenError::Missing { path, marker }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(OpenError::Missing { path, marker })
+            Err(DatabaseOpenError::Missing { path, marker })
         }
-        Err(reason) => Err(OpenError::Io { path, reason }),
+        Err(reason) => Err(DatabaseOpenError::Io { path, reason }),
     }
 }
 
-fn fresh(path: &Path) -> Result<Database, OpenError> {
+fn fresh(path: &Path) -> Result<Database, DatabaseOpenError> {
     let database = builder()
         .create(path)
         .map_err(|error| refused(path, error))?;
@@ -289,12 +289,12 @@ pub(super) fn make_tables(database: &Database) -> Result<(), RecordError> {
     record::change(database, |_| Ok(()))
 }
 
-fn unwritten(path: &Path, error: RecordError) -> OpenError {
+fn unwritten(path: &Path, error: RecordError) -> DatabaseOpenError {
     match error {
         RecordError::Database(redb::Error::Io(reason)) => {
             refused(path, StorageError::Io(reason).into())
         }
-        other => OpenError::Damaged {
+        other => DatabaseOpenError::Damaged {
             path: path.to_owned(),
             reason: other.to_string(),
         },
@@ -318,19 +318,19 @@ fn write_marker(directory: &Path, marker: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-fn refused(path: &Path, error: DatabaseError) -> OpenError {
+fn refused(path: &Path, error: DatabaseError) -> DatabaseOpenError {
     let path = path.to_owned();
     match error {
         DatabaseError::DatabaseAlreadyOpen | DatabaseError::LockProtocolMismatch => {
-            OpenError::InUse { path }
+            DatabaseOpenError::InUse { path }
         }
         DatabaseError::Storage(StorageError::Io(reason))
             if reason.kind() != io::ErrorKind::InvalidData
                 && reason.kind() != io::ErrorKind::UnexpectedEof =>
         {
-            OpenError::Io { path, reason }
+            DatabaseOpenError::Io { path, reason }
         }
-        other => OpenError::Damaged {
+        other => DatabaseOpenError::Damaged {
             path,
             reason: other.to_string(),
         },

@@ -5,24 +5,26 @@
 //! failed it says too much, until the database is opened anew: nothing of such a batch was told to anybody.
 //! A group with a message in flight gives out nothing after it.
 
-mod line;
+mod queue;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::clock::millis;
-use crate::queue::consume::{Handle, HandleError, MOST_HIDDEN, Policy, QueueId, State};
-use crate::queue::{Depth, Limits};
-pub(super) use line::Entry;
-use line::Line;
+use crate::queue::consume::{
+    HandleError, MOST_HIDDEN, QueueId, QueuePolicy, QueueState, ReceiptHandle,
+};
+use crate::queue::{LimitsStatus, QueueDepth};
+pub(super) use queue::MessageState;
+use queue::QueueIndex;
 
 /// The longest time for which a delete can be repeated: far longer than an SDK retries.
 const RECEIPT_KEPT: Duration = Duration::from_mins(5);
 
 /// Both queues.
-pub(super) struct Index {
-    lines: [Line; 2],
-    policy: Policy,
+pub(super) struct MessageIndex {
+    lines: [QueueIndex; 2],
+    policy: QueuePolicy,
     /// The receipts of deleted messages, by when they are forgotten. Until then their deletes can be repeated.
     receipts: BTreeSet<(u64, u64)>,
     /// The moment from which retention counts at the earliest, in ms since 1970: when the limits began, or the database was
@@ -34,14 +36,14 @@ pub(super) struct Index {
 
 /// What a receive takes, by sequence.
 #[derive(Debug, Default)]
-pub(super) struct Picked {
-    pub(super) given: Vec<(u64, Entry)>,
+pub(super) struct ReceiveSelection {
+    pub(super) given: Vec<(u64, MessageState)>,
     /// Received too often: to be moved to the dead-letter queue.
-    pub(super) dead: Vec<(u64, Entry)>,
+    pub(super) dead: Vec<(u64, MessageState)>,
 }
 
-impl Index {
-    pub(super) fn new(policy: Policy) -> Self {
+impl MessageIndex {
+    pub(super) fn new(policy: QueuePolicy) -> Self {
         Self {
             lines: Default::default(),
             policy,
@@ -51,7 +53,7 @@ impl Index {
         }
     }
 
-    fn line(&mut self, queue: QueueId) -> &mut Line {
+    fn line(&mut self, queue: QueueId) -> &mut QueueIndex {
         &mut self.lines[queue as usize]
     }
 
@@ -75,23 +77,25 @@ impl Index {
         line.exempt = line.entries.range(..from).count() as u64;
     }
 
-    pub(super) fn limits(&self) -> Limits {
+    pub(super) fn limits(&self) -> LimitsStatus {
         match (self.policy.limited(), self.limited_since) {
-            (None, _) => Limits::Off,
-            (Some(_), None) => Limits::Pending,
-            (Some(_), Some(_)) => Limits::On,
+            (None, _) => LimitsStatus::Off,
+            (Some(_), None) => LimitsStatus::Pending,
+            (Some(_), Some(_)) => LimitsStatus::On,
         }
     }
 
     /// Returns whether a message's time in a queue is over.
-    fn is_over(&self, queue: QueueId, entry: &Entry, now: u64) -> bool {
-        let since = self.limited_since.filter(|_| self.limits() == Limits::On);
+    fn is_over(&self, queue: QueueId, entry: &MessageState, now: u64) -> bool {
+        let since = self
+            .limited_since
+            .filter(|_| self.limits() == LimitsStatus::On);
         let kept = millis(self.policy.kept(queue));
         since.is_some_and(|since| since.max(entry.since).saturating_add(kept) <= now)
     }
 
     /// Takes a message in.
-    pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: Entry, now: u64) {
+    pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: MessageState, now: u64) {
         self.line(queue).add(sequence, entry, now);
     }
 
@@ -118,7 +122,7 @@ impl Index {
         hide_ms: u64,
         attempt: Option<&str>,
         now: u64,
-    ) -> Picked {
+    ) -> ReceiveSelection {
         let max_receives = match queue {
             QueueId::Events if !self.is_disk_full => self.policy.max_receives,
             QueueId::Events | QueueId::Dead => u32::MAX,
@@ -133,12 +137,12 @@ impl Index {
                 Some((sequence, entry))
             });
             let given = given.collect();
-            return Picked {
+            return ReceiveSelection {
                 given,
                 dead: Vec::new(),
             };
         }
-        let mut picked = Picked::default();
+        let mut picked = ReceiveSelection::default();
         while let room @ 1.. = max - picked.given.len()
             && let Some(free) = line
                 .next_group()
@@ -171,7 +175,7 @@ impl Index {
     }
 
     /// Removes a message that is in flight by this handle, and keeps its receipt. `false` where the queue no longer has it.
-    pub(super) fn delete(&mut self, handle: Handle, now: u64) -> Result<bool, HandleError> {
+    pub(super) fn delete(&mut self, handle: ReceiptHandle, now: u64) -> Result<bool, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
         line.held(handle)?;
@@ -185,10 +189,10 @@ impl Index {
     /// Hides a message that is in flight by this handle for so long from now on.
     pub(super) fn hide(
         &mut self,
-        handle: Handle,
+        handle: ReceiptHandle,
         hide_ms: u64,
         now: u64,
-    ) -> Result<Entry, HandleError> {
+    ) -> Result<MessageState, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
         let entry = line.held(handle)?.ok_or(HandleError::Expired)?;
@@ -218,7 +222,7 @@ impl Index {
         QueueId::ALL.into_iter().any(|queue| {
             let first = self.lines[queue as usize].entries.first_key_value();
             // One whose visibility has ended is held by nobody, although nothing has looked since.
-            let is_held = |entry: &Entry| entry.is_hidden && entry.hidden_until > now;
+            let is_held = |entry: &MessageState| entry.is_hidden && entry.hidden_until > now;
             first.is_some_and(|(_, entry)| !is_held(entry) && self.is_over(queue, entry, now))
         })
     }
@@ -265,7 +269,7 @@ impl Index {
         before: u64,
         limit: usize,
         now: u64,
-    ) -> Vec<(u64, Entry)> {
+    ) -> Vec<(u64, MessageState)> {
         let line = self.line(queue);
         line.wake(now);
         let waiting = line.entries.range(..before);
@@ -290,13 +294,13 @@ impl Index {
     }
 
     /// Tells what a queue looks like.
-    pub(super) fn state(&self, queue: QueueId, now: u64) -> State {
+    pub(super) fn state(&self, queue: QueueId, now: u64) -> QueueState {
         let line = &self.lines[queue as usize];
         let in_flight = line.deadlines.range((now + 1, 0)..).count() as u64;
         let oldest = line.entries.first_key_value();
         let oldest = oldest.map_or(0, |(_, entry)| now.saturating_sub(entry.since));
-        State {
-            depth: Depth {
+        QueueState {
+            depth: QueueDepth {
                 visible: line.entries.len() as u64 - in_flight,
                 in_flight,
                 delayed: 0,

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::store::{Claim, ClaimRequest, Claimed, Release, State, Token, rules};
+use crate::store::{Claim, ClaimRequest, ClaimResult, ClaimState, ClaimToken, Release, rules};
 
 /// Claims that are held before the expired ones are first looked for.
 const SWEEP_FROM: usize = 1024;
@@ -16,11 +16,11 @@ const SWEEP_FROM: usize = 1024;
 const LAPSED_FROM: usize = 16_384;
 
 /// Claims at work, by key.
-pub(super) struct Processing {
-    table: Mutex<Table>,
+pub(super) struct InFlightClaims {
+    table: Mutex<ClaimTable>,
 }
 
-struct Table {
+struct ClaimTable {
     claims: HashMap<String, Claim>,
     /// How long the queue knows a copy, in ms. A lapsed claim that is older says nothing that a flag does not.
     window: u64,
@@ -28,12 +28,12 @@ struct Table {
     sweep_at: usize,
 }
 
-impl Processing {
+impl InFlightClaims {
     /// Makes none yet; the queue knows a copy for `window` ms.
     pub(super) fn new(window: u64) -> Self {
         let claims = HashMap::new();
         Self {
-            table: Mutex::new(Table {
+            table: Mutex::new(ClaimTable {
                 claims,
                 window,
                 sweep_at: 0,
@@ -41,7 +41,7 @@ impl Processing {
         }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, ClaimTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -51,7 +51,7 @@ impl Processing {
         request: &ClaimRequest,
         now: u64,
         durable: impl FnOnce() -> Result<Option<Claim>, E>,
-    ) -> Result<Claimed, E> {
+    ) -> Result<ClaimResult, E> {
         let mut table = self.table();
         let found = current(durable()?, table.claims.get(&request.key), now);
         let (claimed, write) = rules::claim(found, request, now);
@@ -79,7 +79,7 @@ impl Processing {
     }
 
     /// Gives a claim up, if the token holds it.
-    pub(super) fn release(&self, key: &str, token: Token, how: Release) {
+    pub(super) fn release(&self, key: &str, token: ClaimToken, how: Release) {
         let mut table = self.table();
         let claim = table.claims.get_mut(key);
         match (how, claim.filter(|claim| rules::releases(claim, token))) {
@@ -95,7 +95,7 @@ impl Processing {
     }
 }
 
-impl Table {
+impl ClaimTable {
     /// Conditions never rely on it: it bounds the memory, at a constant cost for each claim.
     fn sweep(&mut self, now: u64) {
         if self.claims.len() >= self.sweep_at.max(SWEEP_FROM) {
@@ -116,7 +116,7 @@ impl Table {
 fn current(durable: Option<Claim>, at_work: Option<&Claim>, now: u64) -> Option<Claim> {
     let durable = durable.filter(|claim| !claim.is_expired(now));
     match durable {
-        Some(claim) if claim.state == State::Accepted => Some(claim),
+        Some(claim) if claim.state == ClaimState::Accepted => Some(claim),
         durable => at_work
             .filter(|claim| !claim.is_expired(now))
             .cloned()
@@ -135,31 +135,31 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::store::Content;
+    use crate::store::ContentDigests;
 
     use crate::testing::NOON;
     const WINDOW: u64 = 300_000;
 
-    fn claim(processing: &Processing, n: usize, now: u64) {
+    fn claim(processing: &InFlightClaims, n: usize, now: u64) {
         let request = ClaimRequest {
             key: format!("t.s.e{n}"),
-            token: Token::new(),
+            token: ClaimToken::new(),
             lease: Duration::from_secs(4),
             group: "g".into(),
             queue: "q".into(),
-            content: Content::default(),
+            content: ContentDigests::default(),
             any_content: false,
             ttl: Duration::from_secs(15 * 86_400),
             take_over: None,
         };
         let durable = || Ok::<_, Infallible>(None);
         let Ok(claimed) = processing.claim(&request, now, durable);
-        assert!(matches!(claimed, Claimed::Owner(_)));
+        assert!(matches!(claimed, ClaimResult::Owner(_)));
     }
 
     #[test]
     fn lapsed_claims_that_the_queue_knows_no_copy_of_do_not_pile_up() {
-        let processing = Processing::new(WINDOW);
+        let processing = InFlightClaims::new(WINDOW);
         for n in 0..10 * LAPSED_FROM {
             // Their owners die, a hundred in a second, with a queue that keeps copies for five minutes.
             claim(&processing, n, NOON + 10 * n as u64);

@@ -11,9 +11,9 @@ use redb::{
     TableDefinition, WriteTransaction,
 };
 
-use super::compaction::Stored;
+use super::compaction::StoredBytes;
 use crate::delivery::Message;
-use crate::queue::Held;
+use crate::queue::StoredMessage;
 use crate::queue::consume::QueueId;
 use crate::store::Claim;
 
@@ -25,8 +25,9 @@ const EXPIRY: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("expi
 pub(super) const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
 /// Messages of the dead-letter queue, in the same form.
 const DEAD: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
-/// What became of a message of either queue, by its sequence: see [`Received`].
-pub(super) const RECEIVED: TableDefinition<'_, u64, Received> = TableDefinition::new("received");
+/// What became of a message of either queue, by its sequence: see [`ReceiveRecord`].
+pub(super) const RECEIVED: TableDefinition<'_, u64, ReceiveRecord> =
+    TableDefinition::new("received");
 /// When deduplication ids that no claim remembers were sent (ms since 1970).
 const SENT: TableDefinition<'_, &str, u64> = TableDefinition::new("sent");
 /// Those ids by (when they were sent, the sequence of their message).
@@ -72,10 +73,10 @@ from_redb!(
 /// When a message came into its queue (0: as its record says), how often it was received, when first and last, the
 /// number of that receive, and until when it is hidden (ms since 1970). Absent for one that was never received. The
 /// row of a deleted message stays for a while, as the receipt by which a repeated delete is known.
-pub(super) type Received = (u64, u32, u64, u64, u64, u64);
+pub(super) type ReceiveRecord = (u64, u32, u64, u64, u64, u64);
 
 /// An entry of an order: where it stands, and what it names.
-pub(super) type Due = ((u64, u64), String);
+pub(super) type ExpiryEntry = ((u64, u64), String);
 
 /// The tables, open for writing.
 pub(super) struct Tables<'a> {
@@ -83,7 +84,7 @@ pub(super) struct Tables<'a> {
     pub(super) expiry: Table<'a, (u64, u64), &'static str>,
     pub(super) messages: Table<'a, u64, &'static [u8]>,
     dead: Table<'a, u64, &'static [u8]>,
-    pub(super) received: Table<'a, u64, Received>,
+    pub(super) received: Table<'a, u64, ReceiveRecord>,
     pub(super) sent: Table<'a, &'static str, u64>,
     pub(super) sent_order: Table<'a, (u64, u64), &'static str>,
     numbers: Table<'a, &'static str, u64>,
@@ -131,7 +132,7 @@ impl<'a> Tables<'a> {
         order: &Table<'a, (u64, u64), &'static str>,
         ends: (u64, u64),
         limit: usize,
-    ) -> Result<Vec<Due>, RecordError> {
+    ) -> Result<Vec<ExpiryEntry>, RecordError> {
         let due = order.range(..=ends)?.take(limit).map(|entry| {
             let (at, key) = entry?;
             Ok((at.value(), key.value().to_owned()))
@@ -146,7 +147,7 @@ impl<'a> Tables<'a> {
     }
 
     /// Returns how much is stored, given the bytes of the messages.
-    pub(super) fn stored(&self, messages: u64) -> Result<Stored, RecordError> {
+    pub(super) fn stored(&self, messages: u64) -> Result<StoredBytes, RecordError> {
         stored_in(&self.claims, &self.numbers, messages)
     }
 
@@ -162,7 +163,7 @@ impl<'a> Tables<'a> {
 }
 
 /// Returns how much is stored as of the last commit, given the bytes of the messages.
-pub(super) fn stored(database: &Database, messages: u64) -> Result<Stored, RecordError> {
+pub(super) fn stored(database: &Database, messages: u64) -> Result<StoredBytes, RecordError> {
     let read = database.begin_read()?;
     stored_in(
         &read.open_table(CLAIMS)?,
@@ -175,8 +176,8 @@ fn stored_in(
     claims: &impl ReadableTableMetadata,
     numbers: &impl ReadableTable<&'static str, u64>,
     messages: u64,
-) -> Result<Stored, RecordError> {
-    Ok(Stored {
+) -> Result<StoredBytes, RecordError> {
+    Ok(StoredBytes {
         now: messages + claims.len()? * CLAIM_BYTES,
         peak: numbers.get(PEAK)?.map_or(0, |peak| peak.value()),
     })
@@ -239,13 +240,13 @@ pub(super) fn encode_claim(claim: &Claim) -> Result<Vec<u8>, RecordError> {
 }
 
 /// A message, written as far as it can be while its place is not known.
-pub(super) struct Encoded {
+pub(super) struct EncodedMessage {
     json: Vec<u8>,
     body: Bytes,
     pub(super) group: Arc<str>,
 }
 
-impl Encoded {
+impl EncodedMessage {
     pub(super) fn of(message: &Message) -> Result<Self, RecordError> {
         Ok(Self {
             json: serde_json::to_vec(message)?,
@@ -260,7 +261,7 @@ impl Encoded {
         2 * (self.json.len() + self.body.len()) as u64 + (32 << 10)
     }
 
-    /// Returns the record of a [`Held`] that was sent now and not received yet.
+    /// Returns the record of a [`StoredMessage`] that was sent now and not received yet.
     pub(super) fn record(&self, sequence: u64, now: u64) -> Vec<u8> {
         let front = format!(
             r#"{{"sequence":{sequence},"sent_at":{now},"receives":0,"visible_at":0,"message":"#
@@ -277,18 +278,18 @@ impl Encoded {
 }
 
 /// Returns a message without its body.
-pub(super) fn read_head(record: &[u8]) -> Result<Held, RecordError> {
+pub(super) fn read_head(record: &[u8]) -> Result<StoredMessage, RecordError> {
     let (length, rest) = record.split_first_chunk().ok_or(RecordError::Short)?;
     let length = u32::from_be_bytes(*length) as usize;
     let (head, _) = rest.split_at_checked(length).ok_or(RecordError::Short)?;
     Ok(serde_json::from_slice(head)?)
 }
 
-pub(super) fn decode_message(record: &[u8]) -> Result<Held, RecordError> {
+pub(super) fn decode_message(record: &[u8]) -> Result<StoredMessage, RecordError> {
     let (length, rest) = record.split_first_chunk().ok_or(RecordError::Short)?;
     let length = u32::from_be_bytes(*length) as usize;
     let (head, body) = rest.split_at_checked(length).ok_or(RecordError::Short)?;
-    let mut held: Held = serde_json::from_slice(head)?;
+    let mut held: StoredMessage = serde_json::from_slice(head)?;
     held.message.body = Bytes::copy_from_slice(body);
     Ok(held)
 }
@@ -305,8 +306,10 @@ mod tests {
             attributes: vec![("ce-id".into(), "\"1\"".into())],
             body: Bytes::from_static(b"}\xff"),
         };
-        let record = Encoded::of(&message).unwrap().record(7, 1_700_000_000_000);
-        let held = Held {
+        let record = EncodedMessage::of(&message)
+            .unwrap()
+            .record(7, 1_700_000_000_000);
+        let held = StoredMessage {
             sequence: 7,
             sent_at: 1_700_000_000_000,
             receives: 0,

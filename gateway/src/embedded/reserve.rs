@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::process::{Resource, getrlimit};
 
-use crate::clock::{SharedClock, Span};
+use crate::clock::{Deadline, SharedClock};
 
 const FILE: &str = "RESERVE";
 
@@ -22,15 +22,15 @@ const SIZE: u64 = 8 << 20;
 const REFUSED: Duration = Duration::from_secs(5);
 
 /// The file that holds the space.
-pub(super) struct Reserve {
+pub(super) struct DiskReserve {
     file: File,
     size: u64,
     held: u64,
     is_full: bool,
-    refused: Option<Span>,
+    refused: Option<Deadline>,
 }
 
-impl Reserve {
+impl DiskReserve {
     /// Sets as much aside as there is room for.
     pub(super) fn open(directory: &Path) -> io::Result<Self> {
         let file = File::create(directory.join(FILE))?;
@@ -69,7 +69,7 @@ impl Reserve {
         } else {
             self.size / 2
         };
-        let is_full = self.refused.as_ref().is_some_and(Span::is_running)
+        let is_full = self.refused.as_ref().is_some_and(Deadline::is_running)
             || self.room() < self.size + margin + bytes;
         match (self.is_full, is_full) {
             (false, true) => tracing::error!(
@@ -101,7 +101,7 @@ impl Reserve {
 
     /// Notes that a write failed for lack of space.
     pub(super) fn refused(&mut self, clock: &SharedClock) {
-        self.refused = Some(Span::start(clock, REFUSED));
+        self.refused = Some(Deadline::start(clock, REFUSED));
     }
 }
 

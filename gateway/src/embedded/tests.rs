@@ -10,29 +10,29 @@ use super::*;
 use crate::clock::ManualClock;
 use crate::delivery::{Message, Response};
 use crate::queue::Browse as _;
-use crate::store::{Content, RECORD_VERSION, State, Token, whole_seconds_up};
+use crate::store::{ClaimState, ClaimToken, ContentDigests, RECORD_VERSION, whole_seconds_up};
 
 use crate::testing::NOON;
 const WINDOW: Duration = Duration::from_secs(300);
 const TTL_MS: u64 = 1_000_000;
 
-fn open(directory: &Path, clock: &Arc<ManualClock>) -> Result<Embedded, OpenError> {
+fn open(directory: &Path, clock: &Arc<ManualClock>) -> Result<Embedded, DatabaseOpenError> {
     let clock: SharedClock = Arc::<ManualClock>::clone(clock);
     Embedded::open(directory, clock, WINDOW)
 }
 
-fn acceptance(key: &str, body: &str, now: u64) -> Acceptance {
+fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
     let response = Response {
         status: None,
         headers: vec![],
         body: key.to_owned().into(),
     };
-    Acceptance {
+    AcceptRequest {
         key: key.to_owned(),
         claim: Claim {
             version: RECORD_VERSION,
-            state: State::Accepted,
-            token: Token::new(),
+            state: ClaimState::Accepted,
+            token: ClaimToken::new(),
             lease_until: 0,
             first_at: now,
             accepted_at: Some(now),
@@ -68,7 +68,7 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
         let accepted = embedded
             .accept(acceptance(&format!("k{n}"), &format!("b{n}"), NOON))
             .await;
-        assert_eq!(accepted.unwrap(), Accepted::New);
+        assert_eq!(accepted.unwrap(), AcceptResult::New);
     }
     close(embedded).await;
     let embedded = open(directory.path(), &clock).unwrap();
@@ -80,7 +80,7 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
         .accept(acceptance("k3", "other", NOON))
         .await
         .unwrap();
-    let Accepted::Duplicate(claim) = again else {
+    let AcceptResult::Duplicate(claim) = again else {
         panic!("{again:?}")
     };
     assert_eq!(claim.response.unwrap().body, "k3");
@@ -88,7 +88,7 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
         .accept(acceptance("k10", "b10", NOON))
         .await
         .unwrap();
-    assert_eq!(next, Accepted::New);
+    assert_eq!(next, AcceptResult::New);
     let held = embedded.list(10, 5).unwrap();
     assert_eq!((held.len(), held[0].sequence), (1, 11));
 }
@@ -116,7 +116,7 @@ async fn of_concurrent_copies_one_is_new_and_the_others_are_duplicates() {
     });
     let mut new = 0;
     for copy in copies.collect::<Vec<_>>() {
-        new += usize::from(copy.await.unwrap().unwrap() == Accepted::New);
+        new += usize::from(copy.await.unwrap().unwrap() == AcceptResult::New);
     }
     assert_eq!((new, bodies(&embedded).len()), (1, 1));
 }
@@ -138,7 +138,7 @@ async fn an_expired_claim_counts_as_absent_and_is_swept() {
             .accept(acceptance("old", "b", later))
             .await
             .unwrap(),
-        Accepted::New
+        AcceptResult::New
     );
     assert!(
         ClaimStore::look(&embedded, "other")
@@ -154,20 +154,20 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
     let embedded = open(directory.path(), &clock).unwrap();
     let mut open_record = acceptance("k", "b", NOON);
-    open_record.claim.state = State::Processing;
+    open_record.claim.state = ClaimState::Processing;
     open_record.claim.generation = 1;
     let token = open_record.claim.token;
     embedded.accept(open_record.clone()).await.unwrap();
 
     let found = embedded.accept(acceptance("k", "b", NOON)).await.unwrap();
-    assert!(matches!(found, Accepted::Open(claim) if claim.token == token));
+    assert!(matches!(found, AcceptResult::Open(claim) if claim.token == token));
     let mut closing = acceptance("k", "b", NOON);
     closing.closes = Some(token);
     closing.claim.generation = 1;
     closing.message.deduplication_id = "k~1".into();
     assert_eq!(
         embedded.accept(closing.clone()).await.unwrap(),
-        Accepted::New
+        AcceptResult::New
     );
     assert_eq!(bodies(&embedded).len(), 2);
 
@@ -188,7 +188,10 @@ async fn a_second_opener_is_refused_while_the_first_lives() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
     let first = open(directory.path(), &clock).unwrap();
     let refused = open(directory.path(), &clock).err().unwrap();
-    assert!(matches!(refused, OpenError::InUse { .. }), "{refused}");
+    assert!(
+        matches!(refused, DatabaseOpenError::InUse { .. }),
+        "{refused}"
+    );
     assert!(refused.to_string().contains("hint: stop the other gateway"));
     close(first).await;
     assert!(open(directory.path(), &clock).is_ok());
@@ -216,10 +219,13 @@ async fn a_file_that_is_gone_or_empty_is_an_error_and_never_a_new_database() {
     let clock = ManualClock::at(NOON);
     fs::write(&path, b"").unwrap();
     let empty = open(directory.path(), &clock).err().unwrap();
-    assert!(matches!(empty, OpenError::Missing { .. }), "{empty}");
+    assert!(
+        matches!(empty, DatabaseOpenError::Missing { .. }),
+        "{empty}"
+    );
     fs::remove_file(&path).unwrap();
     let gone = open(directory.path(), &clock).err().unwrap();
-    assert!(matches!(gone, OpenError::Missing { .. }), "{gone}");
+    assert!(matches!(gone, DatabaseOpenError::Missing { .. }), "{gone}");
     assert!(!path.exists(), "nothing was made");
 }
 
@@ -236,7 +242,7 @@ async fn damage_is_an_error_or_leaves_every_message_as_it_was() {
         torn[start..start + 2048].fill(0xa5);
         fs::write(&path, &torn).unwrap();
         match open(directory.path(), &clock) {
-            Err(OpenError::Damaged { .. }) => damaged += 1,
+            Err(DatabaseOpenError::Damaged { .. }) => damaged += 1,
             Err(other) => panic!("page {start}: {other}"),
             Ok(embedded) => {
                 assert_eq!(bodies(&embedded), expected, "page {start}");
@@ -249,7 +255,7 @@ async fn damage_is_an_error_or_leaves_every_message_as_it_was() {
         fs::write(&path, &whole[..length]).unwrap();
         let refused = open(directory.path(), &clock).err().unwrap();
         assert!(
-            matches!(refused, OpenError::Damaged { .. }),
+            matches!(refused, DatabaseOpenError::Damaged { .. }),
             "{length}: {refused}"
         );
     }
@@ -321,8 +327,8 @@ impl Disk {
         }
     }
 
-    fn open(&self) -> Result<Opened, OpenError> {
-        let broken = |reason: String| OpenError::Damaged {
+    fn open(&self) -> Result<OpenDatabase, DatabaseOpenError> {
+        let broken = |reason: String| DatabaseOpenError::Damaged {
             path: "disk".into(),
             reason,
         };
@@ -333,7 +339,7 @@ impl Disk {
         let database = opened.map_err(|error| broken(error.to_string()))?;
         file::make_tables(&database).map_err(|error| broken(error.to_string()))?;
         let next = record::next_sequence(&database).map_err(|error| broken(error.to_string()))?;
-        Ok(Opened {
+        Ok(OpenDatabase {
             database,
             next,
             mark: None,
@@ -349,7 +355,7 @@ impl Disk {
             None,
             clock,
             WINDOW,
-            Policy::default(),
+            QueuePolicy::default(),
         )
         .unwrap()
     }
@@ -392,18 +398,18 @@ async fn a_full_disk_refuses_until_there_is_room_and_loses_nothing() {
         .accept(acceptance("before", "b1", NOON))
         .await
         .unwrap();
-    assert!(matches!(again, Accepted::Duplicate(_)));
+    assert!(matches!(again, AcceptResult::Duplicate(_)));
     assert_eq!(bodies(&embedded), ["b1", "b2"]);
 }
 
 fn request(key: &str) -> ClaimRequest {
     ClaimRequest {
         key: key.to_owned(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: Duration::from_secs(30),
         group: "acme.gh".into(),
         queue: QUEUE_NAME.into(),
-        content: Content {
+        content: ContentDigests {
             digest: "00".repeat(32),
             of_version_1: None,
         },
@@ -413,9 +419,9 @@ fn request(key: &str) -> ClaimRequest {
     }
 }
 
-async fn send(embedded: &Embedded, key: &str) -> Sent {
+async fn send(embedded: &Embedded, key: &str) -> SendResult {
     let message = acceptance(key, "b", NOON).message;
-    let lease = Span::start(&embedded.clock, Duration::from_secs(30));
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
     embedded.send(&message, &lease).await.unwrap()
 }
 
@@ -425,7 +431,7 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
     let embedded = open(directory.path(), &clock).unwrap();
     for key in ["settled", "sent", "claimed"] {
         let claimed = embedded.claim(&request(key)).await.unwrap();
-        assert!(matches!(claimed, Claimed::Owner(_)));
+        assert!(matches!(claimed, ClaimResult::Owner(_)));
     }
     send(&embedded, "settled").await;
     send(&embedded, "sent").await;
@@ -436,13 +442,13 @@ async fn claims_of_an_earlier_boot_are_dead_and_what_was_settled_or_sent_is_not(
 
     let embedded = open(directory.path(), &clock).unwrap();
     let settled = embedded.claim(&request("settled")).await.unwrap();
-    assert!(matches!(settled, Claimed::Duplicate(_)), "{settled:?}");
+    assert!(matches!(settled, ClaimResult::Duplicate(_)), "{settled:?}");
     for key in ["sent", "claimed"] {
         let claimed = embedded.claim(&request(key)).await.unwrap();
-        assert!(matches!(claimed, Claimed::Owner(_)), "{claimed:?}");
+        assert!(matches!(claimed, ClaimResult::Owner(_)), "{claimed:?}");
     }
-    assert_eq!(send(&embedded, "sent").await, Sent::Deduplicated);
-    assert_eq!(send(&embedded, "claimed").await, Sent::New);
+    assert_eq!(send(&embedded, "sent").await, SendResult::Deduplicated);
+    assert_eq!(send(&embedded, "claimed").await, SendResult::New);
     assert_eq!(bodies(&embedded).len(), 3);
 }
 

@@ -14,15 +14,15 @@ use std::time::{Duration, Instant};
 use redb::{Database, Durability, WriteTransaction};
 use tokio::sync::mpsc;
 
-use super::batch::{BATCH, Batch};
-use super::consume::Queues;
-use super::file::{Mark, Opened};
-use super::processing::Processing;
+use super::batch::{BATCH, WriteBatch};
+use super::consume::SharedQueues;
+use super::file::{OpenDatabase, SequenceFile};
+use super::processing::InFlightClaims;
 use super::record::{RecordError, Tables};
-use super::reserve::{Reserve, lacks_room};
-use super::{Ask, Done, Opener, Request, Shared};
+use super::reserve::{DiskReserve, lacks_room};
+use super::{Opener, SharedDatabase, WriteOperation, WriteRequest, WriteResult};
 use crate::clock::millis;
-use crate::clock::{SharedClock, Span};
+use crate::clock::{Deadline, SharedClock};
 use crate::failpoint;
 use crate::store::StoreError;
 
@@ -33,35 +33,35 @@ const SWEEP_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
     pub(super) opener: Opener,
-    pub(super) database: Shared,
-    pub(super) processing: Arc<Processing>,
-    pub(super) queues: Arc<Queues>,
+    pub(super) database: SharedDatabase,
+    pub(super) processing: Arc<InFlightClaims>,
+    pub(super) queues: Arc<SharedQueues>,
     pub(super) clock: SharedClock,
     /// How long a deduplication id is remembered.
     pub(super) window: Duration,
     /// The sequence of the next message.
     pub(super) next: u64,
     /// Where that is noted.
-    pub(super) mark: Option<Mark>,
-    pub(super) closed: Option<Closed>,
+    pub(super) mark: Option<SequenceFile>,
+    pub(super) closed: Option<ClosedState>,
     /// Runs while nothing is swept.
-    pub(super) swept: Option<Span>,
+    pub(super) swept: Option<Deadline>,
     /// `None` where nobody consumes.
-    pub(super) reserve: Option<Reserve>,
+    pub(super) reserve: Option<DiskReserve>,
     pub(super) committed_at: Instant,
     /// Runs while no compaction is tried.
-    pub(super) failed_compaction: Option<Span>,
+    pub(super) failed_compaction: Option<Deadline>,
 }
 
 /// Why the database is closed, and for how long it is left alone.
-pub(super) struct Closed {
+pub(super) struct ClosedState {
     reason: String,
-    rest: Span,
+    rest: Deadline,
 }
 
 /// What a transaction that is not committed yet will have done.
-struct Written {
-    results: Vec<Done>,
+struct UncommittedBatch {
+    results: Vec<WriteResult>,
     /// The sequence of the next message.
     next: u64,
     /// Keys of the claims that it records as accepted.
@@ -72,7 +72,7 @@ struct Written {
 
 impl Writer {
     /// Starts the thread. It ends when the last sender is gone and all that waited is written.
-    pub(super) fn start(mut self, mut requests: mpsc::Receiver<Request>) -> JoinHandle<()> {
+    pub(super) fn start(mut self, mut requests: mpsc::Receiver<WriteRequest>) -> JoinHandle<()> {
         let run = move || {
             let written = catch_unwind(AssertUnwindSafe(|| {
                 while let Some(first) = requests.blocking_recv() {
@@ -92,7 +92,7 @@ impl Writer {
             .expect("the system has no thread for the embedded store's writer")
     }
 
-    fn batch(&mut self, first: Request, requests: &mut mpsc::Receiver<Request>) {
+    fn batch(&mut self, first: WriteRequest, requests: &mut mpsc::Receiver<WriteRequest>) {
         let mut batch = vec![first];
         while batch.len() < BATCH
             && let Ok(request) = requests.try_recv()
@@ -100,7 +100,7 @@ impl Writer {
             batch.push(request);
         }
         let tidies = batch
-            .extract_if(.., |request| matches!(request.ask, Ask::Tidy))
+            .extract_if(.., |request| matches!(request.ask, WriteOperation::Tidy))
             .count()
             > 0;
         if !batch.is_empty() {
@@ -113,7 +113,7 @@ impl Writer {
         }
     }
 
-    fn serve(&mut self, batch: Vec<Request>, is_disk_full: bool) {
+    fn serve(&mut self, batch: Vec<WriteRequest>, is_disk_full: bool) {
         let database = match self.open() {
             Ok(database) => database,
             Err(reason) => {
@@ -126,7 +126,7 @@ impl Writer {
                 failpoint::here(failpoint::AFTER_COMMIT);
                 self.queues.changed.notify_waiters();
                 let results = results.into_iter().map(|done| match done {
-                    Done::DiskFull => Err(StoreError::Refused("the disk is full".into())),
+                    WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
                     done => Ok(done),
                 });
                 answer(batch, results);
@@ -167,7 +167,7 @@ impl Writer {
             ));
         }
         match (self.opener)() {
-            Ok(Opened {
+            Ok(OpenDatabase {
                 database,
                 next,
                 mark,
@@ -194,23 +194,23 @@ impl Writer {
 
     fn close(&mut self, reason: String) {
         self.database.store(None);
-        self.closed = Some(Closed {
+        self.closed = Some(ClosedState {
             reason,
-            rest: Span::start(&self.clock, REOPEN_AFTER),
+            rest: Deadline::start(&self.clock, REOPEN_AFTER),
         });
     }
 
     fn commit(
         &mut self,
         database: &Database,
-        requests: &[Request],
+        requests: &[WriteRequest],
         is_disk_full: bool,
-    ) -> Result<Vec<Done>, RecordError> {
+    ) -> Result<Vec<WriteResult>, RecordError> {
         failpoint::here(failpoint::BEFORE_COMMIT);
         let mut transaction = database.begin_write()?;
         // `set_durability` fails only where a savepoint is in use.
         let _ = transaction.set_durability(Durability::Immediate);
-        let Written {
+        let UncommittedBatch {
             results,
             next,
             accepted,
@@ -223,7 +223,7 @@ impl Writer {
             self.processing.remove(&key);
         }
         if is_swept {
-            self.swept = Some(Span::start(&self.clock, SWEEP_AFTER));
+            self.swept = Some(Deadline::start(&self.clock, SWEEP_AFTER));
         }
         if next != self.next {
             self.next = next;
@@ -237,13 +237,13 @@ impl Writer {
     fn write(
         &self,
         transaction: &WriteTransaction,
-        requests: &[Request],
+        requests: &[WriteRequest],
         is_disk_full: bool,
-    ) -> Result<Written, RecordError> {
+    ) -> Result<UncommittedBatch, RecordError> {
         let mut tables = Tables::open(transaction)?;
         let mut index = self.queues.index();
         index.is_disk_full = is_disk_full;
-        let mut batch = Batch {
+        let mut batch = WriteBatch {
             tables: &mut tables,
             processing: &self.processing,
             index: &mut index,
@@ -254,9 +254,9 @@ impl Writer {
         };
         let results = requests.iter().map(|request| batch.ask(&request.ask));
         let results = results.collect::<Result<_, _>>()?;
-        let rests = self.swept.as_ref().is_some_and(Span::is_running);
+        let rests = self.swept.as_ref().is_some_and(Deadline::is_running);
         let is_swept = !rests && !batch.sweep()?;
-        let Batch { next, accepted, .. } = batch;
+        let WriteBatch { next, accepted, .. } = batch;
         if next != self.next {
             tables.set_next_sequence(next)?;
         }
@@ -264,7 +264,7 @@ impl Writer {
         if stored.now > stored.peak {
             tables.set_peak(stored.now)?;
         }
-        Ok(Written {
+        Ok(UncommittedBatch {
             results,
             next,
             accepted,
@@ -274,7 +274,10 @@ impl Writer {
 }
 
 /// Answers everybody of a batch. Whoever has gone has its event all the same.
-fn answer(batch: Vec<Request>, results: impl IntoIterator<Item = Result<Done, StoreError>>) {
+fn answer(
+    batch: Vec<WriteRequest>,
+    results: impl IntoIterator<Item = Result<WriteResult, StoreError>>,
+) {
     for (request, result) in batch.into_iter().zip(results) {
         let _ = request.result.send(result);
     }

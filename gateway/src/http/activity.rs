@@ -28,7 +28,7 @@ fn now() -> Duration {
 
 /// What one connection is at.
 #[derive(Debug, Default)]
-pub(super) struct Activity {
+pub(super) struct ConnectionActivity {
     /// Its requests at work.
     requests: AtomicUsize,
     /// Whether a head has begun that is no request yet.
@@ -42,7 +42,7 @@ pub(super) struct Activity {
 
 /// Why a connection is not worth keeping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Over {
+pub(super) enum CloseReason {
     /// Nothing was asked for as long as that may be, or others need its place.
     Idle,
     /// A head takes too long.
@@ -50,14 +50,14 @@ pub(super) enum Over {
 }
 
 /// One request at work.
-pub(super) struct AtWork(Arc<Activity>);
+pub(super) struct InFlightRequest(Arc<ConnectionActivity>);
 
-impl Activity {
+impl ConnectionActivity {
     /// Begins a request. What came of its head until now was in time.
-    pub fn begins(self: &Arc<Self>) -> AtWork {
+    pub fn begins(self: &Arc<Self>) -> InFlightRequest {
         self.requests.fetch_add(1, Ordering::AcqRel);
         self.head.store(false, Ordering::Release);
-        AtWork(Arc::clone(self))
+        InFlightRequest(Arc::clone(self))
     }
 
     /// Counts the quiet from now on.
@@ -79,7 +79,7 @@ impl Activity {
 
     /// Resolves once the connection has been idle for so long, or others need its place; or once a head has taken longer
     /// than it may. Looks now and then, so that a request costs nothing for it.
-    pub async fn over(&self, idle: Duration, head: Duration) -> Over {
+    pub async fn over(&self, idle: Duration, head: Duration) -> CloseReason {
         let looks = async {
             loop {
                 let left = if self.requests.load(Ordering::Acquire) > 0 {
@@ -87,9 +87,9 @@ impl Activity {
                 } else {
                     let is_head = self.head.load(Ordering::Acquire);
                     let (most, over) = if is_head {
-                        (head, Over::SlowHead)
+                        (head, CloseReason::SlowHead)
                     } else {
-                        (idle, Over::Idle)
+                        (idle, CloseReason::Idle)
                     };
                     match most.checked_sub(self.unchanged()) {
                         None | Some(Duration::ZERO) => return over,
@@ -102,7 +102,7 @@ impl Activity {
         };
         tokio::select! {
             over = looks => over,
-            () = self.unwanted.notified() => Over::Idle,
+            () = self.unwanted.notified() => CloseReason::Idle,
         }
     }
 
@@ -125,7 +125,7 @@ impl Activity {
     }
 }
 
-impl Drop for AtWork {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         self.0.rests();
         self.0.requests.fetch_sub(1, Ordering::AcqRel);
@@ -134,29 +134,29 @@ impl Drop for AtWork {
 
 /// The connections of a listener.
 #[derive(Debug, Default)]
-pub(super) struct Connections {
-    open: Mutex<HashMap<u64, Arc<Activity>>>,
+pub(super) struct ConnectionRegistry {
+    open: Mutex<HashMap<u64, Arc<ConnectionActivity>>>,
     next: AtomicU64,
 }
 
 /// One of them.
-pub(super) struct Open {
-    pub activity: Arc<Activity>,
-    all: Arc<Connections>,
+pub(super) struct RegisteredConnection {
+    pub activity: Arc<ConnectionActivity>,
+    all: Arc<ConnectionRegistry>,
     number: u64,
 }
 
-impl Connections {
-    fn all(&self) -> MutexGuard<'_, HashMap<u64, Arc<Activity>>> {
+impl ConnectionRegistry {
+    fn all(&self) -> MutexGuard<'_, HashMap<u64, Arc<ConnectionActivity>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn open(self: &Arc<Self>) -> Open {
-        let activity = Arc::<Activity>::default();
+    pub fn open(self: &Arc<Self>) -> RegisteredConnection {
+        let activity = Arc::<ConnectionActivity>::default();
         activity.rests();
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         self.all().insert(number, Arc::clone(&activity));
-        Open {
+        RegisteredConnection {
             activity,
             all: Arc::clone(self),
             number,
@@ -178,25 +178,25 @@ impl Connections {
     }
 }
 
-impl Drop for Open {
+impl Drop for RegisteredConnection {
     fn drop(&mut self) {
         self.all.all().remove(&self.number);
     }
 }
 
 /// A stream of HTTP/1.1 that tells when bytes come that are no request yet.
-pub(super) struct Watched<S> {
+pub(super) struct WatchedStream<S> {
     stream: S,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
 }
 
-impl<S> Watched<S> {
-    pub fn new(stream: S, activity: Arc<Activity>) -> Self {
+impl<S> WatchedStream<S> {
+    pub fn new(stream: S, activity: Arc<ConnectionActivity>) -> Self {
         Self { stream, activity }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -211,7 +211,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

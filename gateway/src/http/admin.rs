@@ -22,14 +22,14 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::{Handle, Part, closing};
+use super::{MemoryAccount, RequestHandler, closing};
 use crate::backend::Backend;
 use crate::crypto::{self, Key};
 use crate::pipeline::Gateway;
 use crate::queue::Browse;
 use crate::readiness::Readiness;
 use crate::store::claims;
-use events::Asked;
+use events::EventQuery;
 use query::Query;
 
 /// Must be there for a claim to be forgotten.
@@ -40,14 +40,14 @@ const LOOK: Duration = Duration::from_secs(5);
 
 /// Who is answered.
 #[derive(Debug, Default)]
-pub struct Access {
+pub struct AdminAccess {
     /// The names that the listener is asked by, beside addresses and `localhost`.
     pub hosts: Vec<String>,
     /// The token that is wanted, if any.
     pub token: Option<Key>,
 }
 
-impl Access {
+impl AdminAccess {
     /// Returns why a request about events is refused, if it is: a web page whose name leads here could read them.
     fn refuses(&self, head: &Parts) -> Option<&'static str> {
         // A browser sends it with all but plain GETs of its own page, and a script cannot leave it out.
@@ -100,17 +100,17 @@ impl Access {
 }
 
 /// The operators' listener.
-pub struct Admin<B> {
+pub struct AdminHandler<B> {
     gateway: Arc<Gateway<B>>,
     readiness: Arc<Readiness>,
-    access: Access,
+    access: AdminAccess,
     /// New at each start: whoever follows the queue learns by it that sequences may have begun anew.
     run: Uuid,
 }
 
-impl<B: Backend> Admin<B> {
+impl<B: Backend> AdminHandler<B> {
     /// Makes a listener for this gateway.
-    pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: Access) -> Self {
+    pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: AdminAccess) -> Self {
         Self {
             gateway,
             readiness,
@@ -183,7 +183,7 @@ impl<B: Backend> Admin<B> {
             let why = "this queue cannot be looked into without receiving from it";
             return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
         };
-        match events::page(queue, &Asked::of(query), self.run) {
+        match events::page(queue, &EventQuery::of(query), self.run) {
             Ok(page) => reply(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });
@@ -193,7 +193,7 @@ impl<B: Backend> Admin<B> {
     }
 }
 
-impl<B: Backend> Admin<B> {
+impl<B: Backend> AdminHandler<B> {
     /// Returns an event's claim, forgotten first where that is asked for.
     async fn claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
         let store = self.gateway.backend.store();
@@ -235,13 +235,13 @@ fn text(status: StatusCode, content_type: &'static str, body: String) -> Respons
     response
 }
 
-impl<B: Backend> Handle for Admin<B> {
+impl<B: Backend> RequestHandler for AdminHandler<B> {
     type Body = Full<Bytes>;
 
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<Part>,
+        _: &Arc<MemoryAccount>,
     ) -> Response<Full<Bytes>> {
         let (head, body) = request.into_parts();
         let (version, is_unread) = (head.version, !body.is_end_stream());
@@ -251,7 +251,7 @@ impl<B: Backend> Handle for Admin<B> {
     }
 }
 
-impl<B: Backend> Admin<B> {
+impl<B: Backend> AdminHandler<B> {
     async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
         let tells_of_events = ["/events", "/claims/", "/rejects"]
             .iter()

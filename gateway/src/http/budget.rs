@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use dashmap::DashMap;
 
-use super::Limits;
-use crate::pressure::Load;
+use super::ConnectionLimits;
+use crate::pressure::LocalLoad;
 
 /// A source may hold a quarter of the whole, so that two sources that are flooded leave half to the others.
 const OF_SOURCE: usize = 4;
@@ -19,9 +19,9 @@ const OF_CONNECTION: usize = 8;
 
 /// How much of something is in use. Never more than is allowed at the time.
 #[derive(Debug, Default)]
-struct Used(AtomicUsize);
+struct Usage(AtomicUsize);
 
-impl Used {
+impl Usage {
     fn take(&self, more: usize, most: usize) -> bool {
         let sum = |used: usize| used.checked_add(more).filter(|sum| *sum <= most);
         self.0
@@ -36,33 +36,33 @@ impl Used {
 
 /// What a connection, a source or all of them hold.
 #[derive(Debug, Default)]
-pub struct Part {
-    bytes: Used,
-    requests: Used,
+pub struct MemoryAccount {
+    bytes: Usage,
+    requests: Usage,
 }
 
 /// The most that may be held at each level.
 #[derive(Debug, Clone, Copy)]
-struct Most {
+struct BudgetLimits {
     bytes: usize,
     requests: usize,
 }
 
 /// The budget of a listener.
-pub(super) struct Budget {
+pub(super) struct MemoryBudget {
     /// All, a source's part and a connection's part.
-    most: [Most; 3],
-    all: Arc<Part>,
+    most: [BudgetLimits; 3],
+    all: Arc<MemoryAccount>,
     /// By `tenant/source`. Sources are few, and none is forgotten: coming and going would be a cost of each request.
-    sources: DashMap<String, Arc<Part>>,
-    load: Arc<Load>,
+    sources: DashMap<String, Arc<MemoryAccount>>,
+    load: Arc<LocalLoad>,
 }
 
-impl Budget {
-    pub fn new(limits: &Limits, load: Arc<Load>) -> Self {
+impl MemoryBudget {
+    pub fn new(limits: &ConnectionLimits, load: Arc<LocalLoad>) -> Self {
         // The largest delivery fits into every part, however small the budget is.
         let largest = limits.max_body.saturating_add(limits.max_header_bytes);
-        let most = [1, OF_SOURCE, OF_CONNECTION].map(|part| Most {
+        let most = [1, OF_SOURCE, OF_CONNECTION].map(|part| BudgetLimits {
             bytes: (limits.memory_budget / part).max(largest),
             requests: (limits.max_requests / part).max(1),
         });
@@ -76,11 +76,15 @@ impl Budget {
 
     /// Returns the share of one more request of a source that exists, named `tenant/source`; `None` where there are too many in
     /// flight.
-    pub fn share(self: &Arc<Self>, source: &str, connection: &Arc<Part>) -> Option<Share> {
+    pub fn share(
+        self: &Arc<Self>,
+        source: &str,
+        connection: &Arc<MemoryAccount>,
+    ) -> Option<BudgetShare> {
         let known = self.sources.get(source).map(|part| Arc::clone(&part));
         let of_source = known
             .unwrap_or_else(|| Arc::clone(&self.sources.entry(source.to_owned()).or_default()));
-        let mut share = Share {
+        let mut share = BudgetShare {
             budget: Arc::clone(self),
             parts: [Arc::clone(&self.all), of_source, Arc::clone(connection)],
             requests: 0,
@@ -91,15 +95,15 @@ impl Budget {
 }
 
 /// A request's share of the budget. Ends with the request's work.
-pub(super) struct Share {
-    budget: Arc<Budget>,
-    parts: [Arc<Part>; 3],
+pub(super) struct BudgetShare {
+    budget: Arc<MemoryBudget>,
+    parts: [Arc<MemoryAccount>; 3],
     /// At how many of the levels the request is counted: at all of them, unless it was refused.
     requests: usize,
     bytes: usize,
 }
 
-impl Share {
+impl BudgetShare {
     fn begin(&mut self) -> bool {
         for (part, most) in self.parts.iter().zip(self.budget.most) {
             if !part.requests.take(1, most.requests) {
@@ -132,7 +136,7 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for BudgetShare {
     fn drop(&mut self) {
         for part in &self.parts {
             part.bytes.give(self.bytes);
@@ -148,18 +152,22 @@ impl Drop for Share {
 mod tests {
     use super::*;
 
-    fn budget(memory_budget: usize, max_requests: usize) -> Arc<Budget> {
-        let limits = Limits {
+    fn budget(memory_budget: usize, max_requests: usize) -> Arc<MemoryBudget> {
+        let limits = ConnectionLimits {
             max_body: 900,
             max_header_bytes: 100,
             memory_budget,
             max_requests,
-            ..Limits::default()
+            ..ConnectionLimits::default()
         };
-        Arc::new(Budget::new(&limits, Arc::default()))
+        Arc::new(MemoryBudget::new(&limits, Arc::default()))
     }
 
-    fn share(budget: &Arc<Budget>, source: &str, connection: &Arc<Part>) -> Option<Share> {
+    fn share(
+        budget: &Arc<MemoryBudget>,
+        source: &str,
+        connection: &Arc<MemoryAccount>,
+    ) -> Option<BudgetShare> {
         budget.share(source, connection)
     }
 
@@ -204,7 +212,7 @@ mod tests {
     #[test]
     fn what_was_held_is_given_back() {
         let budget = budget(8000, 8);
-        let connection = Arc::<Part>::default();
+        let connection = Arc::<MemoryAccount>::default();
         for n in 0..100 {
             let mut one = share(&budget, &n.to_string(), &connection).unwrap();
             assert!(one.grow_to(10) && one.grow_to(500) && one.grow_to(20));
@@ -215,7 +223,7 @@ mod tests {
         assert_eq!(budget.all.bytes.0.load(Ordering::SeqCst), 0);
         assert_eq!(budget.all.requests.0.load(Ordering::SeqCst), 0);
         assert_eq!(connection.requests.0.load(Ordering::SeqCst), 0);
-        let idle = |part: &Part| {
+        let idle = |part: &MemoryAccount| {
             part.requests.0.load(Ordering::SeqCst) == 0 && part.bytes.0.load(Ordering::SeqCst) == 0
         };
         assert!(budget.sources.iter().all(|part| idle(&part)));

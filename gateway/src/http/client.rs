@@ -22,14 +22,14 @@ use crate::crypto::{self, Key};
 
 /// A gateway's listeners, and where each is said to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listener {
+pub enum ListenerKind {
     /// Deliveries come in here.
     Ingress,
     /// Health, metrics and the queue are here.
     Admin,
 }
 
-impl Listener {
+impl ListenerKind {
     fn hint(self) -> &'static str {
         match self {
             Self::Ingress => "`--to` or `--config` says where it listens",
@@ -38,7 +38,7 @@ impl Listener {
     }
 }
 
-impl fmt::Display for Listener {
+impl fmt::Display for ListenerKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Ingress => "the gateway",
@@ -57,7 +57,7 @@ pub enum ClientError {
     )]
     Connect {
         /// Which.
-        listener: Listener,
+        listener: ListenerKind,
         /// Where.
         address: SocketAddr,
         /// The system's word for it.
@@ -67,7 +67,7 @@ pub enum ClientError {
     #[error("{listener} at {address} did not answer: {reason}")]
     Answer {
         /// Which.
-        listener: Listener,
+        listener: ListenerKind,
         /// Where.
         address: SocketAddr,
         /// What came instead.
@@ -77,7 +77,7 @@ pub enum ClientError {
 
 /// An answer, read whole.
 #[derive(Debug)]
-pub struct Reply {
+pub struct BufferedResponse {
     /// The status.
     pub status: StatusCode,
     /// The headers.
@@ -98,7 +98,7 @@ pub async fn get_as(
     target: &str,
 ) -> Result<(StatusCode, Bytes), ClientError> {
     let request = with_token(Request::get(target), token);
-    let reply = exchange(Listener::Admin, address, request, Bytes::new()).await?;
+    let reply = exchange(ListenerKind::Admin, address, request, Bytes::new()).await?;
     Ok((reply.status, reply.body))
 }
 
@@ -126,13 +126,13 @@ pub async fn post_as(
     header: &'static str,
 ) -> Result<(StatusCode, Bytes), ClientError> {
     let request = with_token(Request::post(target).header(header, "yes"), token);
-    let reply = exchange(Listener::Admin, address, request, Bytes::new()).await?;
+    let reply = exchange(ListenerKind::Admin, address, request, Bytes::new()).await?;
     Ok((reply.status, reply.body))
 }
 
 /// Where a gateway or an application takes requests.
 #[derive(Debug, Clone)]
-pub struct Destination {
+pub struct Endpoint {
     /// Its addresses, which are tried in turn: `localhost` has two. Never empty.
     pub addresses: Vec<SocketAddr>,
     /// The name that it is asked by, with the port where one was named.
@@ -141,7 +141,7 @@ pub struct Destination {
     pub tls: Option<Arc<ClientConfig>>,
 }
 
-impl From<SocketAddr> for Destination {
+impl From<SocketAddr> for Endpoint {
     /// Returns a gateway in clear, which is asked by its address.
     fn from(address: SocketAddr) -> Self {
         let authority = http::uri::Authority::try_from(address.to_string());
@@ -167,7 +167,7 @@ pub enum UrlError {
     Tls(#[from] rustls::Error),
 }
 
-impl Destination {
+impl Endpoint {
     /// Returns where a URL leads, and its path and query. `own` is a certificate that needs no authority.
     pub fn of_url(
         url: &str,
@@ -211,7 +211,7 @@ fn host(authority: &http::uri::Authority) -> &str {
         .trim_end_matches(']')
 }
 
-impl fmt::Display for Destination {
+impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         write!(f, "{scheme}://{}", self.authority)
@@ -220,12 +220,12 @@ impl fmt::Display for Destination {
 
 /// Sends a delivery to where deliveries come in.
 pub async fn deliver(
-    to: &Destination,
+    to: &Endpoint,
     method: &Method,
     target: &str,
     headers: &HeaderMap,
     body: Bytes,
-) -> Result<Reply, ClientError> {
+) -> Result<BufferedResponse, ClientError> {
     let mut request = Request::builder().method(method).uri(target);
     for (name, value) in headers {
         request = match name == http::header::CONTENT_LENGTH {
@@ -238,7 +238,7 @@ pub async fn deliver(
     if !headers.contains_key(http::header::HOST) {
         request = request.header("host", to.authority.as_str());
     }
-    let (listener, address) = (Listener::Ingress, to.addresses[0]);
+    let (listener, address) = (ListenerKind::Ingress, to.addresses[0]);
     let stream = connect(listener, &to.addresses).await?;
     let reply = match &to.tls {
         None => send(stream, request, body).await,
@@ -248,18 +248,21 @@ pub async fn deliver(
 }
 
 async fn exchange(
-    listener: Listener,
+    listener: ListenerKind,
     address: SocketAddr,
     request: request::Builder,
     body: Bytes,
-) -> Result<Reply, ClientError> {
+) -> Result<BufferedResponse, ClientError> {
     let stream = connect(listener, &[address]).await?;
     let request = request.header("host", address.to_string());
     let reply = send(stream, request, body).await;
     reply.map_err(|error| answer_error(listener, address, &*error))
 }
 
-async fn connect(listener: Listener, addresses: &[SocketAddr]) -> Result<TcpStream, ClientError> {
+async fn connect(
+    listener: ListenerKind,
+    addresses: &[SocketAddr],
+) -> Result<TcpStream, ClientError> {
     let stream = TcpStream::connect(addresses).await;
     stream.map_err(|reason| ClientError::Connect {
         listener,
@@ -269,7 +272,7 @@ async fn connect(listener: Listener, addresses: &[SocketAddr]) -> Result<TcpStre
 }
 
 fn answer_error(
-    listener: Listener,
+    listener: ListenerKind,
     address: SocketAddr,
     error: &(dyn std::error::Error + Send + Sync),
 ) -> ClientError {
@@ -285,10 +288,10 @@ type SendError = Box<dyn std::error::Error + Send + Sync>;
 async fn send_by_tls(
     stream: TcpStream,
     tls: &Arc<ClientConfig>,
-    to: &Destination,
+    to: &Endpoint,
     request: request::Builder,
     body: Bytes,
-) -> Result<Reply, SendError> {
+) -> Result<BufferedResponse, SendError> {
     let name = ServerName::try_from(host(&to.authority).to_owned())?;
     let stream = TlsConnector::from(Arc::clone(tls)).connect(name, stream);
     send(stream.await?, request, body).await
@@ -298,14 +301,14 @@ async fn send(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: request::Builder,
     body: Bytes,
-) -> Result<Reply, SendError> {
+) -> Result<BufferedResponse, SendError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let answer = sender.send_request(request.body(Full::new(body))?);
     // A request that hyper queues just as the connection ends fails only once its sender is dropped.
     drop(sender);
     let (head, body) = answer.await?.into_parts();
-    Ok(Reply {
+    Ok(BufferedResponse {
         status: head.status,
         headers: head.headers,
         body: body.collect().await?.to_bytes(),

@@ -1,6 +1,6 @@
 //! Deliveries from the wire: route, admit, read. What is decided about them is the pipeline's.
 
-mod unread;
+mod early_reject;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,33 +12,33 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use tokio::time::{Instant, timeout_at};
 
-use super::answer::{AnswerBody, response};
-use super::budget::{Budget, Part, Share};
-use super::{Handle, Limits, closing};
+use super::budget::{BudgetShare, MemoryAccount, MemoryBudget};
+use super::response_body::{ResponseBody, response};
+use super::{ConnectionLimits, RequestHandler, closing};
 use crate::backend::Backend;
 use crate::delivery::Delivery;
 use crate::failpoint;
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{HttpResponse, Outcome};
 use crate::pipeline::Gateway;
-use crate::telemetry::{About, Step};
+use crate::telemetry::{LogContext, Step};
 use crate::tenants::Source;
-use unread::Unread;
+use early_reject::EarlyReject;
 
 /// The listener that providers call.
 pub struct Ingress<B> {
     gateway: Arc<Gateway<B>>,
-    limits: Limits,
-    budget: Arc<Budget>,
+    limits: ConnectionLimits,
+    budget: Arc<MemoryBudget>,
 }
 
 /// Where a delivery goes: the parts of `/in/{tenant}/{source}[/rest]`.
-struct Route<'a> {
+struct DeliveryPath<'a> {
     tenant: &'a str,
     source: &'a str,
     rest: &'a str,
 }
 
-impl<'a> Route<'a> {
+impl<'a> DeliveryPath<'a> {
     fn of(path: &'a str) -> Option<Self> {
         let (tenant, behind) = path.strip_prefix("/in/")?.split_once('/')?;
         let end = behind.find('/').unwrap_or(behind.len());
@@ -53,7 +53,7 @@ impl<'a> Route<'a> {
 /// Returns the source that a path and query lead to, as TENANT/SOURCE, and the rest of the path.
 pub fn route(target: &str) -> Option<(&str, &str)> {
     let path = target.split('?').next()?;
-    let rest = Route::of(path)?.rest;
+    let rest = DeliveryPath::of(path)?.rest;
     Some((source_of(path, rest), rest))
 }
 
@@ -69,9 +69,9 @@ const METHODS: [Method; 6] = [
 
 impl<B: Backend> Ingress<B> {
     /// Makes a listener for this gateway.
-    pub fn new(gateway: Arc<Gateway<B>>, limits: Limits) -> Self {
+    pub fn new(gateway: Arc<Gateway<B>>, limits: ConnectionLimits) -> Self {
         let load = Arc::clone(gateway.pressure.load());
-        let budget = Arc::new(Budget::new(&limits, load));
+        let budget = Arc::new(MemoryBudget::new(&limits, load));
         Self {
             gateway,
             limits,
@@ -80,7 +80,7 @@ impl<B: Backend> Ingress<B> {
     }
 
     fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
-        let route = Route::of(path)?;
+        let route = DeliveryPath::of(path)?;
         let tenants = self.gateway.tenants.load();
         let source = tenants.find(route.tenant, route.source)?;
         Some((Arc::clone(source), route.rest.to_owned()))
@@ -93,8 +93,8 @@ impl<B: Backend> Ingress<B> {
         request: Request<Incoming>,
         rest: String,
         (id, begun): (uuid::Uuid, Instant),
-        connection: &Arc<Part>,
-    ) -> (Answer, bool) {
+        connection: &Arc<MemoryAccount>,
+    ) -> (HttpResponse, bool) {
         let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
         let (head, body) = request.into_parts();
         let announced = body.size_hint().exact();
@@ -140,21 +140,21 @@ impl<B: Backend> Ingress<B> {
         body: Incoming,
         rest: &str,
         arrived: Instant,
-        connection: &Arc<Part>,
-    ) -> Result<(Bytes, Share), Unread> {
+        connection: &Arc<MemoryAccount>,
+    ) -> Result<(Bytes, BudgetShare), EarlyReject> {
         if !METHODS.contains(&head.method) {
-            return Err(Unread::method(&head.method));
+            return Err(EarlyReject::method(&head.method));
         }
         let announced = body.size_hint().lower();
         if announced > self.limits.max_body as u64 {
-            return Err(Unread::TooLarge { size: announced });
+            return Err(EarlyReject::TooLarge { size: announced });
         }
         let share = self
             .budget
             .share(source_of(head.uri.path(), rest), connection);
-        let mut share = share.ok_or(Unread::TooMany)?;
+        let mut share = share.ok_or(EarlyReject::TooMany)?;
         if !share.grow_to(size(head)) {
-            return Err(Unread::NoRoom { read: 0 });
+            return Err(EarlyReject::NoRoom { read: 0 });
         }
         let body = self.read(body, arrived, &mut share).await?;
         Ok((body, share))
@@ -165,8 +165,8 @@ impl<B: Backend> Ingress<B> {
         &self,
         mut body: Incoming,
         begun: Instant,
-        share: &mut Share,
-    ) -> Result<Bytes, Unread> {
+        share: &mut BudgetShare,
+    ) -> Result<Bytes, EarlyReject> {
         let announced = body.size_hint().exact();
         let head = share.bytes();
         let mut first = Bytes::new();
@@ -174,7 +174,7 @@ impl<B: Backend> Ingress<B> {
         loop {
             let read = first.len() + all.len();
             let due = self.due(begun, read);
-            let too_slow = Unread::TooSlow { read, announced };
+            let too_slow = EarlyReject::TooSlow { read, announced };
             let Ok(frame) = timeout_at(due, body.frame()).await else {
                 return Err(too_slow);
             };
@@ -194,11 +194,11 @@ impl<B: Backend> Ingress<B> {
             }
             let size = read + data.len();
             if size > self.limits.max_body {
-                return Err(Unread::TooLarge { size: size as u64 });
+                return Err(EarlyReject::TooLarge { size: size as u64 });
             }
             let holds = self.capacity(read, all.capacity(), data.len());
             if !share.grow_to(head + holds) {
-                return Err(Unread::NoRoom { read });
+                return Err(EarlyReject::NoRoom { read });
             }
             if read == 0 {
                 first = data;
@@ -227,7 +227,7 @@ impl<B: Backend> Ingress<B> {
 
     /// Returns when the next bytes of a body have to be there, of which so many are.
     fn due(&self, begun: Instant, read: usize) -> Instant {
-        let Limits {
+        let ConnectionLimits {
             body_timeout,
             body_grace,
             min_body_rate,
@@ -261,14 +261,14 @@ fn size(head: &Parts) -> usize {
     target + headers.sum::<usize>()
 }
 
-impl<B: Backend> Handle for Ingress<B> {
-    type Body = AnswerBody;
+impl<B: Backend> RequestHandler for Ingress<B> {
+    type Body = ResponseBody;
 
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        connection: &Arc<Part>,
-    ) -> Response<AnswerBody> {
+        connection: &Arc<MemoryAccount>,
+    ) -> Response<ResponseBody> {
         let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
         let (version, has_body) = (request.version(), !request.body().is_end_stream());
         let Some((source, rest)) = self.find(request.uri().path()) else {
@@ -276,7 +276,7 @@ impl<B: Backend> Handle for Ingress<B> {
             let answer = response(Outcome::UnknownSource.answer(None), id);
             return closing(answer, version, has_body);
         };
-        let about = About {
+        let about = LogContext {
             tenant: source.tenant.clone(),
             source: source.name.clone(),
             delivery: id,
@@ -293,7 +293,8 @@ mod tests {
 
     #[test]
     fn routes_split_at_the_first_two_names_and_keep_the_rest() {
-        let route = |path| Route::of(path).map(|route| (route.tenant, route.source, route.rest));
+        let route =
+            |path| DeliveryPath::of(path).map(|route| (route.tenant, route.source, route.rest));
         assert_eq!(route("/in/acme/gh"), Some(("acme", "gh", "")));
         assert_eq!(route("/in/acme/gh/"), Some(("acme", "gh", "/")));
         assert_eq!(

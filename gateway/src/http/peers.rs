@@ -9,15 +9,15 @@ use dashmap::DashMap;
 
 /// The connections by address.
 #[derive(Debug)]
-pub(super) struct Peers {
+pub(super) struct PeerConnections {
     most: usize,
     open: DashMap<IpAddr, usize>,
 }
 
 /// One connection's place among its address's.
-pub(super) struct Place(Option<(Arc<Peers>, IpAddr)>);
+pub(super) struct PeerSlot(Option<(Arc<PeerConnections>, IpAddr)>);
 
-impl Peers {
+impl PeerConnections {
     /// Makes at most so many for each address; 0 for no limit.
     pub fn new(most: usize) -> Self {
         let open = DashMap::new();
@@ -25,9 +25,9 @@ impl Peers {
     }
 
     /// Returns a place for one more; `None` where that address has as many as it may.
-    pub fn place(self: &Arc<Self>, address: IpAddr) -> Option<Place> {
+    pub fn place(self: &Arc<Self>, address: IpAddr) -> Option<PeerSlot> {
         if self.most == 0 {
-            return Some(Place(None));
+            return Some(PeerSlot(None));
         }
         let address = network(address);
         let mut open = self.open.entry(address).or_default();
@@ -35,11 +35,11 @@ impl Peers {
             return None;
         }
         *open += 1;
-        Some(Place(Some((Arc::clone(self), address))))
+        Some(PeerSlot(Some((Arc::clone(self), address))))
     }
 }
 
-impl Drop for Place {
+impl Drop for PeerSlot {
     fn drop(&mut self) {
         let Some((peers, address)) = &self.0 else {
             return;
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn an_address_has_as_many_places_as_it_may_and_no_more() {
-        let peers = Arc::new(Peers::new(2));
+        let peers = Arc::new(PeerConnections::new(2));
         let place = |address: &str| peers.place(address.parse().unwrap());
         let held = [
             place("10.0.0.1").unwrap(),
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_network_of_ipv6_is_one_address() {
-        let peers = Arc::new(Peers::new(1));
+        let peers = Arc::new(PeerConnections::new(1));
         let place = |address: &str| peers.place(address.parse().unwrap());
         let _held = place("2001:db8:1:2::1").unwrap();
         assert!(place("2001:db8:1:2:ffff::9").is_none());
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn no_limit_counts_nobody() {
-        let peers = Arc::new(Peers::new(0));
+        let peers = Arc::new(PeerConnections::new(0));
         let place = || peers.place("10.0.0.1".parse().unwrap());
         let held: Vec<_> = (0..5000).map(|_| place()).collect();
         assert!(held.iter().all(Option::is_some));

@@ -13,9 +13,9 @@ use hyper::body::Incoming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::answer::{AnswerBody, response};
-use super::client::{self, ClientError, Destination, Reply};
-use super::{Handle, Limits, Part, closing};
+use super::client::{self, BufferedResponse, ClientError, Endpoint};
+use super::response_body::{ResponseBody, response};
+use super::{ConnectionLimits, MemoryAccount, RequestHandler, closing};
 use crate::clock::{Clock as _, SystemClock};
 use crate::outcome::Outcome;
 
@@ -46,11 +46,11 @@ pub struct Exchange {
     /// Its body.
     pub body: Bytes,
     /// The gateway's answer.
-    pub reply: Result<Reply, ClientError>,
+    pub reply: Result<BufferedResponse, ClientError>,
 }
 
 /// What a recorder has seen.
-pub enum Seen {
+pub enum RecorderEvent {
     /// A request that went on. Its sender waits until the second part is dropped.
     Passed(Box<Exchange>, oneshot::Sender<()>),
     /// A request to this path whose body was too large or too slow, and its answer's status.
@@ -59,15 +59,15 @@ pub enum Seen {
 
 /// The listener's handler.
 pub struct Recorder {
-    to: Destination,
-    limits: Limits,
+    to: Endpoint,
+    limits: ConnectionLimits,
     places: Arc<Semaphore>,
-    seen: mpsc::Sender<Seen>,
+    seen: mpsc::Sender<RecorderEvent>,
 }
 
 impl Recorder {
     /// Makes one for the gateway at `to`, and returns with it what it will see.
-    pub fn new(to: Destination, limits: Limits) -> (Self, mpsc::Receiver<Seen>) {
+    pub fn new(to: Endpoint, limits: ConnectionLimits) -> (Self, mpsc::Receiver<RecorderEvent>) {
         let (seen, shown) = mpsc::channel(AT_ONCE);
         let places = Arc::new(Semaphore::new(AT_ONCE));
         let recorder = Self {
@@ -93,7 +93,7 @@ impl Recorder {
         head: Parts,
         body: Bytes,
         _place: Option<OwnedSemaphorePermit>,
-    ) -> Option<Response<AnswerBody>> {
+    ) -> Option<Response<ResponseBody>> {
         let received_at = SystemClock.wall_ms();
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
         let mut headers = end_to_end(head.headers);
@@ -118,7 +118,10 @@ impl Recorder {
             reply,
         };
         let (done, shown) = oneshot::channel();
-        let _ = self.seen.send(Seen::Passed(exchange.into(), done)).await;
+        let _ = self
+            .seen
+            .send(RecorderEvent::Passed(exchange.into(), done))
+            .await;
         let _ = shown.await;
         answer
     }
@@ -131,14 +134,14 @@ fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
     headers
 }
 
-impl Handle for Recorder {
-    type Body = AnswerBody;
+impl RequestHandler for Recorder {
+    type Body = ResponseBody;
 
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<Part>,
-    ) -> Response<AnswerBody> {
+        _: &Arc<MemoryAccount>,
+    ) -> Response<ResponseBody> {
         let own = |outcome: Outcome| response(outcome.answer(None), uuid::Uuid::nil());
         let place = Arc::clone(&self.places).acquire_owned().await.ok();
         let (head, body) = request.into_parts();
@@ -146,7 +149,8 @@ impl Handle for Recorder {
             Ok(body) => body,
             Err(outcome) => {
                 let answer = own(outcome);
-                let unread = Seen::Unread(head.uri.path().into(), answer.status().as_u16());
+                let unread =
+                    RecorderEvent::Unread(head.uri.path().into(), answer.status().as_u16());
                 let _ = self.seen.send(unread).await;
                 return closing(answer, head.version, true);
             }

@@ -5,9 +5,9 @@
 //! gateway's alone. What a request may hold is bounded before it is read, and a receive that waits ends when the gateway
 //! stops. This file authenticates and dispatches; what each operation does stands in `operations`.
 
+mod error;
 mod message;
 mod operations;
-mod refusal;
 mod signature;
 
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{Handle, Part, closing};
+use super::{MemoryAccount, RequestHandler, closing};
 use crate::clock::SharedClock;
 use crate::queue::consume::Consume;
 use crate::telemetry::SharedTelemetry;
-use operations::Call;
+use error::SqsError;
+use operations::SqsCall;
 pub use operations::queue_url;
-use refusal::Refusal;
 use signature::Signer;
 pub use signature::{AccessKeys, key_id};
 
@@ -47,7 +47,7 @@ const AT_ONCE: usize = 64;
 const TARGET: &str = "AmazonSQS.";
 
 /// The consumers' listener.
-pub struct Sqs<C> {
+pub struct SqsHandler<C> {
     queues: Arc<C>,
     keys: Arc<ArcSwap<AccessKeys>>,
     clock: SharedClock,
@@ -58,7 +58,7 @@ pub struct Sqs<C> {
     stop: CancellationToken,
 }
 
-impl<C: Consume> Sqs<C> {
+impl<C: Consume> SqsHandler<C> {
     /// Makes a listener on these queues for who has one of these keys.
     pub fn new(
         queues: Arc<C>,
@@ -84,7 +84,11 @@ impl<C: Consume> Sqs<C> {
     }
 
     /// Reads a request's body and finds out who asks.
-    async fn authenticate(&self, head: &Parts, body: Incoming) -> Result<(Bytes, Signer), Refusal> {
+    async fn authenticate(
+        &self,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<(Bytes, Signer), SqsError> {
         // Before a byte of it is read: who names no access key of these costs nothing.
         signature::names_key(head, &self.keys.load())?;
         // Never closed.
@@ -94,7 +98,7 @@ impl<C: Consume> Sqs<C> {
         Ok((body, signer))
     }
 
-    async fn answer(&self, head: Parts, body: Incoming) -> Result<Value, Refusal> {
+    async fn answer(&self, head: Parts, body: Incoming) -> Result<Value, SqsError> {
         let (body, signer) = self
             .authenticate(&head, body)
             .await
@@ -104,9 +108,9 @@ impl<C: Consume> Sqs<C> {
         let target = head.headers.get("x-amz-target");
         let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET));
         let operation = target.filter(|_| head.method == Method::POST);
-        let operation = operation.ok_or_else(Refusal::unknown_operation)?;
+        let operation = operation.ok_or_else(SqsError::unknown_operation)?;
         tracing::debug!(consumer = signer.id, operation, "a consumer asks");
-        let call = Call {
+        let call = SqsCall {
             queues: &*self.queues,
             base: format!("{}://{}", self.scheme, signature::host(&head)),
             region: signer.region,
@@ -123,12 +127,12 @@ impl<C: Consume> Sqs<C> {
     }
 }
 
-async fn read(body: Incoming) -> Result<Bytes, Refusal> {
+async fn read(body: Incoming) -> Result<Bytes, SqsError> {
     let read = timeout(BODY, Limited::new(body, MAX_BODY).collect()).await;
     match read {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(Refusal::too_large(MAX_BODY)),
-        Ok(Err(_)) | Err(_) => Err(Refusal::malformed("The request's body did not arrive.")),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(SqsError::too_large(MAX_BODY)),
+        Ok(Err(_)) | Err(_) => Err(SqsError::malformed("The request's body did not arrive.")),
     }
 }
 
@@ -145,13 +149,13 @@ fn json(body: &Value) -> Response<Full<Bytes>> {
     answer
 }
 
-impl<C: Consume> Handle for Sqs<C> {
+impl<C: Consume> RequestHandler for SqsHandler<C> {
     type Body = Full<Bytes>;
 
     async fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        _: &Arc<Part>,
+        _: &Arc<MemoryAccount>,
     ) -> Response<Full<Bytes>> {
         let (head, body) = request.into_parts();
         let version = head.version;

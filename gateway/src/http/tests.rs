@@ -2,7 +2,7 @@
 
 mod admin;
 mod disconnects;
-mod refused;
+mod rejected;
 mod starvation;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,18 +14,18 @@ use crate::clock::{SharedClock, SystemClock};
 use crate::delivery::{Delivery, Event, Ordering as Order, Verdict};
 use crate::pipeline::{Gateway, Timing};
 use crate::telemetry::Telemetry;
-use crate::tenants::{IdentityRules, Policy, Tenants};
+use crate::tenants::{IdentityRules, SourcePolicy, Tenants};
 use crate::testing::{FakePlugin, policy, source};
 
-struct Rig<B = MemoryPair> {
+struct TestServer<B = MemoryPair> {
     address: SocketAddr,
     gateway: Arc<Gateway<B>>,
     plugin: Arc<FakePlugin>,
     _stop: oneshot::Sender<()>,
 }
 
-fn limits() -> Limits {
-    Limits {
+fn limits() -> ConnectionLimits {
+    ConnectionLimits {
         max_body: 4096,
         max_header_bytes: 8192,
         max_headers: 20,
@@ -35,15 +35,15 @@ fn limits() -> Limits {
         max_connections: 100,
         max_connections_per_address: 0,
         memory_budget: 8192,
-        ..Limits::default()
+        ..ConnectionLimits::default()
     }
 }
 
-async fn rig(limits: Limits) -> Rig {
+async fn rig(limits: ConnectionLimits) -> TestServer {
     rig_with(limits, None).await
 }
 
-async fn rig_with(limits: Limits, tls: Option<TlsAcceptor>) -> Rig {
+async fn rig_with(limits: ConnectionLimits, tls: Option<TlsAcceptor>) -> TestServer {
     rig_on(limits, tls, |clock| {
         MemoryPair::new(clock, Duration::from_secs(300))
     })
@@ -51,10 +51,10 @@ async fn rig_with(limits: Limits, tls: Option<TlsAcceptor>) -> Rig {
 }
 
 async fn rig_on<B: Backend>(
-    limits: Limits,
+    limits: ConnectionLimits,
     tls: Option<TlsAcceptor>,
     backend: impl FnOnce(&SharedClock) -> B,
-) -> Rig<B> {
+) -> TestServer<B> {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry = Arc::new(Telemetry::default());
     let backend = backend(&clock);
@@ -80,7 +80,7 @@ async fn rig_on<B: Backend>(
     tokio::spawn(serve(listener, tls, ingress, limits, telemetry, async {
         let _ = stopped.await;
     }));
-    Rig {
+    TestServer {
         address,
         gateway,
         plugin,
@@ -88,15 +88,15 @@ async fn rig_on<B: Backend>(
     }
 }
 
-fn unordered() -> (Policy, IdentityRules) {
-    let policy = Policy {
+fn unordered() -> (SourcePolicy, IdentityRules) {
+    let policy = SourcePolicy {
         ordering: Order::None,
         ..policy()
     };
     (policy, IdentityRules::default())
 }
 
-impl<B: Backend> Rig<B> {
+impl<B: Backend> TestServer<B> {
     /// Sends bytes and reads until the gateway closes the connection.
     async fn exchange(&self, bytes: &[u8]) -> String {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
@@ -214,7 +214,7 @@ async fn a_body_that_ends_early_or_never_comes_is_never_accepted() {
 
 #[tokio::test]
 async fn any_number_of_connections_may_be_allowed() {
-    let unlimited = Limits {
+    let unlimited = ConnectionLimits {
         max_connections: usize::MAX,
         ..limits()
     };
@@ -348,7 +348,7 @@ where
 
 #[tokio::test]
 async fn http2_in_clear_carries_many_deliveries_on_one_connection() {
-    let roomy = Limits {
+    let roomy = ConnectionLimits {
         memory_budget: 1 << 20,
         ..limits()
     };

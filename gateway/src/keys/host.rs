@@ -55,7 +55,7 @@ impl HostPattern {
     }
 
     /// Returns whether a URL of this host, path and query is one of these.
-    pub(super) fn is_of(&self, place: &Place) -> bool {
+    pub(super) fn is_of(&self, place: &HostAndPath) -> bool {
         let path = self.path.as_ref();
         self.matches(&place.host) && path.is_none_or(|path| fits(path, &place.path))
     }
@@ -104,14 +104,14 @@ fn fits(pattern: &str, text: &str) -> bool {
 
 /// Where a URL leads.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct HostAndPath {
     pub host: String,
     /// With its query.
     pub path: String,
 }
 
 /// Returns where a URL leads that may be asked; the error says why it may not.
-pub(super) fn of_url(url: &str) -> Result<Place, &'static str> {
+pub(super) fn of_url(url: &str) -> Result<HostAndPath, &'static str> {
     if url.len() > MAX_URL {
         return Err("its URL is longer than 2048 bytes");
     }
@@ -127,7 +127,7 @@ pub(super) fn of_url(url: &str) -> Result<Place, &'static str> {
         return Err("its URL names a port other than 443");
     }
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    Ok(Place {
+    Ok(HostAndPath {
         host: authority.host().to_owned(),
         path: path.to_owned(),
     })

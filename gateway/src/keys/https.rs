@@ -21,7 +21,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::{ClientConfig, RootCertStore};
 use tower_service::Service;
 
-use super::{Fetch, FetchError, Fetched, Fetching, MAX_DOCUMENT};
+use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
 
 /// How long connecting may take, and all of it.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -30,11 +30,11 @@ const WHOLE: Duration = Duration::from_secs(4);
 const IDLE: Duration = Duration::from_secs(15);
 
 /// Asks hosts by HTTPS.
-pub struct Https {
+pub struct HttpsFetcher {
     client: Client<HttpsConnector<HttpConnector<Resolver>>, Empty<Bytes>>,
 }
 
-impl Https {
+impl HttpsFetcher {
     /// Makes a client that trusts `roots`. Hosts in `addresses` are found there and not by DNS.
     ///
     /// # Panics
@@ -64,7 +64,7 @@ impl Https {
         }
     }
 
-    async fn ask(&self, url: &str) -> Result<Fetched, FetchError> {
+    async fn ask(&self, url: &str) -> Result<FetchedDocument, FetchError> {
         let refused = |error: http::Error| FetchError::Refused(format!("its URL is none: {error}"));
         let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
         let request = Request::get(url).header(header::USER_AGENT, agent);
@@ -89,15 +89,15 @@ impl Https {
                     None => unavailable(error.as_ref()),
                 },
             )?;
-        Ok(Fetched {
+        Ok(FetchedDocument {
             body: body.to_bytes(),
             max_age,
         })
     }
 }
 
-impl Fetch for Https {
-    fn get<'a>(&'a self, url: &'a str) -> Fetching<'a> {
+impl DocumentFetcher for HttpsFetcher {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         Box::pin(async move {
             let late = |_| FetchError::Unavailable(format!("no answer within {WHOLE:?}"));
             tokio::time::timeout(WHOLE, self.ask(url))

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::https::Https;
+use super::https::HttpsFetcher;
 use super::*;
 use crate::clock::ManualClock;
 use crate::telemetry::Telemetry;
@@ -39,7 +39,7 @@ fn certificate(issuer: &Issuer, name: &str, (from, to): (i32, i32)) -> String {
 }
 
 /// A server that answers by path.
-struct Server {
+struct KeyServer {
     answers: StdMutex<HashMap<String, String>>,
     asked: AtomicUsize,
     address: SocketAddr,
@@ -53,7 +53,7 @@ fn answer(status: &str, headers: &str, body: &str) -> String {
     )
 }
 
-impl Server {
+impl KeyServer {
     async fn start() -> Arc<Self> {
         let authority = authority("the web's");
         let key = KeyPair::generate().unwrap();
@@ -118,15 +118,19 @@ fn answer_404() -> String {
 }
 
 /// Returns a source that fetches from the server, and its clock.
-fn remote(server: &Server, chain: bool) -> (Remote, Arc<ManualClock>) {
+fn remote(server: &KeyServer, chain: bool) -> (RemoteKeys, Arc<ManualClock>) {
     remote_with(server.roots(), server.address, chain)
 }
 
-fn remote_with(roots: RootCertStore, at: SocketAddr, chain: bool) -> (Remote, Arc<ManualClock>) {
+fn remote_with(
+    roots: RootCertStore,
+    at: SocketAddr,
+    chain: bool,
+) -> (RemoteKeys, Arc<ManualClock>) {
     let clock = ManualClock::at(NOW);
     let addresses = HashMap::from([(HOST.to_owned(), at)]);
-    let https = Https::new(roots.clone(), addresses);
-    let keys = Keys::new(
+    let https = HttpsFetcher::new(roots.clone(), addresses);
+    let keys = KeyCache::new(
         Box::new(https),
         roots,
         clock.clone(),
@@ -143,12 +147,12 @@ fn remote_with(roots: RootCertStore, at: SocketAddr, chain: bool) -> (Remote, Ar
 /// Makes those of a source whose manifest names what its operator approved.
 fn of_source(
     source: &str,
-    keys: &Arc<Keys>,
+    keys: &Arc<KeyCache>,
     approved: Vec<HostPattern>,
     spec: CertificateSpec,
-) -> Remote {
+) -> RemoteKeys {
     let named = approved.clone();
-    Remote::new(Arc::clone(keys), source, approved, named, Some(spec))
+    RemoteKeys::new(Arc::clone(keys), source, approved, named, Some(spec))
 }
 
 fn url(path: &str) -> String {
@@ -156,31 +160,31 @@ fn url(path: &str) -> String {
 }
 
 /// Returns what is found once what is needed was fetched.
-async fn certificate_at(remote: &Remote, path: &str) -> Result<(), NoKey> {
+async fn certificate_at(remote: &RemoteKeys, path: &str) -> Result<(), KeyLookupError> {
     match remote.certificate(&url(path), NOW) {
-        Err(NoKey::Needed(wanted)) => remote.fetch(wanted).await,
+        Err(KeyLookupError::Needed(wanted)) => remote.fetch(wanted).await,
         other => return other.map(|_| ()),
     }
     remote.certificate(&url(path), NOW).map(|_| ())
 }
 
-fn refused(found: Result<(), NoKey>) -> String {
+fn refused(found: Result<(), KeyLookupError>) -> String {
     match found {
-        Err(NoKey::Refused(reason)) => reason,
+        Err(KeyLookupError::Refused(reason)) => reason,
         other => panic!("{other:?}"),
     }
 }
 
-fn unavailable(found: Result<(), NoKey>) -> String {
+fn unavailable(found: Result<(), KeyLookupError>) -> String {
     match found {
-        Err(NoKey::Unavailable(reason)) => reason,
+        Err(KeyLookupError::Unavailable(reason)) => reason,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test]
 async fn a_certificate_is_fetched_once_and_kept() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     server.has("/a.pem", answer("200 OK", "", &pem));
     let (remote, _) = remote(&server, false);
@@ -199,7 +203,7 @@ async fn a_certificate_is_fetched_once_and_kept() {
 
 #[tokio::test]
 async fn a_certificate_must_be_meant_valid_and_where_the_manifest_says_so_vouched_for() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let stranger = authority("a stranger's");
     let by = |issuer, name, years| answer("200 OK", "", &certificate(issuer, name, years));
     server.has(
@@ -241,7 +245,7 @@ async fn a_certificate_must_be_meant_valid_and_where_the_manifest_says_so_vouche
 
 #[tokio::test]
 async fn a_refusal_is_remembered_and_a_failure_for_less_long() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     server.has(
         "/moved",
         answer(
@@ -278,7 +282,7 @@ async fn a_refusal_is_remembered_and_a_failure_for_less_long() {
 
 #[tokio::test]
 async fn a_good_certificate_serves_on_while_its_host_is_away() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     server.has(
         "/a.pem",
@@ -304,26 +308,29 @@ async fn a_good_certificate_serves_on_while_its_host_is_away() {
 /// Says no to everything but one URL.
 struct Refusing(String);
 
-impl Fetch for Refusing {
-    fn get<'a>(&'a self, url: &'a str) -> Fetching<'a> {
+impl DocumentFetcher for Refusing {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         let refused = FetchError::Refused("its host answered 404 Not Found".into());
         let body = Bytes::from(self.0.clone());
         let max_age = None;
         let good = url.ends_with("/good.pem");
-        Box::pin(async move { good.then_some(Fetched { body, max_age }).ok_or(refused) })
+        Box::pin(async move {
+            good.then_some(FetchedDocument { body, max_age })
+                .ok_or(refused)
+        })
     }
 }
 
 /// Keys that are fetched so, with their clock.
-fn keys_by(fetch: impl Fetch + 'static) -> (Arc<Keys>, Arc<ManualClock>) {
+fn keys_by(fetch: impl DocumentFetcher + 'static) -> (Arc<KeyCache>, Arc<ManualClock>) {
     let clock = ManualClock::at(NOW);
     let telemetry = Arc::new(Telemetry::default());
     let roots = RootCertStore::empty();
-    let keys = Keys::new(Box::new(fetch), roots, clock.clone(), telemetry);
+    let keys = KeyCache::new(Box::new(fetch), roots, clock.clone(), telemetry);
     (keys, clock)
 }
 
-fn of(source: &str, keys: &Arc<Keys>) -> Arc<Remote> {
+fn of(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
     let spec = CertificateSpec {
         names: vec!["sign.*.sender.example".into()],
         chain: false,
@@ -359,13 +366,13 @@ struct Hanging {
     asked: Arc<AtomicUsize>,
 }
 
-impl Fetch for Hanging {
-    fn get<'a>(&'a self, url: &'a str) -> Fetching<'a> {
+impl DocumentFetcher for Hanging {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         let body = Bytes::from(self.pem.clone());
         let max_age = None;
         if url.ends_with("/good.pem") {
-            return Box::pin(std::future::ready(Ok(Fetched { body, max_age })));
+            return Box::pin(std::future::ready(Ok(FetchedDocument { body, max_age })));
         }
         Box::pin(std::future::pending())
     }
@@ -390,7 +397,7 @@ async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mos
     // All but those on their way and those that wait for them are sent away.
     for _ in 0..1100 - AT_ONCE - WAITING {
         let found = flood.join_next().await.unwrap().unwrap();
-        assert!(matches!(found, Err(NoKey::Needed(_))), "{found:?}");
+        assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
     }
     assert_eq!(asked.load(Ordering::SeqCst), AT_ONCE);
     assert!(keys.lane("/a/flooded").slots.len() <= AT_ONCE + WAITING);
@@ -403,8 +410,8 @@ async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mos
 /// Fails, and counts.
 struct Failing(Arc<AtomicUsize>);
 
-impl Fetch for Failing {
-    fn get<'a>(&'a self, _: &'a str) -> Fetching<'a> {
+impl DocumentFetcher for Failing {
+    fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
         self.0.fetch_add(1, Ordering::SeqCst);
         let away = FetchError::Unavailable("it is away".into());
         Box::pin(std::future::ready(Err(away)))
@@ -427,11 +434,11 @@ async fn a_failure_that_one_source_had_is_not_anothers() {
 /// A large set of keys, whatever is asked for.
 struct Large;
 
-impl Fetch for Large {
-    fn get<'a>(&'a self, _: &'a str) -> Fetching<'a> {
+impl DocumentFetcher for Large {
+    fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
         let text = format!(r#"{{"keys":[],"x":"{}"}}"#, "x".repeat(200 << 10));
         let (body, max_age) = (Bytes::from(text), None);
-        Box::pin(std::future::ready(Ok(Fetched { body, max_age })))
+        Box::pin(std::future::ready(Ok(FetchedDocument { body, max_age })))
     }
 }
 
@@ -442,20 +449,20 @@ async fn what_is_kept_for_a_source_is_bounded_in_bytes() {
     let mut full = 0;
     for n in 0..10 {
         let at = url(&format!("/{n}"));
-        let Err(NoKey::Needed(wanted)) = remote.of_set(&at, "a") else {
+        let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
             panic!("found before it was fetched");
         };
         remote.fetch(wanted).await;
         match remote.of_set(&at, "a") {
-            Err(NoKey::Refused(_)) => {}
-            Err(NoKey::Unavailable(_)) => full += 1,
+            Err(KeyLookupError::Refused(_)) => {}
+            Err(KeyLookupError::Unavailable(_)) => full += 1,
             _ => panic!("the set has no keys"),
         }
     }
     assert_eq!(full, 5, "five of 200 KiB fit");
-    let nobody = Wanted {
+    let nobody = DocumentKey {
         url: String::new(),
-        kind: Kind::KeySet,
+        kind: DocumentKind::KeySet,
     };
     assert!(keys.lane("t").bytes_but(&nobody) <= MAX_KEPT_BYTES);
 }
@@ -465,7 +472,7 @@ async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
     let (keys, _) = keys_by(Large);
     let pattern = |text: &str| vec![HostPattern::new(text).unwrap()];
     let remote = |approved, named| {
-        Remote::new(
+        RemoteKeys::new(
             Arc::clone(&keys),
             "t",
             pattern(approved),
@@ -490,7 +497,7 @@ async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
 
 #[tokio::test]
 async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_once() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let set = |ids: &[&str]| {
         let key = |id: &&str| {
             format!(
@@ -507,19 +514,21 @@ async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_
     server.has("/jwks", set(&["a", "b"]));
     let (remote, clock) = remote(&server, false);
     let at = url("/jwks");
-    let Err(NoKey::Needed(wanted)) = remote.of_set(&at, "a") else {
+    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
     assert!(remote.of_set(&at, "a").is_ok());
     let find = |id: &str| remote.of_set(&at, id).map(|_| ());
-    let unknown = Err(NoKey::Refused("the key set has no key of that id".into()));
+    let unknown = Err(KeyLookupError::Refused(
+        "the key set has no key of that id".into(),
+    ));
     assert_eq!(find("c"), unknown);
     assert_eq!(find("s"), unknown, "a symmetric key was taken");
     assert_eq!(find(""), unknown, "one of several was taken without a name");
     server.has("/jwks", set(&["c"]));
     clock.advance(KEEP_SET);
-    assert_eq!(find("c"), Err(NoKey::Needed(wanted.clone())));
+    assert_eq!(find("c"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted).await;
     assert_eq!(find("c"), Ok(()));
     assert_eq!(find(""), Ok(()), "the only key needs no name");
@@ -528,32 +537,32 @@ async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_
 
 #[tokio::test]
 async fn a_key_that_may_be_in_a_newer_set_is_nobodys_to_refuse_while_its_host_is_away() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let key = r#"{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
     let set = answer("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
     server.has("/jwks", set);
     let (remote, clock) = remote(&server, false);
     let at = url("/jwks");
-    let Err(NoKey::Needed(wanted)) = remote.of_set(&at, "a") else {
+    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
     server.has("/jwks", answer("503 Service Unavailable", "", ""));
     clock.advance(KEEP_SET);
     let find = |id: &str| remote.of_set(&at, id).map(|_| ());
-    assert_eq!(find("b"), Err(NoKey::Needed(wanted.clone())));
+    assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted.clone()).await;
     assert_eq!(server.asked(), 2);
     // However many ask for it: its host is left alone for some seconds, and the known key goes on.
-    assert!(matches!(find("b"), Err(NoKey::Unavailable(_))));
+    assert!(matches!(find("b"), Err(KeyLookupError::Unavailable(_))));
     assert_eq!(find("a"), Ok(()));
     clock.advance(KEEP_FAILED);
-    assert_eq!(find("b"), Err(NoKey::Needed(wanted)));
+    assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted)));
 }
 
 #[tokio::test]
 async fn hosts_that_nobody_approved_are_never_asked() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let (remote, _) = remote(&server, false);
     for url in [
         "https://evil.example/a.pem",
@@ -567,11 +576,14 @@ async fn hosts_that_nobody_approved_are_never_asked() {
     ] {
         assert!(!remote.is_approved(url), "{url}");
         assert!(
-            matches!(remote.certificate(url, NOW), Err(NoKey::Refused(_))),
+            matches!(
+                remote.certificate(url, NOW),
+                Err(KeyLookupError::Refused(_))
+            ),
             "{url}"
         );
         assert!(
-            matches!(remote.of_set(url, "a"), Err(NoKey::Refused(_))),
+            matches!(remote.of_set(url, "a"), Err(KeyLookupError::Refused(_))),
             "{url}"
         );
     }
@@ -580,7 +592,7 @@ async fn hosts_that_nobody_approved_are_never_asked() {
 
 #[tokio::test]
 async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailable() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     let (untrusting, _) = remote_with(authority("another").into_roots(), server.address, false);
     let reason = unavailable(certificate_at(&untrusting, "/a.pem").await);
     assert!(reason.contains("UnknownIssuer"), "{reason}");
@@ -596,7 +608,7 @@ async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailabl
 #[tokio::test]
 async fn a_name_that_dns_leads_inside_is_not_connected_to() {
     // The one name that needs no network to be found, at addresses of this machine.
-    let https = Https::new(RootCertStore::empty(), HashMap::new());
+    let https = HttpsFetcher::new(RootCertStore::empty(), HashMap::new());
     let error = https
         .get("https://localhost/")
         .await
@@ -607,7 +619,7 @@ async fn a_name_that_dns_leads_inside_is_not_connected_to() {
 
 #[tokio::test]
 async fn confirming_asks_once_and_tells_what_came_of_it() {
-    let server = Server::start().await;
+    let server = KeyServer::start().await;
     server.has("/confirm?Token=1", answer("200 OK", "", "<xml/>"));
     let (remote, _) = remote(&server, false);
     assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));

@@ -1,7 +1,7 @@
 //! Asks the source's plugin about a delivery, fetches the keys that it needs, and holds the signed time against the
 //! source's tolerance. Knows nothing of events' keys, claims and queues.
 
-mod refusal;
+mod rejection;
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use super::Gateway;
 use crate::backend::Backend;
 use crate::clock::millis;
-use crate::delivery::{Delivery, Event, RejectKind, Verdict, Verified};
-use crate::keys::{FetchError, Wanted};
+use crate::delivery::{Delivery, Event, RejectKind, Verdict, Verification};
+use crate::keys::{DocumentKey, FetchError};
 use crate::outcome::Outcome;
-use crate::plugin::{Fault, Handled, misconfigured};
-use crate::rejects::{Cause, Clues};
+use crate::plugin::{CallResult, PluginFault, misconfigured};
+use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::{Step, target};
-use crate::tenants::{Ready, Source};
+use crate::tenants::{ReadySource, Source};
 
 /// The most keys by URL that are fetched for one delivery.
 const MAX_FETCHES: u32 = 3;
@@ -26,10 +26,10 @@ impl<B: Backend> Gateway<B> {
     pub(super) async fn authenticate(
         &self,
         source: &Source,
-        ready: &Ready,
+        ready: &ReadySource,
         delivery: &Arc<Delivery>,
         deadline: Instant,
-    ) -> Result<(Event, Verified), Outcome> {
+    ) -> Result<(Event, Verification), Outcome> {
         let started = Instant::now();
         let mut handled = self.ask(source, ready, delivery, deadline).await?;
         if is_bad_signature(&handled)
@@ -50,7 +50,7 @@ impl<B: Backend> Gateway<B> {
         }
         match handled.verdict {
             Verdict::Respond(_) if !self.takes_handshake(source) => {
-                let cause = Cause::new("handshake-rate", "too many handshakes came at once");
+                let cause = RejectCause::new("handshake-rate", "too many handshakes came at once");
                 let outcome = Outcome::Overloaded { retry_after: 1 };
                 Err(self.refuse(source, delivery, cause, outcome))
             }
@@ -65,7 +65,7 @@ impl<B: Backend> Gateway<B> {
                 Err(self.of_no_use(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
-                let clues = || Clues::of(rejection.kind, ready, delivery, handled.fuel);
+                let clues = || RejectHints::of(rejection.kind, ready, delivery, handled.fuel);
                 Err(self.reject_with(source, delivery, rejection.kind, &rejection.reason, clues))
             }
             Verdict::Accept(event) => match event.signed_at {
@@ -81,10 +81,10 @@ impl<B: Backend> Gateway<B> {
     async fn ask(
         &self,
         source: &Source,
-        ready: &Ready,
+        ready: &ReadySource,
         delivery: &Arc<Delivery>,
         deadline: Instant,
-    ) -> Result<Result<Handled, Fault>, Outcome> {
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
         let mut fetches = 0;
         loop {
             let now = || self.clock.monotonic();
@@ -96,7 +96,7 @@ impl<B: Backend> Gateway<B> {
                 self.not_now(source, delivery, "plugins-busy", reason)
             })?;
             match handled {
-                Err(Fault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
+                Err(PluginFault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
                     fetches += 1;
                     let fetched = self.fetch(ready, wanted, deadline).await;
                     let reason = "a key by URL was not fetched before the answer was due";
@@ -109,7 +109,12 @@ impl<B: Backend> Gateway<B> {
 
     /// Has a key by URL fetched that the plugin needs. Its own time is bounded too: this is the provider's.
     #[cold]
-    async fn fetch(&self, ready: &Ready, wanted: Wanted, deadline: Instant) -> Result<(), Outcome> {
+    async fn fetch(
+        &self,
+        ready: &ReadySource,
+        wanted: DocumentKey,
+        deadline: Instant,
+    ) -> Result<(), Outcome> {
         let Some(remote) = &ready.setup.remote else {
             return Ok(());
         };
@@ -136,8 +141,13 @@ impl<B: Backend> Gateway<B> {
 
     /// Does what a handshake demands before it is answered.
     #[cold]
-    async fn confirm(&self, ready: &Ready, url: &str, deadline: Instant) -> Result<(), Cause> {
-        let cause = |reason: &str| Cause::new("handshake-not-confirmed", reason);
+    async fn confirm(
+        &self,
+        ready: &ReadySource,
+        url: &str,
+        deadline: Instant,
+    ) -> Result<(), RejectCause> {
+        let cause = |reason: &str| RejectCause::new("handshake-not-confirmed", reason);
         let Some(remote) = &ready.setup.remote else {
             return Err(cause("the source has no `key_hosts` to confirm it at"));
         };
@@ -163,7 +173,7 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-fn is_bad_signature(handled: &Result<Handled, Fault>) -> bool {
+fn is_bad_signature(handled: &Result<CallResult, PluginFault>) -> bool {
     let verdict = handled.as_ref().map(|handled| &handled.verdict);
     matches!(verdict, Ok(Verdict::Reject(rejection)) if rejection.kind == RejectKind::BadSignature)
 }

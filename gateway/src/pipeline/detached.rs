@@ -10,19 +10,19 @@ use std::task::{Context, Poll};
 
 use tokio::runtime::Handle;
 
-use crate::telemetry::About;
+use crate::telemetry::LogContext;
 
 /// The work, until its end. A panic in it ends it, as it would end a task.
-pub(super) struct Detached(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
+pub(super) struct DetachOnDrop(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
 
-impl Detached {
+impl DetachOnDrop {
     /// Begins when it is polled or dropped.
     pub(super) fn new(work: impl Future<Output = ()> + Send + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }
 }
 
-impl Future for Detached {
+impl Future for DetachOnDrop {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
@@ -38,11 +38,11 @@ impl Future for Detached {
     }
 }
 
-impl Drop for Detached {
+impl Drop for DetachOnDrop {
     fn drop(&mut self) {
         // Where there is no runtime any more, the process ends.
         if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            match About::current() {
+            match LogContext::current() {
                 Some(about) => runtime.spawn(about.during(work)),
                 None => runtime.spawn(work),
             };
@@ -63,7 +63,7 @@ mod tests {
     async fn work_that_nobody_waits_for_any_more_goes_on() {
         let (go, done) = (Arc::new(Notify::new()), oneshot::channel());
         let (wait, sender) = (Arc::clone(&go), done.0);
-        let mut work = Box::pin(Detached::new(async move {
+        let mut work = Box::pin(DetachOnDrop::new(async move {
             wait.notified().await;
             let _ = sender.send(());
         }));
@@ -79,14 +79,14 @@ mod tests {
 
     #[tokio::test]
     async fn what_goes_on_alone_is_about_the_same_delivery() {
-        let about = About {
+        let about = LogContext {
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: uuid::Uuid::nil(),
         };
         let (sender, said) = oneshot::channel();
-        let work = Detached::new(async move {
-            let _ = sender.send(About::current().map(|about| about.to_string()));
+        let work = DetachOnDrop::new(async move {
+            let _ = sender.send(LogContext::current().map(|about| about.to_string()));
         });
         about.clone().during(async move { drop(work) }).await;
         assert_eq!(said.await.unwrap(), Some(about.to_string()));
@@ -94,6 +94,6 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_ends_the_work_and_not_its_waiter() {
-        Detached::new(async { panic!("a bug") }).await;
+        DetachOnDrop::new(async { panic!("a bug") }).await;
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use tokio::time::Instant;
 
-use super::{Gateway, Hold, Work};
+use super::{DeliveryResource, Gateway, PendingEvent};
 use crate::backend::Backend;
 use crate::clock::millis;
 use crate::crypto::{self, Sha256};
@@ -17,18 +17,18 @@ use crate::delivery::identity::event_id;
 use crate::delivery::message::Flags;
 use crate::delivery::url::in_told_order;
 use crate::delivery::{
-    Delivery, Event, EventId, EventKey, Fingerprint, Identity, Label, RejectKind, Response,
-    Verified, withheld,
+    Delivery, Event, EventId, EventKey, EventPart, Fingerprint, Identity, RejectKind, Response,
+    Verification, redact,
 };
 use crate::outcome::Outcome;
 use crate::plugin::json;
-use crate::store::{Claim, Content};
+use crate::store::{Claim, ContentDigests};
 use crate::telemetry::target;
-use crate::tenants::{IdentityRules, NoEventId, Ready, Repeat, SameId, Source};
+use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};
 
 /// The relation of a delivery to an event that was accepted before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum Recurrence {
     /// A copy.
     Copy,
     /// Another event, with the same id and another content.
@@ -38,12 +38,12 @@ pub(super) enum Known {
 }
 
 /// An authenticated delivery, before it has a name.
-pub(super) struct Authenticated {
+pub(super) struct AuthenticatedDelivery {
     pub(super) delivery: Arc<Delivery>,
     pub(super) event: Event,
-    pub(super) verified: Verified,
+    pub(super) verified: Verification,
     pub(super) arrived: Instant,
-    pub(super) hold: Hold,
+    pub(super) hold: DeliveryResource,
 }
 
 impl<B: Backend> Gateway<B> {
@@ -51,10 +51,10 @@ impl<B: Backend> Gateway<B> {
     pub(super) fn identify(
         &self,
         source: &Arc<Source>,
-        ready: &Ready,
-        authenticated: Authenticated,
-    ) -> Result<Work, Outcome> {
-        let Authenticated {
+        ready: &ReadySource,
+        authenticated: AuthenticatedDelivery,
+    ) -> Result<PendingEvent, Outcome> {
+        let AuthenticatedDelivery {
             delivery,
             mut event,
             verified,
@@ -62,7 +62,7 @@ impl<B: Backend> Gateway<B> {
             hold,
         } = authenticated;
         let (policy, rules) = (&source.policy, &ready.identity);
-        let is_single = policy.repeat == Repeat::Deliver;
+        let is_single = policy.repeat == RepeatPolicy::Deliver;
         if event.id.is_none() && !is_single && policy.no_event_id == NoEventId::Reject {
             return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
         }
@@ -75,10 +75,10 @@ impl<B: Backend> Gateway<B> {
             given.and_then(event_id)
         };
         let (fingerprint, content) = content(&delivery, &event, &verified, rules);
-        let delivery = withheld::maskable(delivery, &verified);
+        let delivery = redact::maskable(delivery, &verified);
         let by_content = id.is_none();
         let (identity, ttl) = match id {
-            Some(id) if policy.same_id == SameId::Distinct && !is_single => {
+            Some(id) if policy.same_id == SameIdPolicy::Distinct && !is_single => {
                 (Identity::Distinct(id, fingerprint), self.claim_ttl(source))
             }
             Some(id) => (Identity::Id(id), self.claim_ttl(source)),
@@ -90,7 +90,7 @@ impl<B: Backend> Gateway<B> {
         let key = EventKey::new(source.tenant.clone(), source.name.clone(), identity);
         let given = event.response.clone();
         let status = ready.plugin.manifest().accepted_status;
-        let mut work = Work {
+        let mut work = PendingEvent {
             source: Arc::clone(source),
             group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
             response: given.unwrap_or_else(|| default_response(&key, &delivery, status)),
@@ -109,7 +109,7 @@ impl<B: Backend> Gateway<B> {
             _hold: hold,
         };
         work.flags.same_content =
-            rules.unsigned.contains(&Label::Id) && self.is_under_other_id(&work);
+            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&work);
         Ok(work)
     }
 
@@ -124,7 +124,7 @@ impl<B: Backend> Gateway<B> {
 
     /// Gives an event whose id is another event's a key of its own, made of id and content. Fails where it has that: a
     /// record that contradicts its own key is nobody's.
-    pub(super) fn rename(&self, work: &mut Work) -> Result<(), Outcome> {
+    pub(super) fn rename(&self, work: &mut PendingEvent) -> Result<(), Outcome> {
         if let Identity::Distinct(..) = work.key.identity() {
             let key = work.key.claim_key();
             tracing::error!(target: target::PIPELINE, key, "the claim of this key is of another content");
@@ -144,29 +144,29 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Returns what a delivery is to an event that was accepted before.
-    pub(super) fn known(&self, work: &Work, claim: &Claim) -> Known {
+    pub(super) fn known(&self, work: &PendingEvent, claim: &Claim) -> Recurrence {
         if work.is_other_than(claim) {
-            return Known::OtherEvent;
+            return Recurrence::OtherEvent;
         }
         let after = work.source.policy.redelivery_after.zip(claim.accepted_at);
         let redelivers = after
             .is_some_and(|(after, at)| self.clock.wall_ms() > at.saturating_add(millis(after)));
         if redelivers {
-            Known::Redelivery
+            Recurrence::Redelivery
         } else {
-            Known::Copy
+            Recurrence::Copy
         }
     }
 
     /// Tells the operator that a known event is sent once more, and why.
-    pub(super) fn tell_redelivered(&self, work: &Work) {
+    pub(super) fn tell_redelivered(&self, work: &PendingEvent) {
         let id = work.event.id.as_deref().unwrap_or("none");
         self.telemetry.redelivered(&work.source.metrics);
         tracing::info!(target: target::PIPELINE, id, hint = "because of `redelivery`", "redelivered");
     }
 
     /// Returns the outcome of a copy. One of another content is counted and told: it is dropped because of its id.
-    pub(super) fn duplicate(&self, work: &Work, claim: Claim) -> Outcome {
+    pub(super) fn duplicate(&self, work: &PendingEvent, claim: Claim) -> Outcome {
         let id = work.event.id.as_deref().unwrap_or("none");
         if work.content.is_of(&claim) {
             tracing::debug!(
@@ -186,7 +186,7 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-impl Work {
+impl PendingEvent {
     /// Makes id and content the key.
     pub(super) fn make_distinct(&mut self) {
         let Identity::Id(id) = self.key.identity() else {
@@ -205,7 +205,7 @@ impl Work {
 
     /// Returns whether a record is that of another event, which has the same id.
     pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
-        self.source.policy.same_id != SameId::Alone && !self.content.is_of(claim)
+        self.source.policy.same_id != SameIdPolicy::Alone && !self.content.is_of(claim)
     }
 }
 
@@ -216,15 +216,14 @@ impl Work {
 fn content(
     delivery: &Delivery,
     event: &Event,
-    verified: &Verified,
+    verified: &Verification,
     rules: &IdentityRules,
-) -> (Fingerprint, Content) {
+) -> (Fingerprint, ContentDigests) {
     // Where fields are signed and not the request, nothing else of it counts: anybody can change that.
     let is_whole = verified.content.is_none();
     let query = delivery.query().filter(|_| is_whole);
     let query = query.map(|came| in_told_order(rules.told_query.as_deref(), came));
-    let query =
-        query.map(|query| withheld::query(query, &verified.tokens, &rules.hidden_parameters));
+    let query = query.map(|query| redact::query(query, &verified.tokens, &rules.hidden_parameters));
     let query = query.filter(|query| !query.is_empty());
     let rest = Some(delivery.rest.as_str()).filter(|rest| is_whole && !rest.is_empty());
     let has_more = delivery.method != http::Method::POST || rest.is_some() || query.is_some();
@@ -242,7 +241,7 @@ fn content(
                 Some(HEXLOWER.encode(&body)),
             ),
         };
-        let content = Content {
+        let content = ContentDigests {
             digest: HEXLOWER.encode(&digest),
             of_version_1,
         };
@@ -285,7 +284,7 @@ fn content(
     } else {
         HEXLOWER.encode(&body)
     };
-    let content = Content {
+    let content = ContentDigests {
         digest: fingerprint.hex(),
         of_version_1: Some(of_version_1),
     };

@@ -12,11 +12,11 @@ use dashmap::DashMap;
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
-use super::identify::Known;
+use super::identify::Recurrence;
 use super::timing::Backoff;
-use super::{Flow, Gateway, Work, store_failed};
+use super::{Gateway, PendingEvent, StepResult, store_failed};
 use crate::backend::Backend;
-use crate::store::{Claim, ClaimStore, Kept, Settlement, StoreError};
+use crate::store::{Claim, ClaimStore, Replication, Settlement, StoreError};
 use crate::telemetry::{Step, target};
 use crate::tenants::{ClaimOutage, Source};
 
@@ -31,8 +31,8 @@ pub(super) const DRAIN: Duration = Duration::from_secs(30);
 
 /// The settlements that wait, by claim key.
 #[derive(Default)]
-pub(super) struct Unsettled {
-    table: DashMap<String, Waiting>,
+pub(super) struct PendingSettlements {
+    table: DashMap<String, PendingSettlement>,
     /// True while a task retries the settlements.
     is_tried: AtomicBool,
     /// True once the gateway drains.
@@ -40,12 +40,12 @@ pub(super) struct Unsettled {
 }
 
 #[derive(Clone)]
-struct Waiting {
+struct PendingSettlement {
     claim: Claim,
     until: Instant,
 }
 
-impl Unsettled {
+impl PendingSettlements {
     /// Returns the claim as it is to stand, where it waits.
     fn find(&self, key: &str) -> Option<Claim> {
         self.table.get(key).map(|waiting| waiting.claim.clone())
@@ -77,7 +77,9 @@ impl<B: Backend> Gateway<B> {
         }
         let until = started + self.timing.settle_for;
         let Settlement { key, claim } = settlement;
-        self.unsettled.table.insert(key, Waiting { claim, until });
+        self.unsettled
+            .table
+            .insert(key, PendingSettlement { claim, until });
         if !self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
             let gateway = Arc::clone(self);
             self.tasks
@@ -94,7 +96,7 @@ impl<B: Backend> Gateway<B> {
         let kept =
             settled.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())))?;
         self.store_rest.end();
-        if kept == Kept::ByTooFew {
+        if kept == Replication::ByTooFew {
             self.telemetry.unreplicated();
         }
         Ok(())
@@ -135,7 +137,7 @@ impl<B: Backend> Gateway<B> {
             .collect();
         for some in waiting.chunks(AT_ONCE) {
             let tries = some.iter().map(|(key, waiting)| async move {
-                let Waiting { claim, until } = waiting;
+                let PendingSettlement { claim, until } = waiting;
                 let settlement = Settlement {
                     key: key.clone(),
                     claim: claim.clone(),
@@ -159,7 +161,7 @@ impl<B: Backend> Gateway<B> {
     }
 
     /// Gives up those whose time is over, without asking.
-    fn end_the_late(&self, waiting: &[(String, Waiting)]) {
+    fn end_the_late(&self, waiting: &[(String, PendingSettlement)]) {
         let now = Instant::now();
         for (key, waiting) in waiting.iter().filter(|(_, waiting)| now >= waiting.until) {
             if self.unsettled.table.contains_key(key) {
@@ -171,14 +173,18 @@ impl<B: Backend> Gateway<B> {
 
     /// Answers a copy of an event that is accepted and not settled. Before another message of its key is sent, the
     /// store has to know of the last one.
-    pub(super) async fn settle_first(&self, store: &B::Store, work: &Work) -> Result<(), Flow> {
+    pub(super) async fn settle_first(
+        &self,
+        store: &B::Store,
+        work: &PendingEvent,
+    ) -> Result<(), StepResult> {
         let Some(claim) = self.unsettled.find(work.key.claim_key()) else {
             return Ok(());
         };
         match self.known(work, &claim) {
-            Known::Copy => return Err(Flow::Ended(self.duplicate(work, claim))),
-            Known::OtherEvent => return Err(Flow::OtherEvent),
-            Known::Redelivery => {}
+            Recurrence::Copy => return Err(StepResult::Ended(self.duplicate(work, claim))),
+            Recurrence::OtherEvent => return Err(StepResult::OtherEvent),
+            Recurrence::Redelivery => {}
         }
         let settlement = Settlement {
             key: work.key.claim_key().to_owned(),
@@ -191,7 +197,7 @@ impl<B: Backend> Gateway<B> {
             }
             // The claim's own failure will tell, and its source does without.
             Err(_) if work.source.policy.claim_outage == ClaimOutage::Forward => Ok(()),
-            Err(error) => Err(Flow::Ended(store_failed(&error))),
+            Err(error) => Err(StepResult::Ended(store_failed(&error))),
         }
     }
 }

@@ -6,39 +6,43 @@ use http::{HeaderMap, Method};
 
 use super::*;
 use crate::backend::MemoryPair;
-use crate::clock::{Clock as _, ManualClock, Span};
-use crate::delivery::{Label, RejectKind, Rejection, Verdict};
+use crate::clock::{Clock as _, Deadline, ManualClock};
+use crate::delivery::{EventPart, RejectKind, Rejection, Verdict};
 use crate::embedded::Embedded;
-use crate::plugin::Fault;
-use crate::queue::{Browse, EventQueue, Held, QueueError, Sent};
-use crate::rejects::Reject;
+use crate::plugin::PluginFault;
+use crate::queue::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
+use crate::rejects::RejectedDelivery;
 use crate::store::memory::MemoryStore;
-use crate::store::{ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement};
+use crate::store::{
+    ClaimRequest, ClaimResult, ClaimStore, Release, ReopenRequest, Replication, Settlement,
+};
 use crate::telemetry::Telemetry;
-use crate::tenants::{ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, Policy, Repeat};
+use crate::tenants::{
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SourcePolicy,
+};
 use crate::testing::{FakePlugin, NOON, event, policy, source};
 
 const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1"}"#;
 
 /// Returns what makes a plain delivery of this body, as records have it.
-fn content_of(body: &str) -> Content {
+fn content_of(body: &str) -> ContentDigests {
     let digest = crate::crypto::sha256(body.as_bytes());
-    Content {
+    ContentDigests {
         digest: Fingerprint(digest).hex(),
         of_version_1: None,
     }
 }
 
 /// A gateway with one source, and everything that a test turns.
-struct Rig<B> {
+struct TestGateway<B> {
     gateway: Arc<Gateway<B>>,
     clock: Arc<ManualClock>,
     plugin: Arc<FakePlugin>,
-    policy: Policy,
+    policy: SourcePolicy,
     identity: IdentityRules,
 }
 
-impl<B: Backend> Rig<B> {
+impl<B: Backend> TestGateway<B> {
     fn new(backend: impl FnOnce(&SharedClock) -> B) -> Self {
         let clock = ManualClock::at(NOON);
         let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
@@ -53,7 +57,7 @@ impl<B: Backend> Rig<B> {
             gateway: Arc::new(gateway),
             clock,
             plugin: Arc::new(plugin),
-            policy: Policy {
+            policy: SourcePolicy {
                 no_event_id: NoEventId::Reject,
                 answer_deadline: Duration::from_secs(2),
                 ..policy()
@@ -62,7 +66,7 @@ impl<B: Backend> Rig<B> {
         }
     }
 
-    fn says(&self, verdict: Result<Verdict, Fault>) {
+    fn says(&self, verdict: Result<Verdict, PluginFault>) {
         self.plugin.says(verdict);
     }
 
@@ -87,7 +91,7 @@ impl<B: Backend> Rig<B> {
             .await
     }
 
-    fn messages(&self) -> Vec<Held> {
+    fn messages(&self) -> Vec<StoredMessage> {
         self.gateway
             .backend
             .browse()
@@ -99,7 +103,8 @@ impl<B: Backend> Rig<B> {
     /// Returns status and kind of each refusal that is kept, in the order of the alphabet: the clock stands still.
     fn rejects(&self) -> Vec<String> {
         let kept = self.gateway.rejects.newest().into_iter();
-        let kind = |it: &Reject| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
+        let kind =
+            |it: &RejectedDelivery| serde_json::json!(it)["kind"].as_str().unwrap().to_owned();
         let mut all: Vec<_> = kept
             .map(|it| format!("{} {}", it.status, kind(&it)))
             .collect();
@@ -117,8 +122,8 @@ impl<B: Backend> Rig<B> {
     }
 }
 
-fn memory() -> Rig<MemoryPair> {
-    Rig::new(|clock| MemoryPair::new(clock, Duration::from_secs(300)))
+fn memory() -> TestGateway<MemoryPair> {
+    TestGateway::new(|clock| MemoryPair::new(clock, Duration::from_secs(300)))
 }
 
 /// The embedded pair, fused.
@@ -149,8 +154,8 @@ impl Backend for Fused {
     }
 }
 
-fn embedded() -> Rig<Fused> {
-    Rig::new(|clock| {
+fn embedded() -> TestGateway<Fused> {
+    TestGateway::new(|clock| {
         let directory = tempfile::tempdir().unwrap();
         let window = Duration::from_secs(300);
         let embedded = Embedded::open(directory.path(), Arc::clone(clock), window).unwrap();
@@ -168,7 +173,7 @@ fn body(outcome: &Outcome) -> &Bytes {
     }
 }
 
-async fn a_duplicate_gets_the_first_answer<B: Backend>(rig: Rig<B>) {
+async fn a_duplicate_gets_the_first_answer<B: Backend>(rig: TestGateway<B>) {
     let first = rig.deliver("{}").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
     let second = rig.deliver("{}").await;
@@ -187,7 +192,7 @@ async fn a_duplicate_gets_the_first_answer_embedded() {
     a_duplicate_gets_the_first_answer(embedded()).await;
 }
 
-async fn concurrent_copies_make_one_message<B: Backend>(rig: Rig<B>) {
+async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
     let rig = Arc::new(rig);
     let copies: Vec<_> = (0..32)
         .map(|_| {
@@ -278,7 +283,7 @@ async fn an_event_without_an_id_is_refused_or_known_by_its_content() {
 #[tokio::test]
 async fn a_known_id_on_another_content_is_a_counted_duplicate_where_the_source_says_so() {
     let mut rig = memory();
-    rig.policy.same_id = SameId::Alone;
+    rig.policy.same_id = SameIdPolicy::Alone;
     assert!(matches!(rig.deliver("a").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("b").await, Outcome::Duplicate(_)));
     assert!(rig.metric(r#"hookgate_same_id_other_body_total{tenant="t",source="s"} 1"#));
@@ -303,17 +308,17 @@ async fn refusals_and_handshakes_leave_nothing_behind() {
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::BadSignature)
     );
-    rig.says(Err(Fault::OutOfFuel { limit: 1 }));
+    rig.says(Err(PluginFault::OutOfFuel { limit: 1 }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
-    rig.says(Err(Fault::WallClock {
+    rig.says(Err(PluginFault::WallClock {
         limit: Duration::ZERO,
     }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginSlow);
     // What anybody can send is no plugin's fault. It may be genuine, so that its sender is to come again.
     let reason = String::new;
-    rig.says(Err(Fault::Exhausted { reason: reason() }));
+    rig.says(Err(PluginFault::Exhausted { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
-    rig.says(Err(Fault::TooCostly { reason: reason() }));
+    rig.says(Err(PluginFault::TooCostly { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
     assert!(rig.messages().is_empty());
     let kept = [
@@ -349,7 +354,7 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
     let rig = memory();
     let rejection = Rejection::new(RejectKind::BadSignature, "no");
     rig.says(Ok(Verdict::Reject(rejection)));
-    let is_bare = |reject: &Arc<Reject>| reject.request.is_none();
+    let is_bare = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
     let mut sent = 0;
     while !rig.gateway.rejects.newest().iter().any(is_bare) {
         for _ in 0..100 {
@@ -448,7 +453,7 @@ enum Send {
 }
 
 impl EventQueue for Scripted {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         self.tried.fetch_add(1, Ordering::SeqCst);
         let next = {
             let mut sends = self.sends.lock().unwrap();
@@ -497,15 +502,15 @@ impl Backend for Scripted {
     }
 }
 
-fn scripted(sends: &[Send]) -> Rig<Scripted> {
-    Rig::new(|clock| Scripted {
+fn scripted(sends: &[Send]) -> TestGateway<Scripted> {
+    TestGateway::new(|clock| Scripted {
         pair: MemoryPair::new(clock, Duration::from_secs(300)),
         sends: Mutex::new(sends.to_vec()),
         tried: AtomicUsize::new(0),
     })
 }
 
-impl Rig<Scripted> {
+impl TestGateway<Scripted> {
     async fn claim(&self) -> Option<Claim> {
         self.gateway
             .backend
@@ -536,7 +541,7 @@ async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record(
     let claim = rig.claim().await.unwrap();
     assert_eq!(
         (claim.state, claim.lease_left(NOON)),
-        (State::Processing, None)
+        (ClaimState::Processing, None)
     );
     // The retry takes over and meets its own message in the window.
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
@@ -639,12 +644,12 @@ async fn followers_of_a_leader_that_panics_are_told_to_come_again() {
     assert!(rig.metric("hookgate_running_deliveries 0"));
 }
 
-impl Rig<MemoryPair> {
+impl TestGateway<MemoryPair> {
     /// Another instance's claim of the event, its lease running.
-    async fn claimed_elsewhere(&self) -> Token {
+    async fn claimed_elsewhere(&self) -> ClaimToken {
         let request = ClaimRequest {
             key: "t.s.e1".into(),
-            token: Token::new(),
+            token: ClaimToken::new(),
             lease: Duration::from_secs(30),
             group: "t.s.e1".into(),
             queue: "memory".into(),
@@ -654,7 +659,7 @@ impl Rig<MemoryPair> {
             take_over: None,
         };
         let claimed = self.gateway.backend.store.claim(&request).await.unwrap();
-        assert!(matches!(claimed, Claimed::Owner(_)));
+        assert!(matches!(claimed, ClaimResult::Owner(_)));
         request.token
     }
 }
@@ -685,7 +690,7 @@ async fn a_delivery_that_waits_finds_the_other_owners_answer() {
         let store = &rig.gateway.backend.store;
         let mut claim = store.look("t.s.e1").await.unwrap().unwrap();
         assert_eq!(claim.token, token);
-        claim.state = State::Accepted;
+        claim.state = ClaimState::Accepted;
         claim.response = Some(Response {
             status: None,
             headers: vec![],
@@ -715,7 +720,7 @@ async fn a_provider_that_never_comes_again_takes_the_claim_over_within_its_deadl
         .unwrap();
     assert_eq!(
         store.look("t.s.e1").await.unwrap().unwrap().state,
-        State::Accepted
+        ClaimState::Accepted
     );
 }
 

@@ -52,7 +52,7 @@ impl Timing {
 pub(super) struct Backoff(Duration);
 
 /// The deadline has come.
-pub(super) struct Late;
+pub(super) struct DeadlineExceeded;
 
 impl Backoff {
     pub(super) fn new(first: Duration) -> Self {
@@ -65,9 +65,9 @@ impl Backoff {
     }
 
     /// Waits, unless the deadline has come; then not any longer than until it.
-    pub(super) async fn before(&mut self, deadline: Instant) -> Result<(), Late> {
+    pub(super) async fn before(&mut self, deadline: Instant) -> Result<(), DeadlineExceeded> {
         if Instant::now() >= deadline {
-            return Err(Late);
+            return Err(DeadlineExceeded);
         }
         let _ = timeout_at(deadline, self.wait()).await;
         Ok(())

@@ -28,7 +28,7 @@ pub enum Grammar {
     /// A header's name.
     HeaderName,
     /// A header's name, or one locator of these kinds.
-    HeaderOr(Vec<Kind>),
+    HeaderOr(Vec<LocatorKind>),
     /// One ASCII character.
     Character,
     /// A JSON pointer (RFC 6901).
@@ -40,7 +40,7 @@ pub enum Grammar {
     /// Where in a delivery a value is.
     Locator(Locators),
     /// Conditions with spaces between: `method=NAME`, `body=TEXT`, or `[!]LOCATOR[=VALUE]` of these kinds.
-    Condition(Vec<Kind>),
+    Condition(Vec<LocatorKind>),
     /// Text with placeholders in braces; `{{` and `}}` are braces.
     Template(Template),
     /// Text with these placeholders, in which all other braces are its own: JSON, mostly.
@@ -59,7 +59,7 @@ pub enum Grammar {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locators {
     /// The kinds of places.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<LocatorKind>,
     /// Whether several places may be named, with `+` between them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub several: bool,
@@ -78,13 +78,13 @@ pub struct Template {
     pub placeholders: Vec<String>,
     /// The kinds of locators that are placeholders too.
     #[serde(default)]
-    pub locators: Vec<Kind>,
+    pub locators: Vec<LocatorKind>,
 }
 
 /// A kind of place in a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum LocatorKind {
     /// A header, by its name.
     Header,
     /// A value in a JSON body, by its pointer.
@@ -103,7 +103,7 @@ pub enum Kind {
     Claim,
 }
 
-impl Kind {
+impl LocatorKind {
     const ALL: [Self; 8] = [
         Self::Header,
         Self::Json,
@@ -131,21 +131,21 @@ impl Kind {
 
 /// What is wrong with a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wrong {
+pub struct GrammarError {
     /// What, without the value.
     pub what: String,
     /// What was written in the place of one of some words, what those are called, and the words.
     pub near: Option<(String, &'static str, Vec<String>)>,
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for GrammarError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)
     }
 }
 
-fn wrong<T>(what: impl Into<String>) -> Result<T, Wrong> {
-    Err(Wrong {
+fn wrong<T>(what: impl Into<String>) -> Result<T, GrammarError> {
+    Err(GrammarError {
         what: what.into(),
         near: None,
     })
@@ -156,8 +156,8 @@ fn unknown<T>(
     given: &str,
     called: &'static str,
     known: Vec<String>,
-) -> Result<T, Wrong> {
-    Err(Wrong {
+) -> Result<T, GrammarError> {
+    Err(GrammarError {
         what: what.into(),
         near: Some((given.to_owned(), called, known)),
     })
@@ -165,7 +165,7 @@ fn unknown<T>(
 
 impl Grammar {
     /// Checks a value.
-    pub fn check(&self, value: &str) -> Result<(), Wrong> {
+    pub fn check(&self, value: &str) -> Result<(), GrammarError> {
         match self {
             _ if value.is_empty() => Ok(()),
             Self::Text | Self::Unknown(_) => Ok(()),
@@ -241,7 +241,8 @@ impl Grammar {
 /// As whoever inspects a plugin reads it; empty of any text.
 impl fmt::Display for Grammar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>();
+        let names =
+            |kinds: &[LocatorKind]| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>();
         match self {
             Self::Text | Self::Unknown(_) => Ok(()),
             Self::Length(from, to) => write!(f, "{from} to {to} bytes"),
@@ -284,14 +285,14 @@ impl fmt::Display for Grammar {
     }
 }
 
-fn one_of(value: &str, known: &[String], what: &str) -> Result<(), Wrong> {
+fn one_of(value: &str, known: &[String], what: &str) -> Result<(), GrammarError> {
     if known.iter().any(|known| known == value) {
         return Ok(());
     }
     unknown(what, value, "values", known.to_vec())
 }
 
-fn header_name(value: &str) -> Result<(), Wrong> {
+fn header_name(value: &str) -> Result<(), GrammarError> {
     match HeaderName::from_bytes(value.as_bytes()) {
         Ok(_) => Ok(()),
         Err(_) => {
@@ -300,7 +301,7 @@ fn header_name(value: &str) -> Result<(), Wrong> {
     }
 }
 
-fn pointer(value: &str) -> Result<(), Wrong> {
+fn pointer(value: &str) -> Result<(), GrammarError> {
     if !value.starts_with('/') {
         return wrong("a JSON pointer begins with /, as in /data/id");
     }
@@ -311,7 +312,7 @@ fn pointer(value: &str) -> Result<(), Wrong> {
     Ok(())
 }
 
-fn https_url(value: &str) -> Result<(), Wrong> {
+fn https_url(value: &str) -> Result<(), GrammarError> {
     let url = value.parse::<Uri>().ok();
     let is_https = |url: &Uri| url.scheme_str() == Some("https") && url.host().is_some();
     match url.is_some_and(|url| is_https(&url)) {
@@ -320,7 +321,7 @@ fn https_url(value: &str) -> Result<(), Wrong> {
     }
 }
 
-fn locator(value: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let Some((kind, name)) = value.split_once(':') else {
         return wrong("a locator is KIND:NAME, as in header:X-Id or json:/id");
     };
@@ -332,11 +333,11 @@ fn locator(value: &str, kinds: &[Kind]) -> Result<(), Wrong> {
     }
     one_name(name, kinds)?;
     match known {
-        Kind::Header => header_name(name),
-        Kind::Json | Kind::Claim => pointer(name),
-        Kind::JsonEach => each(name),
-        Kind::Query | Kind::Form | Kind::Signature => Ok(()),
-        Kind::Element => match name.parse::<usize>() {
+        LocatorKind::Header => header_name(name),
+        LocatorKind::Json | LocatorKind::Claim => pointer(name),
+        LocatorKind::JsonEach => each(name),
+        LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
+        LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
             _ => wrong("element: has a place after it, counted from 1"),
         },
@@ -344,10 +345,10 @@ fn locator(value: &str, kinds: &[Kind]) -> Result<(), Wrong> {
 }
 
 /// Checks that a locator's name holds no slip that a plugin would take for a part of it, and find nothing by.
-fn one_name(name: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let parts = name.split(['+', '|']).skip(1);
     for (word, _) in parts.filter_map(|part| part.trim_start().split_once(':')) {
-        let near = Kind::ALL.map(|kind| {
+        let near = LocatorKind::ALL.map(|kind| {
             let distance = strsim::damerau_levenshtein(&word.to_lowercase(), kind.name());
             (distance <= kind.name().len() / 3).then_some(kind.name())
         });
@@ -366,13 +367,13 @@ fn one_name(name: &str, kinds: &[Kind]) -> Result<(), Wrong> {
     }
 }
 
-fn unknown_kind(given: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+fn unknown_kind(given: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
     let what = "it holds a kind of locator that there is not here";
     unknown(what, given, "kinds", names)
 }
 
-fn condition(text: &str, kinds: &[Kind]) -> Result<(), Wrong> {
+fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     if let Some(method) = text.strip_prefix("method=") {
         let is_method = !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase());
         return match is_method {
@@ -408,7 +409,7 @@ fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bo
 /// Returns whether a text begins as a locator does.
 fn begins_locator(text: &str) -> bool {
     let kind = text.split_once(':').map(|(kind, _)| kind);
-    kind.is_some_and(|kind| Kind::ALL.iter().any(|known| known.name() == kind))
+    kind.is_some_and(|kind| LocatorKind::ALL.iter().any(|known| known.name() == kind))
 }
 
 /// Returns the places with `|` between them.
@@ -438,7 +439,7 @@ pub(super) fn places(value: &str) -> impl Iterator<Item = &str> {
     alternatives(value).into_iter().flat_map(joined)
 }
 
-fn each(name: &str) -> Result<(), Wrong> {
+fn each(name: &str) -> Result<(), GrammarError> {
     pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),
@@ -447,7 +448,7 @@ fn each(name: &str) -> Result<(), Wrong> {
 }
 
 impl Locators {
-    fn check(&self, value: &str) -> Result<(), Wrong> {
+    fn check(&self, value: &str) -> Result<(), GrammarError> {
         if self.words.iter().any(|word| word == value) {
             return Ok(());
         }
@@ -468,7 +469,7 @@ impl Locators {
 }
 
 impl Template {
-    fn check(&self, value: &str) -> Result<(), Wrong> {
+    fn check(&self, value: &str) -> Result<(), GrammarError> {
         let mut rest = value;
         while let Some(at) = rest.find(['{', '}']) {
             let (brace, after) = rest[at..].split_at(1);
@@ -488,7 +489,7 @@ impl Template {
         Ok(())
     }
 
-    fn placeholder(&self, name: &str) -> Result<(), Wrong> {
+    fn placeholder(&self, name: &str) -> Result<(), GrammarError> {
         if self.placeholders.iter().any(|known| known == name) {
             return Ok(());
         }
@@ -506,7 +507,7 @@ impl Template {
 }
 
 /// Checks what looks like a placeholder: a word in braces, which no JSON holds.
-fn answer(value: &str, known: &[String]) -> Result<(), Wrong> {
+fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     if value.len() > 4000 {
         return wrong("it must have 4000 bytes at most");
     }

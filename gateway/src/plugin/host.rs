@@ -18,13 +18,13 @@ use wasmtime::component::{Linker, LinkerInstance};
 use wasmtime::{StoreContextMut, Trap};
 
 use super::json::{self, LookupError};
-use super::limits::{Guard, Limits};
-use super::{Fault, Setup};
+use super::limits::{GrowthLimiter, SandboxLimits};
+use super::{PluginFault, SourceSetup};
 
 use super::manifest::SignedBody;
 use crate::crypto::jwt::JwtError;
 use crate::crypto::{Mac, PublicAlgorithm, Sha256};
-use crate::delivery::{Delivery, Secret, Verified, url};
+use crate::delivery::{CarriedSecret, Delivery, Verification, url};
 use crate::encoding::Encoding;
 
 /// Generated from `wit/`.
@@ -36,7 +36,10 @@ pub(super) mod bindings {
 use bindings::hookgate::provider::source::Level;
 use bindings::hookgate::provider::types as wit;
 
-pub(super) use coding::{Undecodable, decoded, gunzipped};
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::plugin::host";
+
+pub(super) use coding::{DecodeError, decoded, gunzipped};
 pub(super) use verdict::verdict;
 
 /// The interface that a delivery is read by.
@@ -59,12 +62,12 @@ const LOG_LINES: u32 = 8;
 const LOG_BYTES: usize = 512;
 
 /// A delivery in a sandbox.
-pub(super) struct Call {
+pub(super) struct CallState {
     delivery: Arc<Delivery>,
     /// The body without its content coding, or why it is not read; `None` where it has none.
-    decoded: Option<Result<Bytes, Undecodable>>,
-    setup: Arc<Setup>,
-    pub(super) guard: Guard,
+    decoded: Option<Result<Bytes, DecodeError>>,
+    setup: Arc<SourceSetup>,
+    pub(super) guard: GrowthLimiter,
     pub(super) matched: Option<(String, usize)>,
     /// Whether anything was verified.
     verified: bool,
@@ -78,18 +81,22 @@ pub(super) struct Call {
     /// What the plugin named as content.
     content: Option<Sha256>,
     /// The tokens that fitted.
-    tokens: Vec<Secret>,
+    tokens: Vec<CarriedSecret>,
     /// Why the last JSON Web Token did not count: the plugin is told no more than that.
     token_refused: Option<JwtError>,
     /// The URL to ask before a handshake is answered.
     pub(super) confirm: Option<String>,
     /// What was asked of the host, where the call is a rehearsal; deliveries keep no such record.
-    pub(super) asked: Option<Vec<Asked>>,
+    pub(super) asked: Option<Vec<VerifyRequest>>,
     logged: u32,
 }
 
-impl Call {
-    pub(super) fn new(delivery: Arc<Delivery>, setup: Arc<Setup>, limits: &Limits) -> Self {
+impl CallState {
+    pub(super) fn new(
+        delivery: Arc<Delivery>,
+        setup: Arc<SourceSetup>,
+        limits: &SandboxLimits,
+    ) -> Self {
         let decoded = decoded(&delivery.headers, &delivery.body, limits.max_body);
         let read = decoded.as_ref().and_then(|decoded| decoded.as_ref().ok());
         let bytes = delivery.body.len().max(read.map_or(0, Bytes::len));
@@ -97,7 +104,7 @@ impl Call {
             delivery,
             decoded,
             setup,
-            guard: Guard::new(limits.of_body(bytes).memory, limits.table_elements),
+            guard: GrowthLimiter::new(limits.of_body(bytes).memory, limits.table_elements),
             matched: None,
             verified: false,
             fitted: Vec::new(),
@@ -114,8 +121,8 @@ impl Call {
     }
 
     /// Returns how the delivery was authenticated.
-    pub(super) fn take_verified(&mut self) -> Verified {
-        Verified {
+    pub(super) fn take_verified(&mut self) -> Verification {
+        Verification {
             content: self.content.take().map(Sha256::finish),
             holds_body: self.holds_body || (self.verified && self.body_digested),
             tokens: std::mem::take(&mut self.tokens),
@@ -133,9 +140,9 @@ impl Call {
         let read = match &self.decoded {
             Some(Ok(decoded)) => decoded.len(),
             // Read up to there, and given up.
-            Some(Err(Undecodable::TooLarge { limit })) => *limit,
-            Some(Err(Undecodable::Malformed { .. })) => 0,
-            Some(Err(Undecodable::Unknown)) | None => return 0,
+            Some(Err(DecodeError::TooLarge { limit })) => *limit,
+            Some(Err(DecodeError::Malformed { .. })) => 0,
+            Some(Err(DecodeError::Unknown)) | None => return 0,
         };
         read + CODED * self.delivery.body.len()
     }
@@ -158,7 +165,7 @@ impl Call {
 
     /// Returns why the body cannot be verified, where what is signed is what it was before it was coded; else why it is not
     /// read, which the log is told and which costs nobody a delivery.
-    pub(super) fn undecodable(&self) -> Option<&Undecodable> {
+    pub(super) fn undecodable(&self) -> Option<&DecodeError> {
         let reason = self.decoded.as_ref()?.as_ref().err()?;
         if self.setup.signed_body == SignedBody::Decoded {
             return Some(reason);
@@ -167,14 +174,15 @@ impl Call {
         if let Some(line) = self.setup.line().filter(|_| !delivery.is_nil()) {
             let left_out = line.left_out;
             tracing::info!(
-                %source, %delivery, %reason, left_out,
+                target: LOG_TARGET,
+                 %source, %delivery, %reason, left_out,
                 "the body is not decoded: id, type and order in it are not read"
             );
         }
         None
     }
 
-    fn note(&mut self, asked: impl FnOnce() -> Asked) {
+    fn note(&mut self, asked: impl FnOnce() -> VerifyRequest) {
         if let Some(all) = &mut self.asked {
             all.push(asked());
         }
@@ -183,7 +191,7 @@ impl Call {
 
 /// A verification that a plugin asked for while it was rehearsing.
 #[derive(Debug)]
-pub enum Asked {
+pub enum VerifyRequest {
     /// A MAC.
     Mac {
         /// The secret's name.
@@ -191,7 +199,7 @@ pub enum Asked {
         /// How it is computed.
         mac: Mac,
         /// Of what.
-        message: Vec<Said>,
+        message: Vec<SignedSegment>,
         /// The signature as the delivery has it.
         text: Vec<u8>,
         /// How the signature is written.
@@ -215,7 +223,7 @@ pub enum Asked {
 
 /// A piece of a message that a plugin said was signed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Said {
+pub enum SignedSegment {
     /// These bytes.
     Bytes(Vec<u8>),
     /// The body.
@@ -237,12 +245,12 @@ pub(super) fn no_delivery() -> Delivery {
     }
 }
 
-type Context<'a> = StoreContextMut<'a, Call>;
+type CallContext<'a> = StoreContextMut<'a, CallState>;
 type HostResult<T> = wasmtime::Result<(T,)>;
 
 /// Charges for a call and for `bytes`: those of its arguments, which are here already, and those that it is
 /// about to touch.
-fn charge(context: &mut Context<'_>, bytes: usize) -> wasmtime::Result<()> {
+fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
     let cost = CALL.saturating_add(bytes as u64);
     let left = context.get_fuel()?;
     let Some(left) = left.checked_sub(cost) else {
@@ -253,12 +261,12 @@ fn charge(context: &mut Context<'_>, bytes: usize) -> wasmtime::Result<()> {
 }
 
 /// Charges for reading `text` as pairs, each of which costs so much: many short ones cost more than their bytes.
-fn charge_pairs(context: &mut Context<'_>, text: &[u8], each: usize) -> wasmtime::Result<()> {
+fn charge_pairs(context: &mut CallContext<'_>, text: &[u8], each: usize) -> wasmtime::Result<()> {
     let pairs = text.split(|b| *b == b'&').count();
     charge(context, text.len() + pairs * each)?;
     if pairs > MAX_PAIRS {
         let reason = format!("a form or query of {pairs} pairs; it may have {MAX_PAIRS}");
-        return Err(Fault::TooCostly { reason }.into());
+        return Err(PluginFault::TooCostly { reason }.into());
     }
     Ok(())
 }
@@ -269,7 +277,7 @@ const MAX_PAIRS: usize = 50_000;
 
 /// Charges as for each lookup alone: the pass is one, but what they find is copied for each.
 fn charge_lookups(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     document: &[u8],
     pointers: &[String],
 ) -> wasmtime::Result<()> {
@@ -280,7 +288,7 @@ fn charge_lookups(
 }
 
 /// Makes the interface's functions known to `linker`.
-pub(super) fn add_to_linker(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+pub(super) fn add_to_linker(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     add_request(linker)?;
     add_body(linker)?;
     add_source(linker)?;
@@ -291,11 +299,11 @@ pub(super) fn add_to_linker(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
 }
 
 /// Returns what the request line and the headers say, and when.
-fn add_request(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut to = linker.instance(DELIVERY)?;
     to.func_wrap(
         "header",
-        |mut cx: Context<'_>, (name,): (String,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
             let value = cx.data().delivery.headers.get(&name);
             let value = value.and_then(|value| String::from_utf8(value.as_bytes().to_vec()).ok());
             charge(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
@@ -304,7 +312,7 @@ fn add_request(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "headers",
-        |mut cx: Context<'_>, (name,): (String,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
             let all = cx.data().delivery.headers.get_all(&name);
             let all: Vec<_> = all.iter().map(|value| value.as_bytes().to_vec()).collect();
             let bytes: usize = all.iter().map(|value| value.len() + ITEM).sum();
@@ -312,32 +320,41 @@ fn add_request(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
             Ok((all,))
         },
     )?;
-    to.func_wrap("method", |mut cx: Context<'_>, (): ()| -> HostResult<_> {
-        charge(&mut cx, 0)?;
-        Ok((cx.data().delivery.method.to_string(),))
-    })?;
-    to.func_wrap("target", |mut cx: Context<'_>, (): ()| -> HostResult<_> {
-        let target = cx.data().delivery.target.clone();
-        charge(&mut cx, target.len())?;
-        Ok((target,))
-    })?;
+    to.func_wrap(
+        "method",
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
+            charge(&mut cx, 0)?;
+            Ok((cx.data().delivery.method.to_string(),))
+        },
+    )?;
+    to.func_wrap(
+        "target",
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
+            let target = cx.data().delivery.target.clone();
+            charge(&mut cx, target.len())?;
+            Ok((target,))
+        },
+    )?;
     to.func_wrap(
         "external-url",
-        |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let url = external_url(cx.data());
             charge(&mut cx, url.as_ref().map_or(0, String::len))?;
             Ok((url,))
         },
     )?;
-    to.func_wrap("query", |mut cx: Context<'_>, (): ()| -> HostResult<_> {
-        let delivery = Arc::clone(&cx.data().delivery);
-        let query = delivery.query().unwrap_or_default();
-        charge_pairs(&mut cx, query.as_bytes(), ITEM)?;
-        Ok((pairs(query.as_bytes()),))
-    })?;
+    to.func_wrap(
+        "query",
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
+            let delivery = Arc::clone(&cx.data().delivery);
+            let query = delivery.query().unwrap_or_default();
+            charge_pairs(&mut cx, query.as_bytes(), ITEM)?;
+            Ok((pairs(query.as_bytes()),))
+        },
+    )?;
     to.func_wrap(
         "sorted-query",
-        |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let delivery = Arc::clone(&cx.data().delivery);
             Ok((sorted(
                 &mut cx,
@@ -345,30 +362,30 @@ fn add_request(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
             )?,))
         },
     )?;
-    to.func_wrap("now", |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+    to.func_wrap("now", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
         charge(&mut cx, 0)?;
         Ok((cx.data().delivery.received_at,))
     })
 }
 
 /// Returns what the body says.
-fn add_body(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut to = linker.instance(DELIVERY)?;
-    to.func_wrap("form", |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+    to.func_wrap("form", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
         let body = cx.data().body().clone();
         charge_pairs(&mut cx, &body, ITEM)?;
         Ok((pairs(&body),))
     })?;
     to.func_wrap(
         "sorted-form",
-        |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             let body = cx.data().body().clone();
             Ok((sorted(&mut cx, &body)?,))
         },
     )?;
     to.func_wrap(
         "form-data",
-        |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             if !multipart::is_multipart(&cx.data().delivery.headers) {
                 charge(&mut cx, 0)?;
                 return Ok((None,));
@@ -383,14 +400,14 @@ fn add_body(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "body-length",
-        |mut cx: Context<'_>, (): ()| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
             charge(&mut cx, 0)?;
             Ok((cx.data().body().len() as u64,))
         },
     )?;
     to.func_wrap(
         "body",
-        |mut cx: Context<'_>, (from, length): (u64, u64)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (from, length): (u64, u64)| -> HostResult<_> {
             let body = cx.data().body().clone();
             let within = |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
             let part = &body[within(from)..within(from.saturating_add(length))];
@@ -402,11 +419,11 @@ fn add_body(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
 }
 
 /// Returns what the body and other documents say as JSON.
-fn add_json(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
+fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type In<T> = (Vec<u8>, T);
     to.func_wrap(
         "json",
-        |mut cx: Context<'_>, (pointer,): (String,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (pointer,): (String,)| -> HostResult<_> {
             let body = cx.data().body().clone();
             charge(&mut cx, body.len() + pointer.len())?;
             Ok((lookup(&body, pointer),))
@@ -414,14 +431,14 @@ fn add_json(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "json-in",
-        |mut cx: Context<'_>, (document, pointer): In<String>| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (document, pointer): In<String>| -> HostResult<_> {
             charge(&mut cx, document.len() + pointer.len())?;
             Ok((lookup(&document, pointer),))
         },
     )?;
     to.func_wrap(
         "json-all",
-        |mut cx: Context<'_>, (pointers,): (Vec<String>,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (pointers,): (Vec<String>,)| -> HostResult<_> {
             let body = cx.data().body().clone();
             charge_lookups(&mut cx, &body, &pointers)?;
             Ok((lookup_all(&body, &pointers),))
@@ -429,19 +446,19 @@ fn add_json(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "json-all-in",
-        |mut cx: Context<'_>, (document, pointers): In<Vec<String>>| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (document, pointers): In<Vec<String>>| -> HostResult<_> {
             charge_lookups(&mut cx, &document, &pointers)?;
             Ok((lookup_all(&document, &pointers),))
         },
     )
 }
 
-fn add_source(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+fn add_source(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     type Line = (Level, String);
     let mut to = linker.instance("hookgate:provider/source@1.0.0")?;
     to.func_wrap(
         "option",
-        |mut cx: Context<'_>, (name,): (String,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (name,): (String,)| -> HostResult<_> {
             let value = cx.data().setup.options.get(&name).cloned();
             charge(&mut cx, name.len() + value.as_ref().map_or(0, String::len))?;
             Ok((value,))
@@ -449,7 +466,7 @@ fn add_source(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "log",
-        |mut cx: Context<'_>, (level, line): Line| -> wasmtime::Result<()> {
+        |mut cx: CallContext<'_>, (level, line): Line| -> wasmtime::Result<()> {
             charge(&mut cx, line.len())?;
             let call = cx.data_mut();
             call.logged += 1;
@@ -461,11 +478,11 @@ fn add_source(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     )
 }
 
-fn add_handshake(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut to = linker.instance("hookgate:provider/handshake@1.0.0")?;
     to.func_wrap(
         "confirm",
-        |mut cx: Context<'_>, (url,): (String,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (url,): (String,)| -> HostResult<_> {
             charge(&mut cx, url.len())?;
             let call = cx.data_mut();
             if !call.verified || call.confirm.is_some() {
@@ -480,11 +497,11 @@ fn add_handshake(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     )
 }
 
-fn refused(what: String) -> Fault {
-    Fault::Refused { what }
+fn refused(what: String) -> PluginFault {
+    PluginFault::Refused { what }
 }
 
-fn external_url(call: &Call) -> Option<String> {
+fn external_url(call: &CallState) -> Option<String> {
     call.setup
         .public_url
         .as_deref()
@@ -492,7 +509,7 @@ fn external_url(call: &Call) -> Option<String> {
 }
 
 /// Returns the decoded pairs of a query or form, sorted by name and then by value.
-fn sorted(context: &mut Context<'_>, text: &[u8]) -> wasmtime::Result<Vec<wit::Pair>> {
+fn sorted(context: &mut CallContext<'_>, text: &[u8]) -> wasmtime::Result<Vec<wit::Pair>> {
     charge_pairs(context, text, SORTED_ITEM)?;
     let mut pairs = pairs(text);
     pairs.sort_unstable_by(|a, b| (&a.name, &a.value).cmp(&(&b.name, &b.value)));
@@ -509,20 +526,20 @@ fn pairs(text: &[u8]) -> Vec<wit::Pair> {
     pairs.collect()
 }
 
-type Looked = Result<Option<wit::JsonValue>, wit::JsonError>;
+type WitLookupResult = Result<Option<wit::JsonValue>, wit::JsonError>;
 
-fn lookup(document: &[u8], pointer: String) -> Looked {
+fn lookup(document: &[u8], pointer: String) -> WitLookupResult {
     let mut looked = lookup_all(document, &[pointer]);
     looked.pop().unwrap_or(Ok(None))
 }
 
-fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<Looked> {
+fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<WitLookupResult> {
     let value = |value| match value {
-        json::Value::Text(text) => wit::JsonValue::Text(text),
-        json::Value::Number(text) => wit::JsonValue::Number(text),
-        json::Value::Boolean(yes) => wit::JsonValue::Boolean(yes),
-        json::Value::Null => wit::JsonValue::Null,
-        json::Value::Raw(text) => wit::JsonValue::Raw(text),
+        json::JsonValue::Text(text) => wit::JsonValue::Text(text),
+        json::JsonValue::Number(text) => wit::JsonValue::Number(text),
+        json::JsonValue::Boolean(yes) => wit::JsonValue::Boolean(yes),
+        json::JsonValue::Null => wit::JsonValue::Null,
+        json::JsonValue::Raw(text) => wit::JsonValue::Raw(text),
     };
     let error = |error| match error {
         LookupError::Malformed => wit::JsonError::Malformed,
@@ -535,7 +552,7 @@ fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<Looked> {
         .collect()
 }
 
-fn log(call: &Call, level: Level, line: &str) {
+fn log(call: &CallState, level: Level, line: &str) {
     // A delivery that the gateway made itself is nobody's news.
     if call.delivery.id.is_nil() {
         return;

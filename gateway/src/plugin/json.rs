@@ -14,7 +14,7 @@ use memchr::memchr2;
 
 /// What a pointer found. Text has its escapes resolved; numbers and containers are their source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Value {
+pub enum JsonValue {
     /// A string.
     Text(String),
     /// A number as it is written: `100.50` is not `100.5`, and ids are larger than a double's 53 bits.
@@ -39,19 +39,19 @@ pub enum LookupError {
 }
 
 /// What a pointer finds: a value, nothing, or no answer.
-pub type Looked = Result<Option<Value>, LookupError>;
+pub type LookupResult = Result<Option<JsonValue>, LookupError>;
 
 /// What some Windows programs write before UTF-8. No part of the JSON (RFC 8259, 8.1 lets readers skip it).
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Returns the values in the document that the RFC 6901 pointers name, in one pass.
-pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Looked> {
-    let value = |found: Found| match found {
-        Found::BadPointer => Err(LookupError::BadPointer),
-        Found::Twice => Err(LookupError::DuplicateKey),
-        Found::Malformed => Err(LookupError::Malformed),
-        Found::Nothing => Ok(None),
-        Found::At(range) => value(&document[range]).map(Some),
+pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult> {
+    let value = |found: PointerState| match found {
+        PointerState::BadPointer => Err(LookupError::BadPointer),
+        PointerState::Twice => Err(LookupError::DuplicateKey),
+        PointerState::Malformed => Err(LookupError::Malformed),
+        PointerState::Nothing => Ok(None),
+        PointerState::At(range) => value(&document[range]).map(Some),
     };
     find(document, pointers, None)
         .into_iter()
@@ -64,7 +64,7 @@ pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Looked> {
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
     let mut all = Vec::new();
     let found = find(document, pointers, Some(&mut all));
-    let is_sure = |pointer: &usize| matches!(found[*pointer], Found::At(_));
+    let is_sure = |pointer: &usize| matches!(found[*pointer], PointerState::At(_));
     let sure = all.into_iter().filter(|(pointer, _)| is_sure(pointer));
     sure.map(|(_, span)| span).collect()
 }
@@ -143,7 +143,7 @@ pub fn is_pointer(pointer: &str) -> bool {
 
 /// What is known of a pointer's value.
 #[derive(Debug, Clone)]
-enum Found {
+enum PointerState {
     Nothing,
     At(Range<usize>),
     BadPointer,
@@ -154,14 +154,18 @@ enum Found {
 }
 
 /// `all` gets every value of pointers with a token `*`, which is an index there.
-fn find(document: &[u8], pointers: &[impl AsRef<str>], all: Option<&mut Spans>) -> Vec<Found> {
-    let mut found = vec![Found::Nothing; pointers.len()];
+fn find(
+    document: &[u8],
+    pointers: &[impl AsRef<str>],
+    all: Option<&mut Spans>,
+) -> Vec<PointerState> {
+    let mut found = vec![PointerState::Nothing; pointers.len()];
     let mut wanted = Vec::with_capacity(pointers.len());
     for (pointer, path) in pointers.iter().map(AsRef::as_ref).enumerate() {
         if is_pointer(path) {
             wanted.push((pointer, path));
         } else {
-            found[pointer] = Found::BadPointer;
+            found[pointer] = PointerState::BadPointer;
         }
     }
     let start = if document.starts_with(BYTE_ORDER_MARK) {
@@ -169,8 +173,8 @@ fn find(document: &[u8], pointers: &[impl AsRef<str>], all: Option<&mut Spans>) 
     } else {
         0
     };
-    let mut walk = Walk {
-        text: Text {
+    let mut walk = DocumentWalk {
+        text: JsonCursor {
             bytes: document,
             at: start,
         },
@@ -180,8 +184,8 @@ fn find(document: &[u8], pointers: &[impl AsRef<str>], all: Option<&mut Spans>) 
     };
     if walk.document(wanted).is_none() {
         for found in &mut found {
-            if matches!(found, Found::Nothing | Found::At(_)) {
-                *found = Found::Malformed;
+            if matches!(found, PointerState::Nothing | PointerState::At(_)) {
+                *found = PointerState::Malformed;
             }
         }
     }
@@ -189,7 +193,7 @@ fn find(document: &[u8], pointers: &[impl AsRef<str>], all: Option<&mut Spans>) 
 }
 
 /// The pointers that lead to or through a value: which, and what is left of the path of each.
-type Wanted<'p> = Vec<(usize, &'p str)>;
+type PendingPointers<'p> = Vec<(usize, &'p str)>;
 
 /// Returns the first token of a path that is not at its end.
 fn token(path: &str) -> &str {
@@ -217,7 +221,7 @@ fn is_index(token: &str, index: usize) -> bool {
     is_plain && token.parse::<usize>() == Ok(index)
 }
 
-fn value(raw: &[u8]) -> Result<Value, LookupError> {
+fn value(raw: &[u8]) -> Result<JsonValue, LookupError> {
     let text = || {
         let text = std::str::from_utf8(raw).map_err(|_| LookupError::Malformed)?;
         Ok(text.to_owned())
@@ -225,22 +229,22 @@ fn value(raw: &[u8]) -> Result<Value, LookupError> {
     Ok(match raw.first() {
         Some(b'"') => {
             let text = serde_json::from_slice(raw);
-            Value::Text(text.map_err(|_| LookupError::Malformed)?)
+            JsonValue::Text(text.map_err(|_| LookupError::Malformed)?)
         }
-        Some(b'{' | b'[') => Value::Raw(text()?),
-        Some(b't' | b'f') => Value::Boolean(raw == b"true"),
-        Some(b'n') => Value::Null,
-        _ => Value::Number(text()?),
+        Some(b'{' | b'[') => JsonValue::Raw(text()?),
+        Some(b't' | b'f') => JsonValue::Boolean(raw == b"true"),
+        Some(b'n') => JsonValue::Null,
+        _ => JsonValue::Number(text()?),
     })
 }
 
 /// A container that pointers lead into.
-struct Open<'p> {
+struct OpenContainer<'p> {
     is_object: bool,
     /// Where it began, and the pointers that end at it.
     start: usize,
     ends: Vec<usize>,
-    wanted: Wanted<'p>,
+    wanted: PendingPointers<'p>,
     /// The pointers whose key was there before.
     seen: Vec<usize>,
     /// How many elements were begun.
@@ -248,29 +252,29 @@ struct Open<'p> {
 }
 
 /// What comes after a value.
-enum Next<'p> {
+enum NextToken<'p> {
     /// Another one, and the pointers that lead there.
-    Value(Wanted<'p>),
+    Value(PendingPointers<'p>),
     /// Nothing: all that was open is closed.
     End,
 }
 
 /// A walk through the document. `None` wherever it is not JSON.
-struct Walk<'d, 'p, 'f> {
-    text: Text<'d>,
-    found: &'f mut [Found],
+struct DocumentWalk<'d, 'p, 'f> {
+    text: JsonCursor<'d>,
+    found: &'f mut [PointerState],
     all: Option<&'f mut Spans>,
-    open: Vec<Open<'p>>,
+    open: Vec<OpenContainer<'p>>,
 }
 
-impl<'p> Walk<'_, 'p, '_> {
-    fn document(&mut self, wanted: Wanted<'p>) -> Option<()> {
+impl<'p> DocumentWalk<'_, 'p, '_> {
+    fn document(&mut self, wanted: PendingPointers<'p>) -> Option<()> {
         let mut leading = wanted;
         loop {
             self.value(leading)?;
             match self.next()? {
-                Next::Value(next) => leading = next,
-                Next::End => break,
+                NextToken::Value(next) => leading = next,
+                NextToken::End => break,
             }
         }
         self.text.space();
@@ -278,10 +282,10 @@ impl<'p> Walk<'_, 'p, '_> {
     }
 
     /// Reads a value, or begins a container that pointers lead into.
-    fn value(&mut self, wanted: Wanted<'p>) -> Option<()> {
+    fn value(&mut self, wanted: PendingPointers<'p>) -> Option<()> {
         self.text.space();
         let start = self.text.at;
-        let (ends, wanted): (Wanted<'p>, Wanted<'p>) =
+        let (ends, wanted): (PendingPointers<'p>, PendingPointers<'p>) =
             wanted.into_iter().partition(|(_, path)| path.is_empty());
         let ends = ends.into_iter().map(|(pointer, _)| pointer).collect();
         let first = self.text.peek()?;
@@ -291,7 +295,7 @@ impl<'p> Walk<'_, 'p, '_> {
             return Some(());
         }
         self.text.at += 1;
-        self.open.push(Open {
+        self.open.push(OpenContainer {
             is_object: first == b'{',
             start,
             ends,
@@ -305,8 +309,8 @@ impl<'p> Walk<'_, 'p, '_> {
     fn record(&mut self, ends: Vec<usize>, start: usize) {
         for pointer in ends {
             // A second key of its name on the path has the last word.
-            if !matches!(self.found[pointer], Found::Twice) {
-                self.found[pointer] = Found::At(start..self.text.at);
+            if !matches!(self.found[pointer], PointerState::Twice) {
+                self.found[pointer] = PointerState::At(start..self.text.at);
                 if let Some(all) = &mut self.all {
                     all.push((pointer, start..self.text.at));
                 }
@@ -315,7 +319,7 @@ impl<'p> Walk<'_, 'p, '_> {
     }
 
     /// Goes on to the next value of what is open, closing what is at its end; says which pointers lead there.
-    fn next(&mut self) -> Option<Next<'p>> {
+    fn next(&mut self) -> Option<NextToken<'p>> {
         while let Some(open) = self.open.last_mut() {
             self.text.space();
             let close = if open.is_object { b'}' } else { b']' };
@@ -332,34 +336,34 @@ impl<'p> Walk<'_, 'p, '_> {
             open.count += 1;
             return if open.is_object {
                 let key = self.text.key()?;
-                Some(Next::Value(open.leading_by(&key, self.found)))
+                Some(NextToken::Value(open.leading_by(&key, self.found)))
             } else {
                 let index = open.count - 1;
                 let takes_all = self.all.is_some();
                 let is_it =
                     |path: &str| is_index(token(path), index) || (takes_all && token(path) == "*");
                 let leading = open.wanted.iter().filter(|(_, path)| is_it(path));
-                Some(Next::Value(
+                Some(NextToken::Value(
                     leading
                         .map(|(pointer, path)| (*pointer, after(path)))
                         .collect(),
                 ))
             };
         }
-        Some(Next::End)
+        Some(NextToken::End)
     }
 }
 
-impl<'p> Open<'p> {
+impl<'p> OpenContainer<'p> {
     /// Returns the pointers that lead on by a key. One that was led on by the same key before finds two values.
-    fn leading_by(&mut self, key: &[u8], found: &mut [Found]) -> Wanted<'p> {
+    fn leading_by(&mut self, key: &[u8], found: &mut [PointerState]) -> PendingPointers<'p> {
         let mut leading = Vec::new();
         for (pointer, path) in &self.wanted {
             if !is_key(token(path), key) {
                 continue;
             }
             if self.seen.contains(pointer) {
-                found[*pointer] = Found::Twice;
+                found[*pointer] = PointerState::Twice;
             } else {
                 self.seen.push(*pointer);
                 leading.push((*pointer, after(path)));
@@ -370,12 +374,12 @@ impl<'p> Open<'p> {
 }
 
 /// The document's text, and how far it is read.
-struct Text<'d> {
+struct JsonCursor<'d> {
     bytes: &'d [u8],
     at: usize,
 }
 
-impl<'d> Text<'d> {
+impl<'d> JsonCursor<'d> {
     fn is_at_end(&self) -> bool {
         self.at == self.bytes.len()
     }
@@ -524,13 +528,13 @@ impl<'d> Text<'d> {
 mod tests {
     use super::{lookup as lookup_all, *};
 
-    fn lookup(document: &[u8], pointer: &str) -> Looked {
+    fn lookup(document: &[u8], pointer: &str) -> LookupResult {
         lookup_all(document, &[pointer]).remove(0)
     }
 
     #[allow(clippy::unnecessary_wraps, reason = "what a lookup is compared with")]
-    fn text(value: &str) -> Result<Option<Value>, LookupError> {
-        Ok(Some(Value::Text(value.into())))
+    fn text(value: &str) -> Result<Option<JsonValue>, LookupError> {
+        Ok(Some(JsonValue::Text(value.into())))
     }
 
     #[test]
@@ -541,17 +545,17 @@ mod tests {
         assert_eq!(lookup(document, "/a/b/1/c~0~1d"), text("é"));
         assert_eq!(
             lookup(document, "/n"),
-            Ok(Some(Value::Number("100.50".into())))
+            Ok(Some(JsonValue::Number("100.50".into())))
         );
         assert_eq!(
             lookup(document, "/big"),
-            Ok(Some(Value::Number("9007199254740993".into())))
+            Ok(Some(JsonValue::Number("9007199254740993".into())))
         );
-        assert_eq!(lookup(document, "/t"), Ok(Some(Value::Boolean(true))));
-        assert_eq!(lookup(document, "/z"), Ok(Some(Value::Null)));
+        assert_eq!(lookup(document, "/t"), Ok(Some(JsonValue::Boolean(true))));
+        assert_eq!(lookup(document, "/z"), Ok(Some(JsonValue::Null)));
         assert_eq!(
             lookup(document, "/o"),
-            Ok(Some(Value::Raw(r#"{"k": [1, 2]}"#.into())))
+            Ok(Some(JsonValue::Raw(r#"{"k": [1, 2]}"#.into())))
         );
         assert_eq!(lookup(b"\"x\"", ""), text("x"));
     }
@@ -572,7 +576,7 @@ mod tests {
         assert_eq!(lookup(document, "/a/id"), Err(LookupError::DuplicateKey));
         assert_eq!(
             lookup(document, "/b/id"),
-            Ok(Some(Value::Number("1".into())))
+            Ok(Some(JsonValue::Number("1".into())))
         );
         assert_eq!(
             lookup(br#"{"a":1,"\u0061":2}"#, "/a"),
@@ -650,7 +654,7 @@ mod tests {
         let deep = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         let pointer = "/0".repeat(99_999);
         let looked = lookup(deep(100_000).as_bytes(), &pointer);
-        assert_eq!(looked, Ok(Some(Value::Raw("[]".into()))));
+        assert_eq!(looked, Ok(Some(JsonValue::Raw("[]".into()))));
         assert_eq!(lookup(deep(100_000).as_bytes(), "/1"), Ok(None));
         let open = "[".repeat(100_000);
         assert_eq!(
@@ -659,7 +663,7 @@ mod tests {
         );
         let mixed = format!("{}1{}", r#"{"a":["#.repeat(50_000), "]}".repeat(50_000));
         let looked = lookup(mixed.as_bytes(), &"/a/0".repeat(50_000));
-        assert_eq!(looked, Ok(Some(Value::Number("1".into()))));
+        assert_eq!(looked, Ok(Some(JsonValue::Number("1".into()))));
     }
 
     #[test]

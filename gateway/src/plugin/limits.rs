@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use wasmtime::{ResourceLimiter, Trap};
 
-use super::Fault;
+use super::PluginFault;
 
 /// What one delivery may cost.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
+pub struct SandboxLimits {
     /// Computation in units of fuel: about one a WebAssembly instruction, and one a byte that a host function
     /// hashes, scans or copies. A unit takes about a nanosecond or less.
     pub fuel: u64,
@@ -47,7 +47,7 @@ const LONGER_A_MEGABYTE: Duration = Duration::from_millis(500);
 /// their plugin is at fault.
 const COSTLY_FROM: usize = 64 << 10;
 
-impl Limits {
+impl SandboxLimits {
     /// Returns the memory of a sandbox, with room for the largest body.
     pub(super) fn most_memory(&self) -> usize {
         self.memory
@@ -55,9 +55,9 @@ impl Limits {
     }
 
     /// Returns the limits of a delivery with a body of so many bytes.
-    pub(super) fn of_body(&self, bytes: usize) -> Share {
+    pub(super) fn of_body(&self, bytes: usize) -> CallLimits {
         let megabytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
-        Share {
+        CallLimits {
             body: bytes,
             fuel: self
                 .fuel
@@ -88,7 +88,7 @@ impl Limits {
     }
 }
 
-impl Default for Limits {
+impl Default for SandboxLimits {
     fn default() -> Self {
         Self {
             fuel: 20_000_000,
@@ -104,9 +104,9 @@ impl Default for Limits {
     }
 }
 
-/// What one delivery with its body may cost, as [`Limits`] say.
+/// What one delivery with its body may cost, as [`SandboxLimits`] say.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Share {
+pub(super) struct CallLimits {
     pub(super) body: usize,
     pub(super) fuel: u64,
     pub(super) memory: usize,
@@ -116,10 +116,10 @@ pub(super) struct Share {
 
 /// Refuses growth beyond the limits, and remembers it: the plugin's trap that follows says nothing of it.
 /// What counts is the sum over all of a component's memories, and over all of its tables.
-pub(super) struct Guard {
+pub(super) struct GrowthLimiter {
     memory: Quota,
     table_elements: Quota,
-    refused: Option<Fault>,
+    refused: Option<PluginFault>,
 }
 
 /// How much of something there may be, and is.
@@ -139,21 +139,21 @@ impl Quota {
     }
 
     /// Takes what a memory or table grows by. What its own maximum forbids is not taken: growth fails then.
-    fn take(&mut self, from: usize, to: usize, maximum: Option<usize>) -> Result<(), Fault> {
+    fn take(&mut self, from: usize, to: usize, maximum: Option<usize>) -> Result<(), PluginFault> {
         if maximum.is_some_and(|maximum| to > maximum) {
             return Ok(());
         }
         let asked = self.used.saturating_add(to.saturating_sub(from));
         if asked > self.limit {
             let (what, limit) = (self.what, self.limit);
-            return Err(Fault::OutOfMemory { what, asked, limit });
+            return Err(PluginFault::OutOfMemory { what, asked, limit });
         }
         self.used = asked;
         Ok(())
     }
 }
 
-impl Guard {
+impl GrowthLimiter {
     pub(super) fn new(memory: usize, table_elements: usize) -> Self {
         Self {
             memory: Quota::of(memory, "bytes of memory"),
@@ -162,14 +162,14 @@ impl Guard {
         }
     }
 
-    fn allow(&mut self, taken: Result<(), Fault>) -> bool {
+    fn allow(&mut self, taken: Result<(), PluginFault>) -> bool {
         let allowed = taken.is_ok();
         self.refused = taken.err().or(self.refused.take());
         allowed
     }
 }
 
-impl ResourceLimiter for Guard {
+impl ResourceLimiter for GrowthLimiter {
     fn memory_growing(
         &mut self,
         from: usize,
@@ -192,31 +192,37 @@ impl ResourceLimiter for Guard {
 }
 
 /// Returns what ended a call: the host's own word, a limit, a trap, or an answer that cannot be read.
-pub(super) fn fault(error: &wasmtime::Error, limits: &Share, guard: &Guard) -> Fault {
-    if let Some(fault) = error.downcast_ref::<Fault>() {
+pub(super) fn fault(
+    error: &wasmtime::Error,
+    limits: &CallLimits,
+    guard: &GrowthLimiter,
+) -> PluginFault {
+    if let Some(fault) = error.downcast_ref::<PluginFault>() {
         return fault.clone();
     }
     let fault = own_fault(error, limits, guard);
     match fault {
-        Fault::OutOfFuel { .. } | Fault::OutOfMemory { .. } if limits.body >= COSTLY_FROM => {
+        PluginFault::OutOfFuel { .. } | PluginFault::OutOfMemory { .. }
+            if limits.body >= COSTLY_FROM =>
+        {
             let reason = format!("{fault}, with a body of {} bytes", limits.body);
-            Fault::Exhausted { reason }
+            PluginFault::Exhausted { reason }
         }
         fault => fault,
     }
 }
 
-fn own_fault(error: &wasmtime::Error, limits: &Share, guard: &Guard) -> Fault {
+fn own_fault(error: &wasmtime::Error, limits: &CallLimits, guard: &GrowthLimiter) -> PluginFault {
     match (error.downcast_ref::<Trap>(), &guard.refused) {
-        (Some(Trap::OutOfFuel), _) => Fault::OutOfFuel { limit: limits.fuel },
-        (Some(Trap::Interrupt), _) => Fault::WallClock {
+        (Some(Trap::OutOfFuel), _) => PluginFault::OutOfFuel { limit: limits.fuel },
+        (Some(Trap::Interrupt), _) => PluginFault::WallClock {
             limit: limits.wall_clock,
         },
         (_, Some(refused)) => refused.clone(),
-        (Some(trap), None) => Fault::Trap {
+        (Some(trap), None) => PluginFault::Trap {
             reason: trap.to_string(),
         },
-        (None, None) => Fault::Refused {
+        (None, None) => PluginFault::Refused {
             what: format!("{error:#}"),
         },
     }

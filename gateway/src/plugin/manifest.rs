@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::grammar::Grammar;
 use crate::crypto::{KeyForm, Keyring, PublicAlgorithm};
-use crate::delivery::Label;
+use crate::delivery::EventPart;
 use crate::keys::{CertificateSpec, HostPattern};
 
 pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE};
@@ -85,7 +85,7 @@ pub struct Manifest {
     /// What the signature does not cover, for plugins with code of their own; of generic ones it follows from their
     /// options.
     #[serde(default)]
-    pub unsigned: BTreeSet<Label>,
+    pub unsigned: BTreeSet<EventPart>,
     /// Whether retries carry the same bytes, but for what `varying` names.
     #[serde(default)]
     pub body_stable: bool,

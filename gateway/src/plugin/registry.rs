@@ -14,44 +14,44 @@ use data_encoding::HEXLOWER;
 use super::file::{is_component, is_preset, read};
 use super::preset::Preset;
 pub use super::preset::PresetError;
-use super::shipped::{self, Shipped};
+use super::shipped::{self, ShippedProvider};
 use super::{Manifest, Plugin, Sandbox, SandboxError, WasmPlugin};
 use crate::crypto;
 
 /// The SHA-256 digest of a file.
-pub type Digest = [u8; 32];
+pub type FileDigest = [u8; 32];
 
 /// The digests that files must have, by the names in their manifests.
-pub type Pins = BTreeMap<String, Digest>;
+pub type PinnedDigests = BTreeMap<String, FileDigest>;
 
 /// The plugins at hand.
 #[derive(Default)]
 pub struct Registry {
-    plugins: BTreeMap<String, (Arc<WasmPlugin>, Digest)>,
-    compiled: HashMap<Digest, Arc<WasmPlugin>>,
+    plugins: BTreeMap<String, (Arc<WasmPlugin>, FileDigest)>,
+    compiled: HashMap<FileDigest, Arc<WasmPlugin>>,
     /// The file that has a name, taken or refused.
     files: BTreeMap<String, PathBuf>,
     /// Why a shipped provider that is wanted cannot be had.
-    unusable: BTreeMap<String, RefusedReason>,
+    unusable: BTreeMap<String, LoadError>,
     /// What was found that is no plugin.
-    pub refused: Vec<Refused>,
+    pub refused: Vec<RejectedPlugin>,
 }
 
 /// A file that is no plugin.
 #[derive(Debug, thiserror::Error)]
 #[error("plugin {} is refused: {reason}", path.display())]
-pub struct Refused {
+pub struct RejectedPlugin {
     /// The file.
     pub path: PathBuf,
     /// Its digest, where it can be read.
-    pub digest: Option<Digest>,
+    pub digest: Option<FileDigest>,
     /// Why.
-    pub reason: RefusedReason,
+    pub reason: LoadError,
 }
 
 /// Why a file is no plugin.
 #[derive(Debug, thiserror::Error)]
-pub enum RefusedReason {
+pub enum LoadError {
     /// It cannot be read.
     #[error("it cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
@@ -71,9 +71,9 @@ pub enum RefusedReason {
         /// The name in its manifest.
         name: String,
         /// Its digest.
-        found: Digest,
+        found: FileDigest,
         /// What it should be.
-        pinned: Digest,
+        pinned: FileDigest,
     },
     /// It is a preset of a plugin whose file is refused.
     #[error("it stands on {}, which is refused\nhint: mend that file, or remove it", .0.display())]
@@ -83,11 +83,11 @@ pub enum RefusedReason {
     NameTaken(String),
 }
 
-impl Refused {
+impl RejectedPlugin {
     /// Returns whether it never was a file that could be a plugin: a directory, pipe, socket or device.
     #[must_use]
     pub fn is_no_file(&self) -> bool {
-        matches!(&self.reason, RefusedReason::Unreadable(error)
+        matches!(&self.reason, LoadError::Unreadable(error)
             if error.kind() == std::io::ErrorKind::InvalidInput)
     }
 }
@@ -98,20 +98,20 @@ pub struct Loader<'a> {
     /// Compiles them.
     pub sandbox: &'a Sandbox,
     /// Holds for files and shipped providers alike.
-    pub pins: &'a Pins,
+    pub pins: &'a PinnedDigests,
     /// What this one has is not compiled again.
     pub before: &'a Registry,
 }
 
 /// A preset's file, and what has come of reading it.
-type ReadPreset = (PathBuf, Option<Digest>, Result<Preset, RefusedReason>);
+type ReadPreset = (PathBuf, Option<FileDigest>, Result<Preset, LoadError>);
 
 impl Registry {
     /// Loads a directory, and of the shipped providers those that its presets stand on.
     pub fn open(sandbox: &Sandbox, directory: &Path) -> std::io::Result<Self> {
         let loader = Loader {
             sandbox,
-            pins: &Pins::new(),
+            pins: &PinnedDigests::new(),
             before: &Self::default(),
         };
         Self::load(loader, Some(directory), [])
@@ -155,7 +155,7 @@ impl Registry {
 
     fn take_plugin(&mut self, loader: Loader<'_>, path: &Path) {
         let (mut digest, mut name) = (None, stem(path));
-        let added = read(path).map_err(RefusedReason::from).and_then(|bytes| {
+        let added = read(path).map_err(LoadError::from).and_then(|bytes| {
             let found = *digest.insert(crypto::sha256(&bytes));
             let plugin = self.compiled(loader, &bytes, found)?;
             name.clone_from(&plugin.manifest().name);
@@ -168,7 +168,7 @@ impl Registry {
     fn read_preset(&mut self, path: PathBuf) -> ReadPreset {
         let bytes = read(&path);
         let digest = bytes.as_ref().ok().map(|bytes| crypto::sha256(bytes));
-        let preset = bytes.map_err(RefusedReason::from);
+        let preset = bytes.map_err(LoadError::from);
         let preset = preset.and_then(|bytes| Ok(Preset::parse(&bytes)?));
         let name = preset.as_ref().ok().map(Preset::name);
         let name = name.map_or_else(|| stem(&path), str::to_lowercase);
@@ -190,9 +190,9 @@ impl Registry {
         self.note(path, digest, added);
     }
 
-    fn note(&mut self, path: PathBuf, digest: Option<Digest>, added: Result<(), RefusedReason>) {
+    fn note(&mut self, path: PathBuf, digest: Option<FileDigest>, added: Result<(), LoadError>) {
         if let Err(reason) = added {
-            self.refused.push(Refused {
+            self.refused.push(RejectedPlugin {
                 path,
                 digest,
                 reason,
@@ -201,12 +201,12 @@ impl Registry {
     }
 
     /// Returns the plugin of that name: one that is at hand or else, where no file has the name, the shipped one.
-    fn named(&mut self, loader: Loader<'_>, name: &str) -> Result<Arc<WasmPlugin>, RefusedReason> {
+    fn named(&mut self, loader: Loader<'_>, name: &str) -> Result<Arc<WasmPlugin>, LoadError> {
         if let Some(plugin) = self.get(name) {
             return Ok(Arc::clone(plugin));
         }
-        if let Some(Withheld::File(refused)) = self.withheld(name) {
-            return Err(RefusedReason::Beneath(refused.path.clone()));
+        if let Some(UnavailableReason::File(refused)) = self.withheld(name) {
+            return Err(LoadError::Beneath(refused.path.clone()));
         }
         let shipped = shipped::find(name).filter(|_| !self.files.contains_key(name));
         let shipped = shipped.ok_or_else(|| PresetError::NoPlugin(name.to_owned()))?;
@@ -221,8 +221,8 @@ impl Registry {
     fn shipped(
         &mut self,
         loader: Loader<'_>,
-        shipped: Shipped,
-    ) -> Result<(Arc<WasmPlugin>, Digest), RefusedReason> {
+        shipped: ShippedProvider,
+    ) -> Result<(Arc<WasmPlugin>, FileDigest), LoadError> {
         let digest = crypto::sha256(shipped.bytes());
         if is_component(shipped.file()) {
             return Ok((self.compiled(loader, shipped.bytes(), digest)?, digest));
@@ -237,8 +237,8 @@ impl Registry {
         &mut self,
         loader: Loader<'_>,
         bytes: &[u8],
-        digest: Digest,
-    ) -> Result<Arc<WasmPlugin>, RefusedReason> {
+        digest: FileDigest,
+    ) -> Result<Arc<WasmPlugin>, LoadError> {
         let plugin = match loader.before.compiled.get(&digest) {
             Some(plugin) => Arc::clone(plugin),
             None => Arc::new(loader.sandbox.load(bytes)?),
@@ -250,14 +250,14 @@ impl Registry {
     fn add(
         &mut self,
         plugin: Arc<WasmPlugin>,
-        found: Digest,
-        pins: &Pins,
+        found: FileDigest,
+        pins: &PinnedDigests,
         path: &Path,
-    ) -> Result<(), RefusedReason> {
+    ) -> Result<(), LoadError> {
         let name = plugin.manifest().name.clone();
         held_to(pins, &name, found)?;
         if self.plugins.contains_key(&name) {
-            return Err(RefusedReason::NameTaken(name));
+            return Err(LoadError::NameTaken(name));
         }
         self.files.insert(name.clone(), path.to_owned());
         self.plugins.insert(name, (plugin, found));
@@ -286,13 +286,13 @@ impl Registry {
     }
 
     /// Returns why a shipped provider that was wanted is not at hand.
-    pub fn withheld(&self, name: &str) -> Option<Withheld<'_>> {
+    pub fn withheld(&self, name: &str) -> Option<UnavailableReason<'_>> {
         if let Some(reason) = self.unusable.get(name) {
-            return Some(Withheld::Unusable(reason));
+            return Some(UnavailableReason::Unusable(reason));
         }
         let file = shipped::find(name).and(self.file(name))?;
         let refused = self.refused.iter().find(|refused| refused.path == file);
-        refused.map(Withheld::File)
+        refused.map(UnavailableReason::File)
     }
 
     /// Returns the manifests of all providers that a source could name, in the order of their names. Compiles nothing.
@@ -318,11 +318,11 @@ impl Registry {
 
 /// Why a shipped provider is not at hand.
 #[derive(Debug, Clone, Copy)]
-pub enum Withheld<'a> {
+pub enum UnavailableReason<'a> {
     /// A file goes before it, and is refused.
-    File(&'a Refused),
+    File(&'a RejectedPlugin),
     /// It is refused itself: by a pin, by the limits, or since its plugin is a file that it does not fit.
-    Unusable(&'a RefusedReason),
+    Unusable(&'a LoadError),
 }
 
 /// Returns the name that a file is taken to have if it does not say its own.
@@ -331,9 +331,9 @@ fn stem(path: &Path) -> String {
     stem.to_string_lossy().to_lowercase()
 }
 
-fn held_to(pins: &Pins, name: &str, found: Digest) -> Result<(), RefusedReason> {
+fn held_to(pins: &PinnedDigests, name: &str, found: FileDigest) -> Result<(), LoadError> {
     match pins.get(name) {
-        Some(&pinned) if pinned != found => Err(RefusedReason::Pinned {
+        Some(&pinned) if pinned != found => Err(LoadError::Pinned {
             name: name.to_owned(),
             found,
             pinned,
@@ -350,7 +350,7 @@ pub fn load_preset(
     sandbox: &Sandbox,
     bytes: &[u8],
     directory: Option<&Path>,
-) -> Result<WasmPlugin, RefusedReason> {
+) -> Result<WasmPlugin, LoadError> {
     load_upon(sandbox, bytes, directory, MAX_PRESETS)
 }
 
@@ -359,7 +359,7 @@ fn load_upon(
     bytes: &[u8],
     directory: Option<&Path>,
     presets: usize,
-) -> Result<WasmPlugin, RefusedReason> {
+) -> Result<WasmPlugin, LoadError> {
     let preset = Preset::parse(bytes)?;
     // A name in a file is no path out of the directory. Nor does a preset stand on itself.
     let within = directory.filter(|_| !preset.of.contains(['/', '.']));

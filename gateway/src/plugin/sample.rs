@@ -16,15 +16,15 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub(super) use self::trial::try_out;
 use super::manifest::Sample;
-use super::{Asked, Fault, Manifest, Plugin, Setup, WasmPlugin, grammar};
+use super::{Manifest, Plugin, PluginFault, SourceSetup, VerifyRequest, WasmPlugin, grammar};
 use crate::crypto::PublicAlgorithm;
 use crate::delivery::url::Url;
-use crate::delivery::{Delivery, Secret, Verdict, withheld};
+use crate::delivery::{CarriedSecret, Delivery, Verdict, redact};
 use crate::encoding::Encoding;
 
 /// What is put into a sample, and where it goes.
 #[derive(Debug, Clone)]
-pub struct Draft {
+pub struct SampleValues {
     /// The path of the source, such as `/in/acme/github`.
     pub path: String,
     /// What `{id}` stands for.
@@ -39,7 +39,7 @@ pub struct Draft {
 
 /// A request, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Request {
+pub struct SampleRequest {
     /// The method.
     pub method: Method,
     /// Path and query.
@@ -49,7 +49,7 @@ pub struct Request {
     /// The body.
     pub body: Bytes,
     /// The tokens that it proves itself by, which are not to be shown.
-    pub tokens: Vec<Secret>,
+    pub tokens: Vec<CarriedSecret>,
 }
 
 /// Why there is no request that the source accepts.
@@ -99,16 +99,16 @@ pub enum SampleError {
     },
     /// The plugin failed.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Fault(#[from] PluginFault),
 }
 
 /// Fills in and signs the plugin's sample, so that the source that is set up like this accepts it.
 pub fn sign(
     plugin: &WasmPlugin,
-    setup: &Arc<Setup>,
-    draft: &Draft,
-) -> Result<Request, SampleError> {
-    let filling = Filling::of(plugin.manifest(), setup, draft)?;
+    setup: &Arc<SourceSetup>,
+    draft: &SampleValues,
+) -> Result<SampleRequest, SampleError> {
+    let filling = SampleBuilder::of(plugin.manifest(), setup, draft)?;
     signed(plugin, setup, draft, |signature| filling.request(signature))
 }
 
@@ -116,11 +116,11 @@ pub fn sign(
 /// time are replaced, and all else stays.
 pub fn sign_again(
     plugin: &WasmPlugin,
-    setup: &Arc<Setup>,
-    old: &Request,
+    setup: &Arc<SourceSetup>,
+    old: &SampleRequest,
     path: String,
     now_ms: u64,
-) -> Result<Request, SampleError> {
+) -> Result<SampleRequest, SampleError> {
     let manifest = plugin.manifest();
     let sample = manifest.sample.iter().flat_map(|it| it.headers.clone());
     let mut headers: Vec<_> = sample.chain(named_headers(manifest, setup)).collect();
@@ -131,14 +131,14 @@ pub fn sign_again(
     let pairs = queries.flat_map(|query| query.split('&').filter_map(|it| it.split_once('=')));
     headers.extend(pairs.map(|(name, value)| (format!("query:{name}"), value.to_owned())));
     headers.retain(|(_, value)| value.contains("{signature") || value.contains("{timestamp"));
-    let draft = Draft {
+    let draft = SampleValues {
         path,
         id: String::new(),
         now_ms,
         headers,
         body: None,
     };
-    let filling = Filling::of(manifest, setup, &draft)?;
+    let filling = SampleBuilder::of(manifest, setup, &draft)?;
     signed(plugin, setup, &draft, |signature| {
         let mut request = old.clone();
         let fill = |text: &str| filling.fill(text, signature);
@@ -150,11 +150,11 @@ pub fn sign_again(
 /// Returns the request with the signature that the plugin asks for.
 fn signed(
     plugin: &WasmPlugin,
-    setup: &Arc<Setup>,
-    draft: &Draft,
-    request: impl Fn(&dyn Signature) -> Result<Request, SampleError>,
-) -> Result<Request, SampleError> {
-    let unsigned = request(&Dummy)?;
+    setup: &Arc<SourceSetup>,
+    draft: &SampleValues,
+    request: impl Fn(&dyn SignatureSource) -> Result<SampleRequest, SampleError>,
+) -> Result<SampleRequest, SampleError> {
+    let unsigned = request(&PlaceholderSignature)?;
     let (handled, asked) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
     let Some(signature) = signature(asked)? else {
         return accepted(unsigned, &handled.verdict, UNSIGNED);
@@ -162,7 +162,7 @@ fn signed(
     let signed = request(&signature)?;
     let handled = plugin.handle(&signed.delivery(draft), setup)?;
     let signed = accepted(signed, &handled.verdict, "its own sample, signed")?;
-    Ok(Request {
+    Ok(SampleRequest {
         tokens: handled.verified.tokens,
         ..signed
     })
@@ -173,7 +173,7 @@ const UNSIGNED: &str = "its own sample";
 
 /// Returns the headers that a source's options name and the sample has not: the time where the time of signing is looked for,
 /// and an id elsewhere. One that makes a handshake of a delivery is left out.
-fn named_headers(manifest: &Manifest, setup: &Setup) -> Vec<(String, String)> {
+fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, String)> {
     let given = |name: &str| setup.options.get(name).map(String::as_str);
     let sample = manifest.sample.iter().flat_map(|sample| &sample.headers);
     let header = manifest.signature_header(&setup.options);
@@ -226,10 +226,10 @@ fn named_headers(manifest: &Manifest, setup: &Setup) -> Vec<(String, String)> {
 }
 
 fn accepted(
-    request: Request,
+    request: SampleRequest,
     verdict: &Verdict,
     what: &'static str,
-) -> Result<Request, SampleError> {
+) -> Result<SampleRequest, SampleError> {
     match verdict {
         Verdict::Accept(_) | Verdict::Respond(_) => Ok(request),
         Verdict::Reject(rejection) => Err(SampleError::Refused {
@@ -240,27 +240,27 @@ fn accepted(
 }
 
 /// Returns the first signature that can be made of what the plugin asked for; `None` where it asked for nothing.
-fn signature(asked: Vec<Asked>) -> Result<Option<Fitting>, SampleError> {
+fn signature(asked: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, SampleError> {
     let mut obstacle = None;
     for asked in asked {
         let met = match asked {
-            Asked::Mac {
+            VerifyRequest::Mac {
                 encoding,
                 fitting: Some(bytes),
                 ..
-            } => return Ok(Some(Fitting { bytes, encoding })),
-            Asked::Token {
+            } => return Ok(Some(ValidSignature { bytes, encoding })),
+            VerifyRequest::Token {
                 fitting: Some(bytes),
                 ..
             } => {
                 let encoding = Encoding::Bytes;
-                return Ok(Some(Fitting { bytes, encoding }));
+                return Ok(Some(ValidSignature { bytes, encoding }));
             }
-            Asked::Mac { secret, .. } | Asked::Token { secret, .. } => {
+            VerifyRequest::Mac { secret, .. } | VerifyRequest::Token { secret, .. } => {
                 SampleError::NoSecret(secret)
             }
-            Asked::PublicKey(name, kinds) => SampleError::PublicKey(name, kinds),
-            Asked::Jwt(name) => SampleError::Token(name),
+            VerifyRequest::PublicKey(name, kinds) => SampleError::PublicKey(name, kinds),
+            VerifyRequest::Jwt(name) => SampleError::Token(name),
         };
         obstacle = obstacle.or(Some(met));
     }
@@ -268,7 +268,7 @@ fn signature(asked: Vec<Asked>) -> Result<Option<Fitting>, SampleError> {
 }
 
 /// Returns the options as the plugin finds them: the source's, else the manifest's defaults, else empty.
-fn options(manifest: &Manifest, setup: &Setup) -> BTreeMap<String, String> {
+fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String> {
     let default = |name: &str, default: &Option<String>| {
         let given = setup.options.get(name).or(default.as_ref());
         (
@@ -282,26 +282,26 @@ fn options(manifest: &Manifest, setup: &Setup) -> BTreeMap<String, String> {
 }
 
 /// What stands in the signature's place.
-trait Signature {
+trait SignatureSource {
     fn text(&self, encoding: Option<Encoding>) -> String;
 }
 
 /// Text of the right form that is no signature.
-struct Dummy;
+struct PlaceholderSignature;
 
-impl Signature for Dummy {
+impl SignatureSource for PlaceholderSignature {
     fn text(&self, encoding: Option<Encoding>) -> String {
         text(encoding.unwrap_or(Encoding::Hex), &[0; 32])
     }
 }
 
 /// The signature that fits.
-struct Fitting {
+struct ValidSignature {
     bytes: Vec<u8>,
     encoding: Encoding,
 }
 
-impl Signature for Fitting {
+impl SignatureSource for ValidSignature {
     fn text(&self, encoding: Option<Encoding>) -> String {
         text(encoding.unwrap_or(self.encoding), &self.bytes)
     }
@@ -317,15 +317,19 @@ fn text(encoding: Encoding, bytes: &[u8]) -> String {
 }
 
 /// A sample being filled in.
-struct Filling<'a> {
+struct SampleBuilder<'a> {
     sample: &'a Sample,
     /// By placeholder.
     options: BTreeMap<String, String>,
-    draft: &'a Draft,
+    draft: &'a SampleValues,
 }
 
-impl<'a> Filling<'a> {
-    fn of(manifest: &'a Manifest, setup: &Setup, draft: &'a Draft) -> Result<Self, SampleError> {
+impl<'a> SampleBuilder<'a> {
+    fn of(
+        manifest: &'a Manifest,
+        setup: &SourceSetup,
+        draft: &'a SampleValues,
+    ) -> Result<Self, SampleError> {
         let none = || SampleError::None(manifest.name.clone());
         Ok(Self {
             sample: manifest.sample.as_ref().ok_or_else(none)?,
@@ -334,10 +338,10 @@ impl<'a> Filling<'a> {
         })
     }
 
-    fn request(&self, signature: &dyn Signature) -> Result<Request, SampleError> {
+    fn request(&self, signature: &dyn SignatureSource) -> Result<SampleRequest, SampleError> {
         let fill = |text: &str| self.fill(text, signature);
         let body = self.draft.body.clone();
-        let mut request = Request {
+        let mut request = SampleRequest {
             method: not_http("method", &self.sample.method, Method::try_from)?,
             target: format!("{}{}", self.draft.path, fill(&self.sample.target)),
             headers: HeaderMap::new(),
@@ -348,7 +352,7 @@ impl<'a> Filling<'a> {
         Ok(request)
     }
 
-    fn fill(&self, text: &str, signature: &dyn Signature) -> String {
+    fn fill(&self, text: &str, signature: &dyn SignatureSource) -> String {
         let seconds = (self.draft.now_ms / 1000).to_string();
         let mut text = text
             .replace("{id}", &self.draft.id)
@@ -398,7 +402,7 @@ fn not_http<'a, T, E>(
     })
 }
 
-impl Request {
+impl SampleRequest {
     /// Puts values at their places, instead of what is there: a place is a header's name or a locator.
     fn put(&mut self, values: &[(String, String)]) -> Result<(), SampleError> {
         let mut headers = HeaderMap::new();
@@ -422,7 +426,7 @@ impl Request {
 
     fn put_parameter(&mut self, name: &str, value: &str) {
         let (path, query) = self.target.split_once('?').unwrap_or((&self.target, ""));
-        let others = withheld::query(query, &[], &[name.to_owned()]);
+        let others = redact::query(query, &[], &[name.to_owned()]);
         let and = if others.is_empty() { "" } else { "&" };
         let value = utf8_percent_encode(value, NON_ALPHANUMERIC);
         self.target = format!("{path}?{others}{and}{name}={value}");
@@ -433,14 +437,14 @@ impl Request {
         let Some((path, query)) = self.target.split_once('?') else {
             return self.target.clone();
         };
-        match withheld::query(query, &self.tokens, &[]) {
+        match redact::query(query, &self.tokens, &[]) {
             query if query.is_empty() => path.to_owned(),
             query => format!("{path}?{query}"),
         }
     }
 
     /// Returns the delivery that the gateway will make of it.
-    pub fn delivery(&self, draft: &Draft) -> Arc<Delivery> {
+    pub fn delivery(&self, draft: &SampleValues) -> Arc<Delivery> {
         let path = self.target.split('?').next().unwrap_or_default();
         let rest = path.strip_prefix(&draft.path).unwrap_or_default();
         Arc::new(Delivery {

@@ -1,6 +1,6 @@
 //! The sandboxes: one engine, compiled plugins, and a fresh instance for every delivery.
 //!
-//! Every limit that a plugin can run into stands in [`Limits`] and is told apart from the others when it does.
+//! Every limit that a plugin can run into stands in [`SandboxLimits`] and is told apart from the others when it does.
 //! A store that trapped is dropped like any other: nothing of one delivery survives into the next.
 
 use std::borrow::Cow;
@@ -14,11 +14,14 @@ use wasmtime::{
     Cache, CacheConfig, Config, Engine, InstanceAllocationStrategy, PoolingAllocationConfig, Store,
 };
 
-use super::host::{self, Asked, Call, Undecodable, bindings};
+use super::host::{self, CallState, DecodeError, VerifyRequest, bindings};
 use super::limits;
-use super::limits::Limits;
+use super::limits::SandboxLimits;
 use super::manifest::ManifestError;
-use super::{Explanation, Fault, Handled, Manifest, Plugin, Setup, TriedOut, nearly, sample};
+use super::{
+    CallResult, Explanation, Manifest, Plugin, PluginFault, SourceSetup, TrialResult, diagnose,
+    sample,
+};
 use crate::delivery::Delivery;
 
 /// How often the wall clock of running plugins is looked at.
@@ -114,7 +117,7 @@ pub enum SandboxError {
     },
     /// The manifest could not be had.
     #[error("its manifest cannot be had: {0}")]
-    Manifest(Fault),
+    Manifest(PluginFault),
     /// The manifest is not valid.
     #[error(transparent)]
     BadManifest(#[from] ManifestError),
@@ -123,8 +126,8 @@ pub enum SandboxError {
 /// The engine that compiles and runs plugins, and its limits.
 pub struct Sandbox {
     engine: Engine,
-    linker: Linker<Call>,
-    limits: Limits,
+    linker: Linker<CallState>,
+    limits: SandboxLimits,
     slots: Arc<Semaphore>,
     /// Held while a plugin is asked for its manifest.
     loading: Mutex<()>,
@@ -134,12 +137,12 @@ pub struct Sandbox {
 
 impl Sandbox {
     /// Reserves the sandboxes.
-    pub fn new(limits: Limits) -> Result<Self, SandboxError> {
+    pub fn new(limits: SandboxLimits) -> Result<Self, SandboxError> {
         let cache = limits.cache.as_deref().map(open_cache).transpose()?;
         Self::with_cache(limits, cache)
     }
 
-    fn with_cache(limits: Limits, cache: Option<Cache>) -> Result<Self, SandboxError> {
+    fn with_cache(limits: SandboxLimits, cache: Option<Cache>) -> Result<Self, SandboxError> {
         let reserve = |error: wasmtime::Error| SandboxError::Reserve {
             calls: limits.concurrent_calls,
             memory: limits.most_memory(),
@@ -235,7 +238,7 @@ const MAX_ZEROS: usize = 4096;
 /// ask for as they start is answered: the environment is empty, and random bytes are all zero, so that the verdict
 /// depends on the delivery alone.
 fn grant_nothing(
-    linker: &mut Linker<Call>,
+    linker: &mut Linker<CallState>,
     component: &Component,
     wasi: &[String],
 ) -> wasmtime::Result<()> {
@@ -263,7 +266,7 @@ fn grant_nothing(
     linker.define_unknown_imports_as_traps(component)
 }
 
-fn pool(limits: &Limits) -> PoolingAllocationConfig {
+fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
     let mut pool = PoolingAllocationConfig::new();
     let calls = limits.concurrent_calls.saturating_add(LOADING);
     let (instances, tables) = match limits.runtimes {
@@ -325,9 +328,9 @@ fn start_ticker(engine: &Engine) -> Arc<mpsc::Sender<()>> {
 /// A compiled plugin.
 #[derive(Clone)]
 pub struct WasmPlugin {
-    pre: bindings::ProviderPre<Call>,
+    pre: bindings::ProviderPre<CallState>,
     engine: Engine,
-    limits: Limits,
+    limits: SandboxLimits,
     slots: Arc<Semaphore>,
     /// Without it, nothing would end what fuel does not.
     _ticker: Arc<mpsc::Sender<()>>,
@@ -344,7 +347,7 @@ impl WasmPlugin {
         }
     }
 
-    fn store(&self, call: Call) -> Result<Store<Call>, Fault> {
+    fn store(&self, call: CallState) -> Result<Store<CallState>, PluginFault> {
         let limits = self.limits.of_body(call.body_length());
         let mut store = Store::new(&self.engine, call);
         store.limiter(|call| &mut call.guard);
@@ -359,8 +362,8 @@ impl WasmPlugin {
         Ok(store)
     }
 
-    fn read_manifest(&self) -> Result<String, Fault> {
-        let call = Call::new(Arc::new(host::no_delivery()), Arc::default(), &self.limits);
+    fn read_manifest(&self) -> Result<String, PluginFault> {
+        let call = CallState::new(Arc::new(host::no_delivery()), Arc::default(), &self.limits);
         let mut store = self.store(call)?;
         let provider = self
             .pre
@@ -376,27 +379,27 @@ impl WasmPlugin {
     pub fn rehearse(
         &self,
         delivery: &Arc<Delivery>,
-        setup: &Arc<Setup>,
-    ) -> Result<(Handled, Vec<Asked>), Fault> {
-        let mut call = Call::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
+        setup: &Arc<SourceSetup>,
+    ) -> Result<(CallResult, Vec<VerifyRequest>), PluginFault> {
+        let mut call = CallState::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
         call.asked = Some(Vec::new());
         let (handled, mut call) = self.call(call)?;
         Ok((handled, call.asked.take().unwrap_or_default()))
     }
 
-    fn call(&self, call: Call) -> Result<(Handled, Call), Fault> {
+    fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
         if let Some(reason) = call.undecodable() {
-            if let Undecodable::TooLarge { .. } = reason {
+            if let DecodeError::TooLarge { .. } = reason {
                 let reason = reason.to_string();
-                return Err(Fault::TooCostly { reason });
+                return Err(PluginFault::TooCostly { reason });
             }
-            return Ok((Handled::malformed(reason.to_string()), call));
+            return Ok((CallResult::malformed(reason.to_string()), call));
         }
         let slots = self.limits.concurrent_calls;
         let _slot = self
             .slots
             .try_acquire()
-            .map_err(|_| Fault::NoSlot { slots })?;
+            .map_err(|_| PluginFault::NoSlot { slots })?;
         let mut store = self.store(call)?;
         let provider = self
             .pre
@@ -408,7 +411,7 @@ impl WasmPlugin {
         let left = store.get_fuel().unwrap_or(0);
         let mut call = store.into_data();
         let verdict = host::verdict(verdict, &call)?;
-        let handled = Handled {
+        let handled = CallResult {
             verdict,
             verified: call.take_verified(),
             key: call.matched.take(),
@@ -424,7 +427,7 @@ impl WasmPlugin {
     }
 
     /// Returns what ended a call.
-    fn fault(&self, error: &wasmtime::Error, store: &mut Store<Call>) -> Fault {
+    fn fault(&self, error: &wasmtime::Error, store: &mut Store<CallState>) -> PluginFault {
         let call = store.data();
         let limits = self.limits.of_body(call.body_length());
         limits::fault(error, &limits, &call.guard)
@@ -436,17 +439,26 @@ impl Plugin for WasmPlugin {
         &self.manifest
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault> {
-        let call = Call::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
+        let call = CallState::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
         self.call(call).map(|(handled, _)| handled)
     }
 
-    fn explain(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>, fuel: u64) -> Explanation {
+    fn explain(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+        fuel: u64,
+    ) -> Explanation {
         let rehearse = || Some(self.rehearse(delivery, setup).ok()?.1);
-        nearly::explain(delivery, setup, fuel, rehearse)
+        diagnose::explain(delivery, setup, fuel, rehearse)
     }
 
-    fn try_out(&self, setup: &Arc<Setup>) -> TriedOut {
+    fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
         sample::try_out(self, setup)
     }
 }

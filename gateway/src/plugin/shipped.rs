@@ -10,19 +10,19 @@ static FILES: Dir<'_> = include_dir!("$OUT_DIR/shipped");
 
 /// A shipped plugin or preset.
 #[derive(Clone, Copy)]
-pub struct Shipped(&'static File<'static>);
+pub struct ShippedProvider(&'static File<'static>);
 
 /// Returns all shipped providers.
-pub fn all() -> impl Iterator<Item = Shipped> {
-    FILES.files().map(Shipped)
+pub fn all() -> impl Iterator<Item = ShippedProvider> {
+    FILES.files().map(ShippedProvider)
 }
 
 /// Returns the shipped provider of that name.
-pub fn find(name: &str) -> Option<Shipped> {
+pub fn find(name: &str) -> Option<ShippedProvider> {
     all().find(|shipped| shipped.name() == name)
 }
 
-impl Shipped {
+impl ShippedProvider {
     /// Returns the provider's name.
     pub fn name(self) -> &'static str {
         let stem = self.file().file_stem().and_then(|stem| stem.to_str());

@@ -4,29 +4,29 @@ use super::*;
 use crate::clock::ManualClock;
 use crate::telemetry::Telemetry;
 
-struct Rig {
+struct TestPressure {
     clock: Arc<ManualClock>,
     pressure: Pressure,
 }
 
-fn rig() -> Rig {
+fn rig() -> TestPressure {
     let clock = ManualClock::at(0);
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
-    let limits = Limits {
+    let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
-        ..Limits::default()
+        ..PressureLimits::default()
     };
     let telemetry = Arc::new(Telemetry::default());
     let pressure = Pressure::new(limits, shared, telemetry);
-    Rig { clock, pressure }
+    TestPressure { clock, pressure }
 }
 
-impl Rig {
-    fn read(&self, visible: u64) -> Level {
-        self.pressure.poll(Some(Ok(Depth {
+impl TestPressure {
+    fn read(&self, visible: u64) -> PressureLevel {
+        self.pressure.poll(Some(Ok(QueueDepth {
             visible,
-            ..Depth::default()
+            ..QueueDepth::default()
         })));
         self.pressure.level()
     }
@@ -56,13 +56,13 @@ fn the_gate_closes_at_the_high_mark_and_opens_halfway_down() {
 #[test]
 fn messages_in_flight_and_delayed_count_too() {
     let rig = rig();
-    rig.pressure.poll(Some(Ok(Depth {
+    rig.pressure.poll(Some(Ok(QueueDepth {
         visible: 30,
         in_flight: 40,
         delayed: 30,
         exempt: 0,
     })));
-    assert_eq!(rig.pressure.level(), Level::Full);
+    assert_eq!(rig.pressure.level(), PressureLevel::Full);
     assert!(!rig.takes("acme"));
 }
 
@@ -71,7 +71,7 @@ fn between_the_marks_only_tenants_above_their_fair_share_are_refused() {
     let rig = rig();
     assert_eq!(rig.taken("loud", 90), 90, "open: everybody is served");
     assert_eq!(rig.taken("quiet", 10), 10);
-    assert_eq!(rig.read(70), Level::Shared);
+    assert_eq!(rig.read(70), PressureLevel::Shared);
     assert_eq!(
         rig.taken("loud", 90),
         50,
@@ -79,7 +79,7 @@ fn between_the_marks_only_tenants_above_their_fair_share_are_refused() {
     );
     assert_eq!(rig.taken("quiet", 10), 10);
     assert_eq!(rig.taken("new", 5), 5);
-    assert_eq!(rig.read(100), Level::Full);
+    assert_eq!(rig.read(100), PressureLevel::Full);
     assert_eq!(rig.taken("quiet", 10), 0);
 }
 
@@ -94,17 +94,17 @@ fn a_lone_tenant_is_within_its_fair_share() {
 #[test]
 fn a_stale_reading_counts_for_nothing_and_is_known_as_stale() {
     let rig = rig();
-    assert_eq!(rig.read(100), Level::Full);
+    assert_eq!(rig.read(100), PressureLevel::Full);
     rig.clock.advance(Duration::from_secs(30));
     let failed = || Some(Err(QueueError::Ambiguous("no answer".into())));
     rig.pressure.poll(failed());
     assert!(!rig.pressure.is_stale());
-    assert_eq!(rig.pressure.level(), Level::Full);
+    assert_eq!(rig.pressure.level(), PressureLevel::Full);
     rig.clock.advance(Duration::from_millis(1));
     rig.pressure.poll(failed());
     assert!(rig.pressure.is_stale());
-    assert_eq!(rig.pressure.level(), Level::Open);
-    assert_eq!(rig.read(100), Level::Full);
+    assert_eq!(rig.pressure.level(), PressureLevel::Open);
+    assert_eq!(rig.read(100), PressureLevel::Full);
 }
 
 #[test]
@@ -113,14 +113,14 @@ fn slow_sends_count_as_between_the_marks_until_nothing_is_sent() {
     for _ in 0..200 {
         rig.pressure.sent(Duration::from_secs(2), false);
     }
-    assert_eq!(rig.pressure.level(), Level::Shared);
+    assert_eq!(rig.pressure.level(), PressureLevel::Shared);
     rig.read(0);
     assert_eq!(
         rig.pressure.level(),
-        Level::Shared,
+        PressureLevel::Shared,
         "of the interval just over"
     );
-    assert_eq!(rig.read(0), Level::Open);
+    assert_eq!(rig.read(0), PressureLevel::Open);
 }
 
 #[test]
@@ -129,11 +129,11 @@ fn a_queue_that_throttles_counts_as_between_the_marks() {
     for n in 0..100 {
         rig.pressure.sent(Duration::from_millis(1), n % 10 == 0);
     }
-    assert_eq!(rig.read(0), Level::Shared);
+    assert_eq!(rig.read(0), PressureLevel::Shared);
     for n in 0..100 {
         rig.pressure.sent(Duration::from_millis(1), n % 20 == 0);
     }
-    assert_eq!(rig.read(0), Level::Open);
+    assert_eq!(rig.read(0), PressureLevel::Open);
 }
 
 #[test]
@@ -141,17 +141,17 @@ fn too_many_events_at_work_refuse_all_others() {
     let rig = rig();
     let running = |count: usize| rig.pressure.load.running.store(count, Ordering::Relaxed);
     running(7_499);
-    assert_eq!(rig.pressure.level(), Level::Open);
+    assert_eq!(rig.pressure.level(), PressureLevel::Open);
     running(7_500);
     assert_eq!(
         rig.pressure.level(),
-        Level::Shared,
+        PressureLevel::Shared,
         "from three quarters on"
     );
     running(9_999);
-    assert_eq!(rig.pressure.level(), Level::Shared);
+    assert_eq!(rig.pressure.level(), PressureLevel::Shared);
     running(10_000);
-    assert_eq!(rig.pressure.level(), Level::Full);
+    assert_eq!(rig.pressure.level(), PressureLevel::Full);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn three_quarters_of_the_memory_budget_count_as_between_the_marks() {
     let rig = rig();
     let bytes = |held: usize| rig.pressure.load.bytes.store(held, Ordering::Relaxed);
     bytes((192 << 20) - 1);
-    assert_eq!(rig.pressure.level(), Level::Open);
+    assert_eq!(rig.pressure.level(), PressureLevel::Open);
     bytes(192 << 20);
-    assert_eq!(rig.pressure.level(), Level::Shared);
+    assert_eq!(rig.pressure.level(), PressureLevel::Shared);
 }

@@ -11,7 +11,7 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
-use super::{Depth, Held, QueueError};
+use super::{QueueDepth, QueueError, StoredMessage};
 use crate::inspect::Retention;
 
 /// The longest that a message may stay hidden, counted from its receive
@@ -54,7 +54,7 @@ impl QueueId {
 
 /// How long messages are kept and hidden.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Policy {
+pub struct QueuePolicy {
     /// How long the queue keeps a message that nobody deletes.
     pub retention: Duration,
     /// How long the dead-letter queue keeps one, counted from its arrival there.
@@ -79,7 +79,7 @@ pub enum LimitsFrom {
     Start,
 }
 
-impl Default for Policy {
+impl Default for QueuePolicy {
     fn default() -> Self {
         Self {
             retention: Duration::from_hours(14 * 24),
@@ -92,7 +92,7 @@ impl Default for Policy {
     }
 }
 
-impl Policy {
+impl QueuePolicy {
     /// Returns the retention of both queues, or `None` if it never begins.
     pub fn limited(&self) -> Option<Retention> {
         (self.is_consumed || self.limits_from == LimitsFrom::Start).then_some(Retention {
@@ -112,7 +112,7 @@ impl Policy {
 
 /// One receive of one message: what its consumer proves with that it may delete it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Handle {
+pub struct ReceiptHandle {
     /// The queue that it was received from.
     pub queue: QueueId,
     /// The message's sequence.
@@ -124,7 +124,7 @@ pub struct Handle {
 /// The version of a handle's text.
 const HANDLE_VERSION: u8 = 1;
 
-impl Handle {
+impl ReceiptHandle {
     /// Returns the handle as consumers see it.
     pub fn text(&self) -> String {
         let mut bytes = vec![HANDLE_VERSION, self.queue as u8];
@@ -165,7 +165,7 @@ pub enum HandleError {
 
 /// What a consumer asks for.
 #[derive(Debug, Clone)]
-pub struct Receive {
+pub struct ReceiveRequest {
     /// At most so many messages.
     pub max: usize,
     /// How long they are hidden.
@@ -180,11 +180,11 @@ pub struct Receive {
 
 /// A message that was given out.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct ReceivedMessage {
     /// What deletes it.
-    pub handle: Handle,
+    pub handle: ReceiptHandle,
     /// The message; `receives` counts this one.
-    pub held: Held,
+    pub held: StoredMessage,
     /// When it came into this queue, in ms since 1970.
     pub since: u64,
     /// When it was received first, in ms since 1970.
@@ -193,16 +193,16 @@ pub struct Taken {
 
 /// What a queue looks like now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct State {
+pub struct QueueState {
     /// How many messages it holds.
-    pub depth: Depth,
+    pub depth: QueueDepth,
     /// How long its oldest message has been there.
     pub oldest: Duration,
 }
 
 /// Whether a move of dead letters goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moving {
+pub enum MoveStatus {
     /// It goes on.
     Running,
     /// All is moved.
@@ -227,7 +227,7 @@ pub struct MoveTask {
     /// How many are moved.
     pub moved: u64,
     /// Whether it goes on.
-    pub state: Moving,
+    pub state: MoveStatus,
 }
 
 /// Two queues that are consumed in this process: the events, and the dead letters.
@@ -248,31 +248,31 @@ pub trait Consume: Send + Sync + 'static {
     fn receive(
         &self,
         queue: QueueId,
-        asked: &Receive,
-    ) -> impl Future<Output = Result<Vec<Taken>, QueueError>> + Send;
+        asked: &ReceiveRequest,
+    ) -> impl Future<Output = Result<Vec<ReceivedMessage>, QueueError>> + Send;
 
     /// Deletes messages, durably. A delete can be repeated with the same handle.
     fn delete(
         &self,
         queue: QueueId,
-        handles: Vec<Handle>,
+        handles: Vec<ReceiptHandle>,
     ) -> impl Future<Output = Result<Vec<Result<(), HandleError>>, QueueError>> + Send;
 
     /// Hides messages for so long from now on, durably; zero gives them back at once.
     fn hide(
         &self,
         queue: QueueId,
-        handles: Vec<(Handle, Duration)>,
+        handles: Vec<(ReceiptHandle, Duration)>,
     ) -> impl Future<Output = Result<Vec<Result<(), HandleError>>, QueueError>> + Send;
 
     /// Deletes all messages of a queue. `false` where that was done less than a minute ago.
     fn purge(&self, queue: QueueId) -> impl Future<Output = Result<bool, QueueError>> + Send;
 
     /// Tells what a queue looks like.
-    fn state(&self, queue: QueueId) -> State;
+    fn state(&self, queue: QueueId) -> QueueState;
 
     /// Tells how long messages are kept and hidden.
-    fn policy(&self) -> &Policy;
+    fn policy(&self) -> &QueuePolicy;
 
     /// Begins to move dead letters back. `None` where that goes on already.
     fn start_move(&self, per_second: Option<u32>) -> Option<String>;
@@ -290,16 +290,16 @@ mod tests {
 
     #[test]
     fn a_handle_comes_back_from_its_text_and_only_for_its_queue() {
-        let handle = Handle {
+        let handle = ReceiptHandle {
             queue: QueueId::Dead,
             sequence: 7,
             nonce: u64::MAX - 3,
         };
         let text = handle.text();
-        assert_eq!(Handle::parse(&text, QueueId::Dead), Some(handle));
-        assert_eq!(Handle::parse(&text, QueueId::Events), None);
+        assert_eq!(ReceiptHandle::parse(&text, QueueId::Dead), Some(handle));
+        assert_eq!(ReceiptHandle::parse(&text, QueueId::Events), None);
         for odd in ["", "AQ", "?", &text[1..], &format!("{text}AA")] {
-            assert_eq!(Handle::parse(odd, QueueId::Dead), None, "{odd}");
+            assert_eq!(ReceiptHandle::parse(odd, QueueId::Dead), None, "{odd}");
         }
     }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Browse, EventQueue, Held, QueueError, Sent};
+use super::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
 use crate::clock::millis;
-use crate::clock::{SharedClock, Span};
+use crate::clock::{Deadline, SharedClock};
 use crate::delivery::Message;
 use crate::inspect::{Inspect, Inspection};
 
@@ -23,7 +23,7 @@ pub struct MemoryQueue {
 }
 
 struct Messages {
-    all: VecDeque<Held>,
+    all: VecDeque<StoredMessage>,
     /// The sequence of the next one.
     next: u64,
     /// How many are kept.
@@ -61,7 +61,7 @@ impl MemoryQueue {
     }
 
     /// Returns all messages in their order.
-    pub fn messages(&self) -> Vec<Held> {
+    pub fn messages(&self) -> Vec<StoredMessage> {
         self.held().all.iter().cloned().collect()
     }
 
@@ -72,7 +72,7 @@ impl MemoryQueue {
 
 impl Messages {
     /// Puts a message after the others; what is forgotten for it.
-    fn add(&mut self, now: u64, message: Message) -> Option<Held> {
+    fn add(&mut self, now: u64, message: Message) -> Option<StoredMessage> {
         let oldest = (self.all.len() == self.most).then(|| self.all.pop_front());
         let oldest = oldest.flatten();
         if let Some(oldest) = &oldest {
@@ -82,7 +82,7 @@ impl Messages {
             }
         }
         self.sent_at.insert(message.deduplication_id.clone(), now);
-        self.all.push_back(Held {
+        self.all.push_back(StoredMessage {
             sequence: self.next,
             sent_at: now,
             receives: 0,
@@ -101,7 +101,7 @@ impl Inspect for MemoryQueue {
 }
 
 impl EventQueue for MemoryQueue {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         // Copied and dropped outside of the lock, which is everybody's. The body is a part of what its
         // connection reads into, some times as large, which could not be used again.
         let mut copy = message.clone();
@@ -114,12 +114,12 @@ impl EventQueue for MemoryQueue {
         let window = millis(self.window);
         let known = held.sent_at.get(&message.deduplication_id);
         if known.is_some_and(|sent_at| now < sent_at + window) {
-            return Ok(Sent::Deduplicated);
+            return Ok(SendResult::Deduplicated);
         }
         let forgotten = held.add(now, copy);
         drop(held);
         drop(forgotten);
-        Ok(Sent::New)
+        Ok(SendResult::New)
     }
 
     fn name(&self) -> &'static str {
@@ -128,7 +128,7 @@ impl EventQueue for MemoryQueue {
 }
 
 impl Browse for MemoryQueue {
-    fn list(&self, after: u64, limit: usize) -> Result<Vec<Held>, QueueError> {
+    fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
         let held = self.held();
         let behind = held.all.iter().filter(|held| held.sequence > after);
         Ok(behind.take(limit).cloned().collect())

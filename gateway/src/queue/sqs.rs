@@ -17,11 +17,11 @@ use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::{EventQueue, QueueError, Sent};
-use crate::aws::{AwsSettings, Compared, Connections};
-use crate::clock::Span;
+use super::{EventQueue, QueueError, SendResult};
+use crate::aws::{AwsHttpClient, AwsSettings, SkewMonitor};
+use crate::clock::Deadline;
 use crate::delivery::Message;
-use batch::{Sender, Waiting};
+use batch::{BatchSender, PendingMessage};
 
 /// The most entries of a batch (SQS API reference, `SendMessageBatch`).
 const MAX_ENTRIES: usize = 10;
@@ -55,17 +55,17 @@ pub struct SqsSettings {
 pub struct SqsQueue {
     client: Client,
     url: String,
-    waiting: mpsc::Sender<Waiting>,
+    waiting: mpsc::Sender<PendingMessage>,
     settings: SqsSettings,
     /// Queues that claims recorded under an earlier configuration.
-    recorded: Mutex<HashMap<String, mpsc::Sender<Waiting>>>,
+    recorded: Mutex<HashMap<String, mpsc::Sender<PendingMessage>>>,
 }
 
 impl SqsQueue {
     /// Makes a sender to this queue, on the runtime that this is called on. Nothing is called yet.
-    pub fn new(shared: &SdkConfig, settings: &SqsSettings, compared: Compared) -> Self {
+    pub fn new(shared: &SdkConfig, settings: &SqsSettings, compared: SkewMonitor) -> Self {
         let config = aws_sdk_sqs::config::Builder::from(shared)
-            .http_client(Connections::client(settings.timeout, Some(compared)))
+            .http_client(AwsHttpClient::client(settings.timeout, Some(compared)))
             .build();
         let client = Client::from_conf(config);
         Self {
@@ -77,7 +77,7 @@ impl SqsQueue {
         }
     }
 
-    fn recorded(&self, url: &str) -> mpsc::Sender<Waiting> {
+    fn recorded(&self, url: &str) -> mpsc::Sender<PendingMessage> {
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = recorded
             .entry(url.to_owned())
@@ -87,9 +87,9 @@ impl SqsQueue {
 }
 
 /// Starts sending to a queue what is handed in.
-fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<Waiting> {
+fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<PendingMessage> {
     let (waiting, batches) = mpsc::channel(WAITING);
-    let sender = Sender {
+    let sender = BatchSender {
         client: client.clone(),
         url: url.to_owned(),
         timeout: settings.timeout,
@@ -103,12 +103,12 @@ fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<Wa
 }
 
 async fn send(
-    waiting: &mpsc::Sender<Waiting>,
+    waiting: &mpsc::Sender<PendingMessage>,
     message: &Message,
-    lease: &Span,
-) -> Result<Sent, QueueError> {
+    lease: &Deadline,
+) -> Result<SendResult, QueueError> {
     let (result, sent) = oneshot::channel();
-    let entry = Waiting {
+    let entry = PendingMessage {
         entry: record::of(message),
         lease: lease.clone(),
         result,
@@ -119,7 +119,7 @@ async fn send(
 }
 
 impl EventQueue for SqsQueue {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         send(&self.waiting, message, lease).await
     }
 
@@ -127,8 +127,8 @@ impl EventQueue for SqsQueue {
         &self,
         queue: &str,
         message: &Message,
-        lease: &Span,
-    ) -> Result<Sent, QueueError> {
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
         if queue == self.url {
             return self.send(message, lease).await;
         }

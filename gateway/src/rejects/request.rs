@@ -12,8 +12,8 @@ use serde::{Serialize, Serializer};
 
 use crate::crypto;
 use crate::delivery::url::Url;
-use crate::delivery::{Delivery, withheld};
-use crate::tenants::{Ready, Source};
+use crate::delivery::{Delivery, redact};
+use crate::tenants::{ReadySource, Source};
 
 /// What stands for a value that is withheld, and for the end of one that is cut.
 const LEFT_OUT: &str = "…";
@@ -49,7 +49,7 @@ const PLAIN: [&str; 19] = [
 
 /// A refused request.
 #[derive(Debug, Serialize)]
-pub struct Request {
+pub struct RedactedRequest {
     method: String,
     /// With `?…` for its query.
     path: String,
@@ -65,7 +65,7 @@ fn hex<S: Serializer>(digest: &OnceLock<[u8; 32]>, to: S) -> Result<S::Ok, S::Er
     digest.get().map(|it| HEXLOWER.encode(it)).serialize(to)
 }
 
-impl Request {
+impl RedactedRequest {
     /// Returns what is kept of a request that was read whole. Its digest comes by [`Self::hash`].
     pub(super) fn read(delivery: &Delivery, source: &Source) -> Self {
         let size = Some(delivery.body.len() as u64);
@@ -113,7 +113,7 @@ impl Request {
 }
 
 /// Returns a header's value as it may be kept. Without a source that works, nothing says where credentials are.
-fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&Ready>) -> String {
+fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
     let is_plain = PLAIN.contains(&name.as_str());
     let value = value.as_bytes();
     let is_withheld = match ready {
@@ -134,7 +134,7 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&Ready>) -> Strin
 }
 
 /// Returns whether a value is one of the source's secrets, or has one after a word, as in `Token SECRET` or `key=SECRET`.
-fn holds_secret(value: &[u8], ready: &Ready) -> bool {
+fn holds_secret(value: &[u8], ready: &ReadySource) -> bool {
     let after_word = value.splitn(2, |byte| b" =:".contains(byte)).nth(1);
     let mut both = [value]
         .into_iter()
@@ -151,8 +151,8 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
     });
     // Ids are as random as keys, and are what a provider's own log is searched by.
     let is_id = ["-id", "-delivery", "-uuid"].map(|end| name.as_str().ends_with(end));
-    withheld::is_withheld(name)
-        || withheld::may_prove(name)
+    redact::is_withheld(name)
+        || redact::may_prove(name)
         || has_scheme
         || (!is_id.contains(&true) && is_opaque(value))
 }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use crate::aws;
 use crate::backend::Backend;
-use crate::clock::skew::Skew;
-use crate::clock::{SharedClock, Span, SystemClock};
-use crate::config::secret::{SecretRef, Surroundings, password};
+use crate::clock::skew::ClockSkew;
+use crate::clock::{Deadline, SharedClock, SystemClock};
+use crate::config::secret::{Environment, SecretRef, password};
 use crate::config::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
 use crate::delivery::Message;
 use crate::embedded::{self, Embedded};
@@ -19,13 +19,13 @@ use crate::pipeline::Timing;
 use crate::queue::consume::{Consume as _, QueueId};
 use crate::queue::memory::MemoryQueue;
 use crate::queue::sqs::SqsQueue;
-use crate::queue::{Browse, Depth, EventQueue, QueueError, Sent};
+use crate::queue::{Browse, EventQueue, QueueDepth, QueueError, SendResult};
 use crate::store::dynamodb::DynamoStore;
 use crate::store::memory::MemoryStore;
 use crate::store::redis::{self, RedisSettings, RedisStore};
 use crate::store::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
-    Token,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
 };
 use crate::telemetry::Telemetry;
 
@@ -34,14 +34,14 @@ use crate::telemetry::Telemetry;
 const IN_MEMORY: usize = 16_384;
 
 /// The claim stores.
-pub(crate) enum Stores {
+pub(crate) enum AnyStore {
     Embedded(Arc<Embedded>),
     Memory(MemoryStore),
     DynamoDb(DynamoStore),
     Redis(Box<RedisStore>),
 }
 
-impl Stores {
+impl AnyStore {
     /// Returns the store's database if it can hold the queue too.
     fn database(&self) -> Option<&Arc<Embedded>> {
         match self {
@@ -52,7 +52,7 @@ impl Stores {
 }
 
 /// The queues.
-pub(crate) enum Queues {
+pub(crate) enum AnyQueue {
     Embedded(Arc<Embedded>),
     Memory(MemoryQueue),
     Sqs(SqsQueue),
@@ -60,20 +60,20 @@ pub(crate) enum Queues {
 
 /// A store and a queue, which may be one database.
 pub(crate) struct Backends {
-    store: Stores,
-    queue: Queues,
+    store: AnyStore,
+    queue: AnyQueue,
     fused: Option<Arc<Embedded>>,
     /// The clocks that are compared with this machine's.
-    pub(crate) skews: Vec<Arc<Skew>>,
+    pub(crate) skews: Vec<Arc<ClockSkew>>,
 }
 
 /// Why there are no backends.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenError {
+pub(crate) enum BackendOpenError {
     #[error(transparent)]
-    Embedded(#[from] embedded::OpenError),
+    Embedded(#[from] embedded::DatabaseOpenError),
     #[error(transparent)]
-    Redis(#[from] redis::OpenError),
+    Redis(#[from] redis::RedisOpenError),
     #[error("store.redis: {0}")]
     Secret(String),
     #[error("the queue is to be in the store's database, but this kind of store holds no queue")]
@@ -81,13 +81,13 @@ pub(crate) enum OpenError {
 }
 
 /// The findings about the live backends, each with the section of the configuration that it is about.
-pub(crate) struct Look {
+pub(crate) struct BackendFindings {
     pub(crate) findings: Vec<(&'static str, Finding)>,
     pub(crate) queue: Option<QueueFacts>,
 }
 
 /// A resource that [`Backends::create`] made, or found made.
-pub(crate) enum Created {
+pub(crate) enum CreatedResource {
     Table,
     /// The queue and its dead-letter queue.
     Queues,
@@ -97,10 +97,10 @@ impl Backends {
     /// Opens both. Remote ones are not called yet.
     pub(crate) async fn open(
         settings: &BackendSettings,
-        secrets: &impl Surroundings,
+        secrets: &impl Environment,
         clock: &SharedClock,
         timing: &Timing,
-    ) -> Result<Self, OpenError> {
+    ) -> Result<Self, BackendOpenError> {
         let embedded = |path| {
             let policy = settings.policy.clone();
             let opened = Embedded::open_with(path, Arc::clone(clock), timing.window, policy);
@@ -108,23 +108,23 @@ impl Backends {
         };
         let mut skews = Vec::new();
         let mut compared = |backend| {
-            let skew = Arc::new(Skew::of(backend));
+            let skew = Arc::new(ClockSkew::of(backend));
             skews.push(Arc::clone(&skew));
             (skew, Arc::clone(clock))
         };
         let store = match &settings.store {
-            StoreSettings::Embedded { path } => Stores::Embedded(embedded(path)?),
+            StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
             StoreSettings::Memory => {
-                Stores::Memory(MemoryStore::keeping(Arc::clone(clock), IN_MEMORY))
+                AnyStore::Memory(MemoryStore::keeping(Arc::clone(clock), IN_MEMORY))
             }
             StoreSettings::DynamoDb(dynamodb) => {
                 let shared = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
-                Stores::DynamoDb(DynamoStore::new(&shared, dynamodb, compared("dynamodb")))
+                AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, compared("dynamodb")))
             }
             StoreSettings::Redis(servers) => {
                 let read = |at: &Option<SecretRef>| {
                     let password = at.as_ref().map(|at| password(at, secrets));
-                    password.transpose().map_err(OpenError::Secret)
+                    password.transpose().map_err(BackendOpenError::Secret)
                 };
                 let redis = RedisSettings {
                     password: read(&servers.password)?,
@@ -132,24 +132,24 @@ impl Backends {
                     ..servers.settings.clone()
                 };
                 let store = RedisStore::connect(redis, compared("redis").0)?;
-                Stores::Redis(Box::new(store))
+                AnyStore::Redis(Box::new(store))
             }
         };
         let mut fused = None;
         let queue = match &settings.queue {
             QueueSettings::Store => {
-                let database = store.database().ok_or(OpenError::NoQueue)?;
+                let database = store.database().ok_or(BackendOpenError::NoQueue)?;
                 fused = Some(Arc::clone(database));
-                Queues::Embedded(Arc::clone(database))
+                AnyQueue::Embedded(Arc::clone(database))
             }
-            QueueSettings::Embedded { path } => Queues::Embedded(embedded(path)?),
+            QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
             QueueSettings::Sqs(sqs) => {
                 let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
-                Queues::Sqs(SqsQueue::new(&shared, sqs, compared("sqs")))
+                AnyQueue::Sqs(SqsQueue::new(&shared, sqs, compared("sqs")))
             }
             QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
-                Queues::Memory(MemoryQueue::keeping(clock, timing.window, IN_MEMORY))
+                AnyQueue::Memory(MemoryQueue::keeping(clock, timing.window, IN_MEMORY))
             }
         };
         Ok(Self {
@@ -163,8 +163,8 @@ impl Backends {
     /// Opens the remote ones alone, for a command beside a running gateway: an embedded database is that gateway's.
     pub(crate) async fn open_remote(
         settings: &Settings,
-        secrets: &impl Surroundings,
-    ) -> Result<Self, OpenError> {
+        secrets: &impl Environment,
+    ) -> Result<Self, BackendOpenError> {
         let clock: SharedClock = Arc::new(SystemClock);
         Self::open(
             &settings.backend.remote_only(),
@@ -178,31 +178,31 @@ impl Backends {
     /// Creates the table and the queues that a stand-in for AWS lacks, and reports each as soon as it exists.
     pub(crate) async fn create(
         settings: &Settings,
-        secrets: &impl Surroundings,
-        mut report: impl FnMut(Created),
+        secrets: &impl Environment,
+        mut report: impl FnMut(CreatedResource),
     ) -> Result<(), String> {
         let clock: SharedClock = Arc::new(SystemClock);
         let opened = Self::open(&settings.backend, secrets, &clock, &settings.timing).await;
         let opened = opened.map_err(|error| error.to_string())?;
         match &opened.store {
-            Stores::DynamoDb(store) => {
+            AnyStore::DynamoDb(store) => {
                 store.create_table().await?;
-                report(Created::Table);
+                report(CreatedResource::Table);
             }
-            Stores::Embedded(_) | Stores::Memory(_) | Stores::Redis(_) => {}
+            AnyStore::Embedded(_) | AnyStore::Memory(_) | AnyStore::Redis(_) => {}
         }
         match &opened.queue {
-            Queues::Sqs(queue) => {
+            AnyQueue::Sqs(queue) => {
                 queue.create_queues().await?;
-                report(Created::Queues);
+                report(CreatedResource::Queues);
             }
-            Queues::Embedded(_) | Queues::Memory(_) => {}
+            AnyQueue::Embedded(_) | AnyQueue::Memory(_) => {}
         }
         Ok(())
     }
 
     /// Looks at both.
-    pub(crate) async fn look(&self) -> Look {
+    pub(crate) async fn look(&self) -> BackendFindings {
         // Large, for what is done once a minute.
         let (store, queue) = tokio::join!(
             Box::pin(self.store.inspect()),
@@ -210,7 +210,7 @@ impl Backends {
         );
         let of =
             |section, found: Vec<Finding>| found.into_iter().map(move |found| (section, found));
-        Look {
+        BackendFindings {
             findings: of("store", store.findings)
                 .chain(of("queue", queue.findings))
                 .collect(),
@@ -219,12 +219,12 @@ impl Backends {
     }
 
     /// Returns how many messages the queue holds; `None` where it does not tell.
-    pub(crate) async fn depth(&self) -> Option<Result<Depth, QueueError>> {
+    pub(crate) async fn depth(&self) -> Option<Result<QueueDepth, QueueError>> {
         match &self.queue {
-            Queues::Sqs(sqs) => Some(sqs.depth().await),
-            Queues::Embedded(embedded) => embedded.pressing().await,
+            AnyQueue::Sqs(sqs) => Some(sqs.depth().await),
+            AnyQueue::Embedded(embedded) => embedded.pressing().await,
             // Nothing takes messages out of this one: its depth says nothing of pressure.
-            Queues::Memory(_) => None,
+            AnyQueue::Memory(_) => None,
         }
     }
 
@@ -250,22 +250,22 @@ impl Backends {
     /// Returns the queues that are consumed in this process.
     pub(crate) fn consumed(&self) -> Option<Arc<Embedded>> {
         match &self.queue {
-            Queues::Embedded(embedded) => Some(Arc::clone(embedded)),
-            Queues::Sqs(_) | Queues::Memory(_) => None,
+            AnyQueue::Embedded(embedded) => Some(Arc::clone(embedded)),
+            AnyQueue::Sqs(_) | AnyQueue::Memory(_) => None,
         }
     }
 }
 
 impl Backend for Backends {
-    type Store = Stores;
-    type Queue = Queues;
+    type Store = AnyStore;
+    type Queue = AnyQueue;
     type Fused = Embedded;
 
-    fn store(&self) -> &Stores {
+    fn store(&self) -> &AnyStore {
         &self.store
     }
 
-    fn queue(&self) -> &Queues {
+    fn queue(&self) -> &AnyQueue {
         &self.queue
     }
 
@@ -275,9 +275,9 @@ impl Backend for Backends {
 
     fn browse(&self) -> Option<&dyn Browse> {
         match &self.queue {
-            Queues::Embedded(embedded) => Some(embedded.as_ref()),
-            Queues::Memory(memory) => Some(memory),
-            Queues::Sqs(_) => None,
+            AnyQueue::Embedded(embedded) => Some(embedded.as_ref()),
+            AnyQueue::Memory(memory) => Some(memory),
+            AnyQueue::Sqs(_) => None,
         }
     }
 }
@@ -286,21 +286,21 @@ impl Backend for Backends {
 macro_rules! chosen {
     ($self:expr, $store:ident => $call:expr) => {
         match $self {
-            Stores::Embedded($store) => $call.await,
-            Stores::Memory($store) => $call.await,
-            Stores::DynamoDb($store) => Box::pin($call).await,
-            Stores::Redis($store) => Box::pin($call).await,
+            AnyStore::Embedded($store) => $call.await,
+            AnyStore::Memory($store) => $call.await,
+            AnyStore::DynamoDb($store) => Box::pin($call).await,
+            AnyStore::Redis($store) => Box::pin($call).await,
         }
     };
 }
 
-impl Inspect for Stores {
+impl Inspect for AnyStore {
     async fn inspect(&self) -> Inspection {
         chosen!(self, store => store.inspect())
     }
 }
 
-impl Inspect for Queues {
+impl Inspect for AnyQueue {
     async fn inspect(&self) -> Inspection {
         match self {
             Self::Embedded(queue) => queue.inspect().await,
@@ -310,20 +310,20 @@ impl Inspect for Queues {
     }
 }
 
-impl ClaimStore for Stores {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+impl ClaimStore for AnyStore {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         chosen!(self, store => store.claim(request))
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         chosen!(self, store => store.settle(settlement))
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         chosen!(self, store => store.release(key, token, how))
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         chosen!(self, store => store.forget(key, asked))
     }
 
@@ -332,8 +332,8 @@ impl ClaimStore for Stores {
     }
 }
 
-impl EventQueue for Queues {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+impl EventQueue for AnyQueue {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         match self {
             Self::Embedded(queue) => queue.send(message, lease).await,
             Self::Memory(queue) => queue.send(message, lease).await,
@@ -345,8 +345,8 @@ impl EventQueue for Queues {
         &self,
         queue: &str,
         message: &Message,
-        lease: &Span,
-    ) -> Result<Sent, QueueError> {
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
         match self {
             Self::Sqs(sqs) => sqs.send_recorded(queue, message, lease).await,
             Self::Embedded(embedded) => embedded.send_recorded(queue, message, lease).await,
@@ -366,18 +366,19 @@ impl EventQueue for Queues {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::secret::Process;
-    use crate::queue::consume::Policy;
+    use crate::config::secret::ProcessEnvironment;
+    use crate::queue::consume::QueuePolicy;
 
     #[tokio::test]
     async fn a_queue_that_its_store_cannot_hold_is_refused_and_not_kept_in_memory() {
         let settings = BackendSettings {
             store: StoreSettings::Memory,
             queue: QueueSettings::Store,
-            policy: Policy::default(),
+            policy: QueuePolicy::default(),
         };
         let clock: SharedClock = Arc::new(SystemClock);
-        let opened = Backends::open(&settings, &Process, &clock, &Timing::default()).await;
-        assert!(matches!(opened, Err(OpenError::NoQueue)));
+        let opened =
+            Backends::open(&settings, &ProcessEnvironment, &clock, &Timing::default()).await;
+        assert!(matches!(opened, Err(BackendOpenError::NoQueue)));
     }
 }

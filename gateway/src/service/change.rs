@@ -1,13 +1,13 @@
 //! Whether a changed configuration may take the place of the one before it.
 
-use super::start::{Policy, Stage};
-use crate::config::{Problems, Severity, object};
+use super::start::{ProblemPolicy, StartStage};
+use crate::config::{Problems, Severity, s3_cache};
 use crate::plugin::SandboxError;
-use crate::plugin::registry::{Refused, Registry};
+use crate::plugin::registry::{Registry, RejectedPlugin};
 use crate::tenants::{Source, Tenants};
 
 /// A change is refused for any new mistake: what was broken before holds nothing up.
-pub(super) struct Change<'a> {
+pub(super) struct ReloadPolicy<'a> {
     pub before: &'a Registry,
     pub sources_before: &'a Tenants,
     /// The text, where it is an object in S3.
@@ -16,27 +16,27 @@ pub(super) struct Change<'a> {
     pub warnings: Problems,
 }
 
-impl Policy for Change<'_> {
+impl ProblemPolicy for ReloadPolicy<'_> {
     type Refusal = String;
 
-    fn judge(&mut self, stage: Stage, found: Problems) -> Result<(), String> {
+    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), String> {
         match stage {
-            Stage::Configuration
-            | Stage::Tls
-            | Stage::AdminToken
-            | Stage::Consumers
-            | Stage::Keys
+            StartStage::Configuration
+            | StartStage::Tls
+            | StartStage::AdminToken
+            | StartStage::Consumers
+            | StartStage::Keys
                 if found.has_errors() =>
             {
                 Err(found.to_string())
             }
             // The start has logged the file's warnings, and `check` prints them.
-            Stage::Configuration
-            | Stage::Tls
-            | Stage::AdminToken
-            | Stage::Consumers
-            | Stage::Keys => Ok(()),
-            Stage::Plugins => {
+            StartStage::Configuration
+            | StartStage::Tls
+            | StartStage::AdminToken
+            | StartStage::Consumers
+            | StartStage::Keys => Ok(()),
+            StartStage::Plugins => {
                 if let Some(problem) = found.iter().find(|p| p.severity == Severity::Error) {
                     return Err(problem.to_string());
                 }
@@ -44,7 +44,7 @@ impl Policy for Change<'_> {
                 Ok(())
             }
             // `judge_sources` finds out which mistakes are new.
-            Stage::Sources => {
+            StartStage::Sources => {
                 self.warnings.extend(found);
                 Ok(())
             }
@@ -75,7 +75,7 @@ pub(super) fn judge_sources(
     object: Option<&[u8]>,
 ) -> Result<(), String> {
     let loses_all = now.sources().next().is_none() && before.sources().next().is_some();
-    if loses_all && object.is_some_and(|text| !object::is_marked(text)) {
+    if loses_all && object.is_some_and(|text| !s3_cache::is_marked(text)) {
         return Err(
             "the object in S3 has no sources any more, and may be cut short\n\
             hint: if that is meant, make `# begin` its first line and `# end` its last"
@@ -95,8 +95,8 @@ fn none_of(reasons: &[String]) -> Result<(), String> {
 
 /// Files that are refused now and were not before, as they are.
 fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
-    let was = |file: &&Refused| {
-        let same = |old: &Refused| old.path == file.path && old.digest == file.digest;
+    let was = |file: &&RejectedPlugin| {
+        let same = |old: &RejectedPlugin| old.path == file.path && old.digest == file.digest;
         // An entry that is no file only gets a warning: it cannot be half of a change that is being made.
         !file.is_no_file() && !before.refused.iter().any(same)
     };

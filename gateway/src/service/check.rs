@@ -10,11 +10,11 @@ use tokio::time::timeout;
 
 use super::backends::Backends;
 use super::monitor;
-use super::start::{self, Given, Policy, Stage};
+use super::start::{self, ProblemPolicy, StartInputs, StartStage};
 use crate::clock::{SharedClock, SystemClock};
-use crate::config::fetched::{Fetched, OFFLINE};
+use crate::config::aws_environment::{AwsEnvironment, OFFLINE};
 use crate::config::problem::KeyPath;
-use crate::config::{self, Loaded, Problem, Problems, Severity};
+use crate::config::{self, LoadedConfig, Problem, Problems, Severity};
 use crate::http::client;
 use crate::plugin::SandboxError;
 use crate::plugin::registry::Registry;
@@ -29,7 +29,7 @@ const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
 
 /// The extent of a [`check`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
+pub enum CheckScope {
     /// The configuration, its plugins and the secrets on this machine.
     Offline,
     /// The store, the queue, secrets at AWS and a running gateway too.
@@ -37,20 +37,20 @@ pub enum Reach {
 }
 
 /// Every problem is worth knowing: none ends the check but where there is nothing to go on with.
-struct Collect {
+struct CheckPolicy {
     problems: Problems,
     /// True if a mistake in `[plugins]` may be why no file is taken: that a source lacks its plugin is no news then.
     lacks_plugins: bool,
 }
 
-impl Policy for Collect {
+impl ProblemPolicy for CheckPolicy {
     type Refusal = Problems;
 
-    fn judge(&mut self, stage: Stage, mut found: Problems) -> Result<(), Problems> {
-        if stage == Stage::Configuration {
+    fn judge(&mut self, stage: StartStage, mut found: Problems) -> Result<(), Problems> {
+        if stage == StartStage::Configuration {
             self.lacks_plugins = found.has_errors_in(&["plugins"]);
         }
-        if stage == Stage::Sources && self.lacks_plugins {
+        if stage == StartStage::Sources && self.lacks_plugins {
             // A slip of the pen is none of the directory's doing.
             let is_slip = |hint: &String| hint.starts_with("did you mean");
             found.retain(|problem| {
@@ -93,21 +93,21 @@ impl Policy for Collect {
 ///
 /// # Panics
 ///
-/// With [`Reach::Live`] or a configuration in S3, if it is called from an asynchronous task: it blocks on a runtime of its own.
-pub fn check(file: &Path, reach: Reach) -> Problems {
+/// With [`CheckScope::Live`] or a configuration in S3, if it is called from an asynchronous task: it blocks on a runtime of its own.
+pub fn check(file: &Path, reach: CheckScope) -> Problems {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
-    let given = Given {
+    let given = StartInputs {
         clock: &clock,
         telemetry: &telemetry,
         running: None,
     };
-    let mut collect = Collect {
+    let mut collect = CheckPolicy {
         problems: Problems::of(file),
         lacks_plugins: false,
     };
-    let mut fetched = Fetched::text_of(file);
-    if reach == Reach::Offline {
+    let mut fetched = AwsEnvironment::text_of(file);
+    if reach == CheckScope::Offline {
         fetched.go_offline();
     }
     let parts = match start::assemble(file, &given, &mut fetched, &mut collect) {
@@ -119,7 +119,7 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
     if !problems.has_errors_in(&["store", "queue"]) {
         problems.extend(loaded.embedded_limits());
     }
-    if reach == Reach::Live {
+    if reach == CheckScope::Live {
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
         if knows_backends && loaded.settings.backend.is_remote() {
@@ -131,7 +131,7 @@ pub fn check(file: &Path, reach: Reach) -> Problems {
 }
 
 /// Tells by what each source's events are told from one another.
-fn rules(loaded: &Loaded, tenants: &Tenants) -> Problems {
+fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
     let mut notes = loaded.problems.none();
     for settings in &loaded.settings.sources {
         let source = tenants.find(settings.tenant.as_str(), settings.name.as_str());
@@ -143,7 +143,7 @@ fn rules(loaded: &Loaded, tenants: &Tenants) -> Problems {
 }
 
 /// Returns what a running gateway noticed of its providers' ids. That none runs is no problem.
-fn unstable_ids(loaded: &Loaded, fetched: &Fetched) -> Problems {
+fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -181,7 +181,7 @@ fn unstable_ids(loaded: &Loaded, fetched: &Fetched) -> Problems {
 }
 
 /// Returns what the live backends have against the configuration.
-fn backends(loaded: &Loaded, fetched: &Fetched) -> Problems {
+fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()

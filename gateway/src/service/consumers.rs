@@ -14,38 +14,38 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::SharedClock;
-use crate::config::fetched::Fetched;
-use crate::config::{Loaded, Problems};
+use crate::config::aws_environment::AwsEnvironment;
+use crate::config::{LoadedConfig, Problems};
 use crate::embedded::Embedded;
-use crate::http::sqs::{AccessKeys, Sqs};
-use crate::http::{self, Limits, ListenError};
+use crate::http::sqs::{AccessKeys, SqsHandler};
+use crate::http::{self, ConnectionLimits, ListenError};
 use crate::telemetry::SharedTelemetry;
 
 /// The address, access keys and certificate of the consumers' listener, before it is opened.
 #[derive(Default)]
-pub(super) struct Consumers {
+pub(super) struct ConsumerListenerConfig {
     address: Option<SocketAddr>,
     pub(super) keys: Arc<ArcSwap<AccessKeys>>,
     tls: Option<TlsAcceptor>,
 }
 
 /// The listener, open and not yet served.
-pub(super) struct Opened {
+pub(super) struct BoundListener {
     listener: TcpListener,
-    handler: Arc<Sqs<Embedded>>,
+    handler: Arc<SqsHandler<Embedded>>,
     tls: Option<TlsAcceptor>,
 }
 
 /// The listener while it serves.
-pub(super) struct Serving {
+pub(super) struct RunningListener {
     receives: CancellationToken,
     connections: watch::Sender<()>,
     served: JoinHandle<()>,
 }
 
-impl Consumers {
+impl ConsumerListenerConfig {
     /// Reads keys and certificate.
-    pub(super) fn read(loaded: &Loaded, fetched: &Fetched) -> (Self, Problems) {
+    pub(super) fn read(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Self, Problems) {
         let (keys, tls, problems) = loaded.consumers(fetched);
         let address = loaded.settings.consumers.as_ref();
         let address = address.map(|settings| settings.listen);
@@ -66,14 +66,14 @@ impl Consumers {
         queues: Option<Arc<Embedded>>,
         clock: &SharedClock,
         telemetry: &SharedTelemetry,
-    ) -> Result<Option<Opened>, ListenError> {
+    ) -> Result<Option<BoundListener>, ListenError> {
         let (Some(address), Some(queues)) = (self.address, queues) else {
             return Ok(None);
         };
         let listener = http::listen(address, "queue.listen.address").await?;
         let (clock, telemetry) = (Arc::clone(clock), Arc::clone(telemetry));
-        let handler = Sqs::new(queues, self.keys, clock, telemetry, self.tls.is_some());
-        Ok(Some(Opened {
+        let handler = SqsHandler::new(queues, self.keys, clock, telemetry, self.tls.is_some());
+        Ok(Some(BoundListener {
             listener,
             handler: Arc::new(handler),
             tls: self.tls,
@@ -81,7 +81,7 @@ impl Consumers {
     }
 }
 
-impl Opened {
+impl BoundListener {
     /// Returns where it is, for the line that says so.
     pub(super) fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
@@ -90,7 +90,11 @@ impl Opened {
     }
 
     /// Serves it.
-    pub(super) fn serve(self, limits: Limits, telemetry: SharedTelemetry) -> Serving {
+    pub(super) fn serve(
+        self,
+        limits: ConnectionLimits,
+        telemetry: SharedTelemetry,
+    ) -> RunningListener {
         let receives = self.handler.stop();
         let (connections, mut stopped) = watch::channel(());
         let stop = async move { while stopped.changed().await.is_ok() {} };
@@ -102,7 +106,7 @@ impl Opened {
             telemetry,
             stop,
         );
-        Serving {
+        RunningListener {
             receives,
             connections,
             served: tokio::spawn(served),
@@ -110,7 +114,7 @@ impl Opened {
     }
 }
 
-impl Serving {
+impl RunningListener {
     /// Ends what waits, and waits for what is at work.
     pub(super) async fn stop(self) {
         self.receives.cancel();

@@ -13,13 +13,13 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::Live;
-use super::backends::{Backends, Look};
+use super::ActiveConfig;
+use super::backends::{BackendFindings, Backends};
 use crate::config::problem::KeyPath;
-use crate::config::{Loaded, Problem, Problems, retention};
-use crate::inspect::{Finding, Gravity};
+use crate::config::{LoadedConfig, Problem, Problems, retention};
+use crate::inspect::{Finding, FindingSeverity};
 use crate::pipeline::{Gateway, QueueLimits};
-use crate::readiness::{Readiness, Troubles};
+use crate::readiness::{HealthProblems, Readiness};
 use crate::telemetry::target;
 
 /// The time between full inspections of the backends.
@@ -34,17 +34,19 @@ const SKEW_WARNED: Duration = Duration::from_secs(2);
 /// Returns the problems that a look found, as of the configuration's sections; errors among them only where `refuses`
 /// says so, else warnings.
 pub(super) fn problems(
-    loaded: &Loaded,
-    look: &Look,
+    loaded: &LoadedConfig,
+    look: &BackendFindings,
     refuses: impl Fn(&Finding) -> bool,
 ) -> Problems {
     let mut problems = loaded.problems.none();
     for (section, found) in &look.findings {
         let path = KeyPath::new(&[section]);
         let problem = match found.gravity {
-            Gravity::Error if refuses(found) => Problem::error(path, found.what.clone()),
-            Gravity::Error | Gravity::Warning => Problem::warning(path, found.what.clone()),
-            Gravity::Note => continue,
+            FindingSeverity::Error if refuses(found) => Problem::error(path, found.what.clone()),
+            FindingSeverity::Error | FindingSeverity::Warning => {
+                Problem::warning(path, found.what.clone())
+            }
+            FindingSeverity::Note => continue,
         };
         problems.add(problem.hint(found.hint.clone()));
     }
@@ -67,7 +69,7 @@ pub(super) fn problems(
 
 /// Looks at the backends while the gateway serves.
 pub(super) struct Monitor {
-    live: Arc<ArcSwap<Live>>,
+    live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
     /// True if both backends could be used at some time.
@@ -78,7 +80,7 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(
-        live: Arc<ArcSwap<Live>>,
+        live: Arc<ArcSwap<ActiveConfig>>,
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
     ) -> Self {
@@ -101,7 +103,7 @@ impl Monitor {
     }
 
     /// Takes over what a look found. False where a backend could not be used.
-    pub(super) fn take(&self, look: &Look) -> bool {
+    pub(super) fn take(&self, look: &BackendFindings) -> bool {
         if let Some(facts) = &look.queue {
             let wanted = self.live.load().loaded.settings.max_message;
             let limits = QueueLimits {
@@ -143,7 +145,7 @@ impl Monitor {
         let out_of_reach = self.out_of_reach.lock();
         let mut all = out_of_reach.unwrap_or_else(PoisonError::into_inner).clone();
         all.extend(skewed);
-        self.readiness.trouble(Troubles { all, is_grave });
+        self.readiness.trouble(HealthProblems { all, is_grave });
     }
 
     /// Returns the clocks that are too far apart to go on, and a warning for those that are on their way.
@@ -206,11 +208,11 @@ impl Monitor {
     }
 
     /// Tells what is new since the last look.
-    fn tell(look: &Look, told: &mut BTreeSet<String>) {
+    fn tell(look: &BackendFindings, told: &mut BTreeSet<String>) {
         let found = look
             .findings
             .iter()
-            .filter(|(_, found)| found.gravity != Gravity::Note);
+            .filter(|(_, found)| found.gravity != FindingSeverity::Note);
         let now: BTreeSet<_> = found
             .map(|(section, found)| format!("{section}: {found}"))
             .collect();

@@ -16,11 +16,11 @@ use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use super::Live;
+use super::ActiveConfig;
 use super::backends::Backends;
-use super::change::Change;
-use super::start::{self, Given};
-use crate::config::fetched::Fetched;
+use super::change::ReloadPolicy;
+use super::start::{self, StartInputs};
+use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Settings};
 use crate::http::sqs::AccessKeys;
 use crate::pipeline::Gateway;
@@ -28,8 +28,8 @@ use crate::plugin::Sandbox;
 use crate::readiness::Readiness;
 use crate::telemetry::target;
 use crate::tenants::Tenants;
-use files::Files;
-use remote::Remote;
+use files::WatchedFiles;
+use remote::AwsRefresher;
 
 /// For how long files must not have changed before they are taken: long for who is still writing them.
 const SETTLED: Duration = Duration::from_millis(500);
@@ -38,47 +38,48 @@ const SETTLED: Duration = Duration::from_millis(500);
 const STARTING: Duration = Duration::from_secs(2);
 
 /// The watcher that swaps a running gateway's configuration.
-pub(super) struct Reload {
+pub(super) struct Reloader {
     file: PathBuf,
     sandbox: Arc<Sandbox>,
-    live: Arc<ArcSwap<Live>>,
+    live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
     access_keys: Arc<ArcSwap<AccessKeys>>,
-    tried: Mutex<Tried>,
+    tried: Mutex<LastAttempt>,
 }
 
 /// The last attempt, taken or refused.
-struct Tried {
+struct LastAttempt {
     /// The files' contents at that attempt.
-    files: Files,
+    files: WatchedFiles,
     /// The settings that name those files.
     settings: Settings,
     /// What is had from AWS.
-    remote: Remote,
+    remote: AwsRefresher,
 }
 
-impl Tried {
-    fn look(&self, file: &Path) -> Files {
-        Files::look(file, &self.settings, &self.files).with_object(file, self.remote.fetched.text())
+impl LastAttempt {
+    fn look(&self, file: &Path) -> WatchedFiles {
+        WatchedFiles::look(file, &self.settings, &self.files)
+            .with_object(file, self.remote.fetched.text())
     }
 }
 
-impl Reload {
+impl Reloader {
     /// Makes one of a gateway that was started on `live`.
     pub(super) fn new(
         file: &Path,
-        fetched: Fetched,
+        fetched: AwsEnvironment,
         sandbox: Arc<Sandbox>,
-        live: Arc<ArcSwap<Live>>,
+        live: Arc<ArcSwap<ActiveConfig>>,
         gateway: Arc<Gateway<Backends>>,
         readiness: Arc<Readiness>,
         access_keys: Arc<ArcSwap<AccessKeys>>,
     ) -> Arc<Self> {
-        let mut tried = Tried {
-            files: Files::default(),
+        let mut tried = LastAttempt {
+            files: WatchedFiles::default(),
             settings: live.load().loaded.settings.clone(),
-            remote: Remote::new(fetched, file),
+            remote: AwsRefresher::new(fetched, file),
         };
         // After a start on the last good copy the object is tried again, whatever it holds by then.
         if readiness.refused().is_none() {
@@ -99,7 +100,7 @@ impl Reload {
 
     /// Looks at the files and at the secrets that AWS keeps for ever, and at once where `hangup` comes.
     pub(super) async fn watch(self: Arc<Self>, mut hangup: Signal) {
-        let mut changed: Option<Files> = None;
+        let mut changed: Option<WatchedFiles> = None;
         let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
         loop {
             let (watch, refresh) = self.pauses(changed.is_some());
@@ -146,14 +147,14 @@ impl Reload {
         )
     }
 
-    fn tried(&self) -> MutexGuard<'_, Tried> {
+    fn tried(&self) -> MutexGuard<'_, LastAttempt> {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes a step that may wait for a disk or for AWS, and tells the troubles that there are after it.
     async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
-        step: fn(&Self, &mut Tried) -> T,
+        step: fn(&Self, &mut LastAttempt) -> T,
     ) -> Result<T, JoinError> {
         let this = Arc::clone(self);
         let work = move || {
@@ -167,18 +168,18 @@ impl Reload {
     }
 
     /// Returns the files, unless they are as at the last attempt.
-    fn untried(&self, tried: &mut Tried) -> Option<Files> {
+    fn untried(&self, tried: &mut LastAttempt) -> Option<WatchedFiles> {
         tried.remote.fetched.fetch_text(&self.file);
         Some(tried.look(&self.file)).filter(|now| *now != tried.files)
     }
 
     /// Reads the secrets at AWS again: those in force, and those of a refused change, which may wait for one.
-    fn refresh(&self, tried: &mut Tried) {
+    fn refresh(&self, tried: &mut LastAttempt) {
         let settings = &self.live.load_full().loaded.settings;
         let all = settings.secrets().chain(tried.settings.secrets());
         tried.remote.fetched.fetch_secrets(settings, all);
         if tried.remote.rotate(self) && self.readiness.refused().is_some() {
-            tried.files = Files::default();
+            tried.files = WatchedFiles::default();
         }
     }
 
@@ -202,7 +203,7 @@ impl Reload {
         self.gateway.telemetry.reloaded(is_taken);
     }
 
-    fn try_files(&self, tried: &mut Tried) -> Result<usize, String> {
+    fn try_files(&self, tried: &mut LastAttempt) -> Result<usize, String> {
         // Before they are read: a change meanwhile is found by the next look.
         if let Ok(loaded) = config::load(&self.file, &tried.remote.fetched) {
             tried.settings = loaded.settings;
@@ -226,15 +227,15 @@ impl Reload {
     }
 
     /// Reads, checks and compiles everything, then swaps it. The error says why nothing was swapped.
-    fn take(&self, fetched: &mut Fetched) -> Result<usize, String> {
+    fn take(&self, fetched: &mut AwsEnvironment) -> Result<usize, String> {
         let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load_full());
         let telemetry = &self.gateway.telemetry;
-        let given = Given {
+        let given = StartInputs {
             clock: &self.gateway.clock,
             telemetry,
             running: Some((&self.sandbox, &old)),
         };
-        let mut change = Change {
+        let mut change = ReloadPolicy {
             before: &old.registry,
             sources_before: &tenants,
             object: fetched.text().map(<[u8]>::to_vec),
@@ -270,7 +271,7 @@ impl Reload {
         let count = parts.tenants.sources().count();
         self.serve(parts.tenants);
         parts.consumers.hand_keys_to(&self.access_keys);
-        self.live.store(Arc::new(Live {
+        self.live.store(Arc::new(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
             keys: parts.keys,

@@ -1,7 +1,7 @@
 //! The one staged start: what the file says, TLS, the admin token, the sandbox, plugins, keys by URL, sources.
 //!
 //! A start, a check and a change of a running gateway take the same stages in the same order, so that none can drift from
-//! the others. They differ in one thing, which is their [`Policy`]: what becomes of the problems that a stage finds.
+//! the others. They differ in one thing, which is their [`ProblemPolicy`]: what becomes of the problems that a stage finds.
 //! Backends and listeners come after these stages, for whoever wants them.
 
 use std::path::Path;
@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use tokio_rustls::TlsAcceptor;
 
-use super::Live;
-use super::consumers::Consumers;
+use super::ActiveConfig;
+use super::consumers::ConsumerListenerConfig;
 use crate::clock::SharedClock;
-use crate::config::fetched::Fetched;
-use crate::config::{self, Loaded, Problems};
+use crate::config::aws_environment::AwsEnvironment;
+use crate::config::{self, LoadedConfig, Problems};
 use crate::crypto::Key;
-use crate::keys::Keys;
+use crate::keys::KeyCache;
 use crate::plugin::registry::Registry;
 use crate::plugin::{Sandbox, SandboxError};
 use crate::telemetry::SharedTelemetry;
@@ -23,7 +23,7 @@ use crate::tenants::Tenants;
 
 /// A stage of the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum StartStage {
     /// The file by itself.
     Configuration,
     /// The certificate and its key.
@@ -41,12 +41,12 @@ pub(super) enum Stage {
 }
 
 /// The judge of the problems that the stages find: one each for serve, check and reload.
-pub(super) trait Policy {
+pub(super) trait ProblemPolicy {
     /// The error that ends the start.
     type Refusal;
 
     /// Judges what a stage found. A refusal ends the start.
-    fn judge(&mut self, stage: Stage, found: Problems) -> Result<(), Self::Refusal>;
+    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
 
     /// Ends a start whose file holds no text that could be understood.
     fn unreadable(&mut self, found: Problems) -> Self::Refusal;
@@ -66,31 +66,31 @@ pub(super) trait Policy {
 }
 
 /// The inputs of the stages, beside the file.
-pub(super) struct Given<'a> {
+pub(super) struct StartInputs<'a> {
     /// Time.
     pub clock: &'a SharedClock,
     /// Metrics.
     pub telemetry: &'a SharedTelemetry,
     /// The sandbox and what runs on it, where a gateway runs.
-    pub running: Option<(&'a Arc<Sandbox>, &'a Live)>,
+    pub running: Option<(&'a Arc<Sandbox>, &'a ActiveConfig)>,
 }
 
 /// A gateway's parts, but for backends and listeners.
-pub(super) struct Parts {
+pub(super) struct GatewayParts {
     /// The configuration.
-    pub loaded: Loaded,
+    pub loaded: LoadedConfig,
     /// The TLS acceptor of the listener for providers.
     pub tls: Option<TlsAcceptor>,
     /// The token that the admin listener demands.
     pub admin_token: Option<Key>,
     /// The consumers' listener, not opened yet.
-    pub consumers: Consumers,
+    pub consumers: ConsumerListenerConfig,
     /// The sandbox that compiles and runs plugins.
     pub sandbox: Arc<Sandbox>,
     /// The plugins.
     pub registry: Registry,
     /// The fetcher of keys by URL.
-    pub keys: Option<Arc<Keys>>,
+    pub keys: Option<Arc<KeyCache>>,
     /// The sources.
     pub tenants: Tenants,
     /// The sections of the file that a running gateway cannot take, and has put back.
@@ -98,24 +98,24 @@ pub(super) struct Parts {
 }
 
 /// Takes the stages. A configuration in S3 has been fetched; its secrets are fetched here.
-pub(super) fn assemble<P: Policy>(
+pub(super) fn assemble<P: ProblemPolicy>(
     file: &Path,
-    given: &Given<'_>,
-    fetched: &mut Fetched,
+    given: &StartInputs<'_>,
+    fetched: &mut AwsEnvironment,
     policy: &mut P,
-) -> Result<Parts, P::Refusal> {
+) -> Result<GatewayParts, P::Refusal> {
     let mut loaded = config::read(file, fetched).map_err(|found| policy.unreadable(found))?;
-    policy.judge(Stage::Configuration, loaded.problems.clone())?;
+    policy.judge(StartStage::Configuration, loaded.problems.clone())?;
     // A running gateway stays in its region: another may have other values under the same names.
     let in_force = given.running.map_or(&loaded, |(_, live)| &live.loaded);
     fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
     // As the file has it, also where that is for the next start alone.
     let (tls, found) = loaded.tls();
-    policy.judge(Stage::Tls, found)?;
+    policy.judge(StartStage::Tls, found)?;
     let (admin_token, found) = loaded.admin_token(fetched);
-    policy.judge(Stage::AdminToken, found)?;
-    let (consumers, found) = Consumers::read(&loaded, fetched);
-    policy.judge(Stage::Consumers, found)?;
+    policy.judge(StartStage::AdminToken, found)?;
+    let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
+    policy.judge(StartStage::Consumers, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live)) = given.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
         (Arc::clone(sandbox), fixed)
@@ -128,18 +128,18 @@ pub(super) fn assemble<P: Policy>(
         Some((_, live)) => loaded.plugins_after(&sandbox, &live.registry),
         None => loaded.plugins(&sandbox),
     };
-    policy.judge(Stage::Plugins, found)?;
+    policy.judge(StartStage::Plugins, found)?;
     policy.judge_plugins(&registry)?;
     let kept = given.running.and_then(|(_, live)| live.keys.clone());
     let (keys, found) = match kept {
         Some(keys) => (Some(keys), loaded.problems.none()),
         None => loaded.keys(given.clock, given.telemetry),
     };
-    policy.judge(Stage::Keys, found)?;
+    policy.judge(StartStage::Keys, found)?;
     let (tenants, found) = loaded.tenants(&registry, fetched, given.telemetry, keys.as_ref());
-    policy.judge(Stage::Sources, found)?;
+    policy.judge(StartStage::Sources, found)?;
     policy.judge_sources(&tenants)?;
-    Ok(Parts {
+    Ok(GatewayParts {
         loaded,
         tls,
         admin_token,

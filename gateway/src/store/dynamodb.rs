@@ -20,10 +20,10 @@ use aws_sdk_dynamodb::types::ReturnValuesOnConditionCheckFailure;
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
 use super::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
-    Token, rules,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError, rules,
 };
-use crate::aws::{self, AwsSettings, Compared, Connections, Failure};
+use crate::aws::{self, AwsHttpClient, AwsSettings, CallFailure, SkewMonitor};
 use crate::clock::SharedClock;
 use record::{Item, number, text};
 
@@ -49,17 +49,17 @@ pub struct DynamoStore {
 }
 
 /// A write that its condition refused, with the record that refused it, or a failure.
-enum Unwritten {
+enum WriteFailure {
     Condition(Option<Item>),
     Failed(StoreError),
 }
 
 impl DynamoStore {
     /// Makes a store in this table. Nothing is called yet.
-    pub fn new(shared: &SdkConfig, settings: &DynamoSettings, compared: Compared) -> Self {
+    pub fn new(shared: &SdkConfig, settings: &DynamoSettings, compared: SkewMonitor) -> Self {
         let clock = SharedClock::clone(&compared.1);
         let config = aws_sdk_dynamodb::config::Builder::from(shared)
-            .http_client(Connections::client(settings.timeout, Some(compared)))
+            .http_client(AwsHttpClient::client(settings.timeout, Some(compared)))
             .build();
         Self {
             client: Client::from_conf(config),
@@ -75,7 +75,7 @@ impl DynamoStore {
         claim: &Claim,
         over: Option<u32>,
         now: u64,
-    ) -> Result<(), Unwritten> {
+    ) -> Result<(), WriteFailure> {
         let mut put = self
             .client
             .put_item()
@@ -95,15 +95,15 @@ impl DynamoStore {
         put.map(drop)
             .map_err(|error| match error.as_service_error() {
                 Some(PutItemError::ConditionalCheckFailedException(refusal)) => {
-                    Unwritten::Condition(refusal.item.clone())
+                    WriteFailure::Condition(refusal.item.clone())
                 }
-                _ => Unwritten::Failed(failed(&error)),
+                _ => WriteFailure::Failed(failed(&error)),
             })
     }
 
     /// Makes the delivery the owner of a record as it was `seen`. Group, queue, generation and the first claim's
     /// time stay as they are.
-    async fn take_over(&self, key: &str, seen: &Claim, taken: &Claim) -> Result<(), Unwritten> {
+    async fn take_over(&self, key: &str, seen: &Claim, taken: &Claim) -> Result<(), WriteFailure> {
         let update = self
             .client
             .update_item()
@@ -126,7 +126,7 @@ impl DynamoStore {
         update.map(drop).map_err(|error| unwritten(&error))
     }
 
-    async fn delete(&self, key: &str, token: Token) -> Result<(), StoreError> {
+    async fn delete(&self, key: &str, token: ClaimToken) -> Result<(), StoreError> {
         let deleted = self
             .client
             .delete_item()
@@ -147,7 +147,7 @@ impl DynamoStore {
             })
     }
 
-    async fn end_lease(&self, key: &str, token: Token) -> Result<(), StoreError> {
+    async fn end_lease(&self, key: &str, token: ClaimToken) -> Result<(), StoreError> {
         let ended = self
             .client
             .update_item()
@@ -163,14 +163,14 @@ impl DynamoStore {
             .send()
             .await;
         match ended.map_err(|error| unwritten(&error)) {
-            Ok(_) | Err(Unwritten::Condition(_)) => Ok(()),
-            Err(Unwritten::Failed(error)) => Err(error),
+            Ok(_) | Err(WriteFailure::Condition(_)) => Ok(()),
+            Err(WriteFailure::Failed(error)) => Err(error),
         }
     }
 }
 
 impl ClaimStore for DynamoStore {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let mut found: Option<Claim> = None;
         for _ in 0..ROUNDS {
             let now = self.clock.wall_ms();
@@ -188,30 +188,32 @@ impl ClaimStore for DynamoStore {
             };
             found = match written {
                 Ok(()) => return Ok(claimed),
-                Err(Unwritten::Condition(item)) => item.as_ref().map(record::claim).transpose()?,
-                Err(Unwritten::Failed(error)) => return Err(error),
+                Err(WriteFailure::Condition(item)) => {
+                    item.as_ref().map(record::claim).transpose()?
+                }
+                Err(WriteFailure::Failed(error)) => return Err(error),
             };
         }
         Err(StoreError::Busy("the record keeps changing".into()))
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let (claim, now) = (&settlement.claim, self.clock.wall_ms());
         let over = Some(claim.generation);
         match self.put(&settlement.key, claim, over, now).await {
-            Ok(()) | Err(Unwritten::Condition(_)) => Ok(Kept::Safely),
-            Err(Unwritten::Failed(error)) => Err(error),
+            Ok(()) | Err(WriteFailure::Condition(_)) => Ok(Replication::Safely),
+            Err(WriteFailure::Failed(error)) => Err(error),
         }
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         match how {
             Release::Delete => self.delete(key, token).await,
             Release::EndLease => self.end_lease(key, token).await,
         }
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         let (now, generation) = (self.clock.wall_ms(), asked.generation);
         let mut update =
             "SET #state = :processing, #token = :new, lease_until = :over, first_at = :now_ms, \
@@ -235,7 +237,7 @@ impl ClaimStore for DynamoStore {
             .expression_attribute_names("#response", "response")
             .expression_attribute_values(":processing", text(record::PROCESSING))
             .expression_attribute_values(":accepted", text(record::ACCEPTED))
-            .expression_attribute_values(":new", record::token(Token::new()))
+            .expression_attribute_values(":new", record::token(ClaimToken::new()))
             .expression_attribute_values(":over", number(0_u64))
             .expression_attribute_values(":now_ms", number(now))
             .expression_attribute_values(":now", number(now / 1000))
@@ -247,8 +249,8 @@ impl ClaimStore for DynamoStore {
         let forgotten = forget.send().await;
         match forgotten.map_err(|error| unwritten(&error)) {
             Ok(_) => Ok(true),
-            Err(Unwritten::Condition(_)) => Ok(false),
-            Err(Unwritten::Failed(error)) => Err(error),
+            Err(WriteFailure::Condition(_)) => Ok(false),
+            Err(WriteFailure::Failed(error)) => Err(error),
         }
     }
 
@@ -268,12 +270,12 @@ impl ClaimStore for DynamoStore {
     }
 }
 
-fn unwritten(error: &SdkError<UpdateItemError, HttpResponse>) -> Unwritten {
+fn unwritten(error: &SdkError<UpdateItemError, HttpResponse>) -> WriteFailure {
     match error.as_service_error() {
         Some(UpdateItemError::ConditionalCheckFailedException(refusal)) => {
-            Unwritten::Condition(refusal.item.clone())
+            WriteFailure::Condition(refusal.item.clone())
         }
-        _ => Unwritten::Failed(failed(error)),
+        _ => WriteFailure::Failed(failed(error)),
     }
 }
 
@@ -282,8 +284,8 @@ where
     E: aws_sdk_dynamodb::error::ProvideErrorMetadata + std::error::Error + 'static,
 {
     match aws::failure(error) {
-        Failure::Refused(why) => StoreError::Refused(why),
-        Failure::Busy(why) => StoreError::Busy(why),
-        Failure::Ambiguous(why) => StoreError::Ambiguous(why),
+        CallFailure::Refused(why) => StoreError::Refused(why),
+        CallFailure::Busy(why) => StoreError::Busy(why),
+        CallFailure::Ambiguous(why) => StoreError::Ambiguous(why),
     }
 }

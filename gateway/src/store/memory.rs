@@ -7,8 +7,8 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
-    Token, rules,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError, rules,
 };
 use crate::clock::SharedClock;
 use crate::inspect::{Inspect, Inspection};
@@ -85,7 +85,7 @@ impl Inspect for MemoryStore {
 }
 
 impl ClaimStore for MemoryStore {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(&request.key).cloned();
         let (claimed, write) = rules::claim(found, request, self.clock.wall_ms());
@@ -95,16 +95,16 @@ impl ClaimStore for MemoryStore {
         Ok(claimed)
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(&settlement.key);
         if rules::settles(found, &settlement.claim, self.clock.wall_ms()) {
             claims.record(&settlement.key, settlement.claim.clone());
         }
-        Ok(Kept::Safely)
+        Ok(Replication::Safely)
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         let mut claims = self.claims();
         let Some(found) = claims
             .by_key
@@ -120,7 +120,7 @@ impl ClaimStore for MemoryStore {
         Ok(())
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(key);
         let next = rules::forget(found, asked, self.clock.wall_ms());
@@ -145,7 +145,7 @@ mod tests {
 
     use super::*;
     use crate::clock::ManualClock;
-    use crate::store::Content;
+    use crate::store::ContentDigests;
 
     #[tokio::test]
     async fn a_store_that_keeps_so_many_claims_forgets_the_oldest() {
@@ -153,11 +153,11 @@ mod tests {
         for key in ["a", "b", "b", "c"] {
             let request = ClaimRequest {
                 key: key.to_owned(),
-                token: Token::new(),
+                token: ClaimToken::new(),
                 lease: Duration::from_secs(1),
                 group: String::new(),
                 queue: String::new(),
-                content: Content::default(),
+                content: ContentDigests::default(),
                 any_content: false,
                 ttl: Duration::from_secs(60),
                 take_over: None,

@@ -13,10 +13,10 @@
 //! stands at the primary and is reported. Then one a second is waited for, and the others no longer.
 
 mod cluster;
-mod dial;
-mod fault;
+mod connect;
+mod connection;
+mod error;
 mod inspect;
-mod line;
 mod node;
 mod record;
 mod settings;
@@ -27,22 +27,22 @@ use std::time::Duration;
 use redis::{Cmd, Value};
 
 use super::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Content, IMPOSSIBLE_LEASE, Kept, RECORD_VERSION,
-    Release, Reopening, Settlement, StoreError, Token,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, IMPOSSIBLE_LEASE,
+    RECORD_VERSION, Release, ReopenRequest, Replication, Settlement, StoreError,
 };
 use crate::clock::millis;
-use crate::clock::skew::Skew;
+use crate::clock::skew::ClockSkew;
 use crate::clock::{Clock as _, SystemClock};
-use crate::inspect::{Finding, Gravity, Inspect, Inspection};
+use crate::inspect::{Finding, FindingSeverity, Inspect, Inspection};
 use cluster::Cluster;
-use dial::{Address, Dial, Target};
-use fault::{Fault, Kind};
-use inspect::Info;
-use line::{Reply, Request, Wait};
+use connect::{ConnectOptions, ServerAddress, ServerTarget};
+use connection::{RedisReply, RedisRequest, ReplicaWait};
+use error::{CallError, CallErrorKind};
+use inspect::ServerInfo;
 use node::Node;
-use record::Foreign;
+use record::UnexpectedReply;
 
-pub use settings::{OpenError, Password, RedisSettings, RedisTimeouts};
+pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
 
 /// How exact the time is that answers carry.
 const RESOLUTION: Duration = Duration::from_millis(1);
@@ -56,14 +56,14 @@ const LAST_SECOND: u64 = 100_000_000_000;
 /// The claim store.
 pub struct RedisStore {
     settings: RedisSettings,
-    route: Route,
+    route: ServerRouter,
     scripts: Scripts,
-    skew: Arc<Skew>,
+    skew: Arc<ClockSkew>,
     clock: SystemClock,
 }
 
 /// Which server a call goes to.
-enum Route {
+enum ServerRouter {
     One(Arc<Node>),
     Cluster(Arc<Cluster>),
 }
@@ -102,16 +102,19 @@ impl Scripts {
 
 impl RedisStore {
     /// Connects, and refuses servers that should not hold claims. Warnings go to the log.
-    pub async fn open(settings: RedisSettings, skew: Arc<Skew>) -> Result<Self, OpenError> {
+    pub async fn open(
+        settings: RedisSettings,
+        skew: Arc<ClockSkew>,
+    ) -> Result<Self, RedisOpenError> {
         let store = Self::connect(settings, skew)?;
-        let unreachable = |error: StoreError| OpenError::Unreachable(error.to_string());
+        let unreachable = |error: StoreError| RedisOpenError::Unreachable(error.to_string());
         let findings = store.ask().await.map_err(unreachable)?;
         let (errors, rest): (Vec<_>, Vec<_>) = findings.into_iter().partition(Finding::is_error);
         if !errors.is_empty() {
-            return Err(OpenError::Unfit(errors));
+            return Err(RedisOpenError::Unfit(errors));
         }
         for finding in rest {
-            if finding.gravity == Gravity::Warning {
+            if finding.gravity == FindingSeverity::Warning {
                 tracing::warn!("{finding}");
             } else {
                 tracing::info!("{finding}");
@@ -121,11 +124,11 @@ impl RedisStore {
     }
 
     /// Returns the store as configured, without a look at the servers: they are connected to when they are needed.
-    pub fn connect(settings: RedisSettings, skew: Arc<Skew>) -> Result<Self, OpenError> {
+    pub fn connect(settings: RedisSettings, skew: Arc<ClockSkew>) -> Result<Self, RedisOpenError> {
         // Asked for by the client library; the first to choose wins, and all choose ring.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Ok(Self {
-            route: Route::new(&settings)?,
+            route: ServerRouter::new(&settings)?,
             scripts: Scripts::new(),
             skew,
             clock: SystemClock,
@@ -137,12 +140,12 @@ impl RedisStore {
     async fn ask(&self) -> Result<Vec<Finding>, StoreError> {
         let mut findings = Vec::new();
         for node in self.route.primaries().await? {
-            let request = Request {
+            let request = RedisRequest {
                 command: redis::cmd("INFO"),
                 wait: None,
             };
             let reply = node.call(&request, false).await?;
-            let info = Info::parse(record::text(&reply.value).map_err(unreadable)?);
+            let info = ServerInfo::parse(record::text(&reply.value).map_err(unreadable)?);
             findings.extend(inspect::judge(node.name(), &info, &self.settings));
         }
         if findings.iter().all(|found| !found.is_error()) {
@@ -153,14 +156,14 @@ impl RedisStore {
 
     /// Claims an event of its own and gives it up: finds missing permissions and full memory.
     async fn try_it(&self) -> Option<Finding> {
-        let token = Token::new();
+        let token = ClaimToken::new();
         let request = ClaimRequest {
             key: format!("check.{}", record::token_text(token)),
             token,
             lease: Duration::from_secs(1),
             group: String::new(),
             queue: String::new(),
-            content: Content::default(),
+            content: ContentDigests::default(),
             any_content: false,
             ttl: Duration::from_secs(1),
             take_over: None,
@@ -196,8 +199,8 @@ impl RedisStore {
         script: &Script,
         key: &str,
         arguments: &[&str],
-        wait: Option<Wait>,
-    ) -> Result<Reply, StoreError> {
+        wait: Option<ReplicaWait>,
+    ) -> Result<RedisReply, StoreError> {
         let key = format!("{}{key}", self.settings.key_prefix);
         let command = |name: &str, script: &str| {
             let mut command = redis::cmd(name);
@@ -209,8 +212,8 @@ impl RedisStore {
             .await
         {
             // Not done, for certain. This way the server knows the script from now on.
-            Err(Fault {
-                kind: Kind::NoScript,
+            Err(CallError {
+                kind: CallErrorKind::NoScript,
                 ..
             }) => Ok(self
                 .attempt(&key, command("EVAL", script.code), wait)
@@ -219,8 +222,13 @@ impl RedisStore {
         }
     }
 
-    async fn attempt(&self, key: &str, command: Cmd, wait: Option<Wait>) -> Result<Reply, Fault> {
-        let request = Request { command, wait };
+    async fn attempt(
+        &self,
+        key: &str,
+        command: Cmd,
+        wait: Option<ReplicaWait>,
+    ) -> Result<RedisReply, CallError> {
+        let request = RedisRequest { command, wait };
         let asked = self.clock.wall_ms();
         let reply = self.route.call(key, &request).await?;
         if let Ok((time, _)) = record::timed(&reply.value) {
@@ -231,58 +239,59 @@ impl RedisStore {
     }
 
     /// Returns what settlements wait for.
-    fn wait(&self) -> Option<Wait> {
-        (self.settings.wait_replicas > 0).then_some(Wait {
+    fn wait(&self) -> Option<ReplicaWait> {
+        (self.settings.wait_replicas > 0).then_some(ReplicaWait {
             replicas: self.settings.wait_replicas,
             timeout: self.settings.timeouts.replicas,
         })
     }
 }
 
-impl Route {
-    fn new(settings: &RedisSettings) -> Result<Self, OpenError> {
-        let addresses = settings.nodes.iter().map(|url| Address::parse(url));
+impl ServerRouter {
+    fn new(settings: &RedisSettings) -> Result<Self, RedisOpenError> {
+        let addresses = settings.nodes.iter().map(|url| ServerAddress::parse(url));
         let mut addresses = addresses.collect::<Result<Vec<_>, _>>()?;
-        let first = addresses.first().ok_or(OpenError::NoNode)?;
-        let dial = Arc::new(Dial::new(settings, &addresses)?);
+        let first = addresses.first().ok_or(RedisOpenError::NoNode)?;
+        let dial = Arc::new(ConnectOptions::new(settings, &addresses)?);
         let extra = match settings.wait_replicas {
             0 => Duration::ZERO,
             _ => settings.timeouts.replicas,
         };
         match (&settings.sentinel_master, settings.cluster) {
-            (Some(_), true) => Err(OpenError::Mixed(
+            (Some(_), true) => Err(RedisOpenError::Mixed(
                 "a cluster does without sentinels\nhint: name the cluster's servers, or leave out cluster",
             )),
             (None, true) => Ok(Self::Cluster(Cluster::new(&dial, &addresses, extra))),
-            (None, false) if addresses.len() > 1 => Err(OpenError::Mixed(
+            (None, false) if addresses.len() > 1 => Err(RedisOpenError::Mixed(
                 "several servers are named\nhint: set cluster = true, or the sentinels' name for the primary",
             )),
             (None, false) => {
-                let target = |extra| Target::at(&dial, &first.host, first.port, extra);
+                let target = |extra| ServerTarget::at(&dial, &first.host, first.port, extra);
                 Ok(Self::one(target, extra))
             }
             (Some(master), false) => {
-                let addresses: Arc<[Address]> = addresses.drain(..).collect();
+                let addresses: Arc<[ServerAddress]> = addresses.drain(..).collect();
                 let password = settings.sentinel_password.as_ref();
-                let target =
-                    |extra| Target::of_sentinels(&dial, &addresses, (master, password), extra);
+                let target = |extra| {
+                    ServerTarget::of_sentinels(&dial, &addresses, (master, password), extra)
+                };
                 Ok(Self::one(target, extra))
             }
         }
     }
 
-    fn one(target: impl Fn(Duration) -> Target, extra: Duration) -> Self {
+    fn one(target: impl Fn(Duration) -> ServerTarget, extra: Duration) -> Self {
         Self::One(Arc::new(Node::new(target(Duration::ZERO), target(extra))))
     }
 
-    async fn call(&self, key: &str, request: &Request) -> Result<Reply, Fault> {
+    async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
         match self {
             Self::One(node) => node.call(request, false).await,
             Self::Cluster(cluster) => cluster.call(key, request).await,
         }
     }
 
-    async fn primaries(&self) -> Result<Vec<Arc<Node>>, Fault> {
+    async fn primaries(&self) -> Result<Vec<Arc<Node>>, CallError> {
         match self {
             Self::One(node) => Ok(vec![Arc::clone(node)]),
             Self::Cluster(cluster) => cluster.primaries().await,
@@ -291,12 +300,12 @@ impl Route {
 }
 
 /// Returns the error of a script that ran, and of which nobody here can say what it did.
-fn unreadable(foreign: Foreign) -> StoreError {
+fn unreadable(foreign: UnexpectedReply) -> StoreError {
     StoreError::Ambiguous(foreign.0)
 }
 
 /// Returns what the script answered after the time.
-fn answer(reply: &Reply) -> Result<&[Value], StoreError> {
+fn answer(reply: &RedisReply) -> Result<&[Value], StoreError> {
     let (_, answer) = record::timed(&reply.value).map_err(unreadable)?;
     Ok(answer)
 }
@@ -317,7 +326,7 @@ impl Inspect for RedisStore {
 }
 
 impl ClaimStore for RedisStore {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         let (token, lease, ttl) = (
             record::token_text(request.token),
             ms(request.lease),
@@ -343,7 +352,7 @@ impl ClaimStore for RedisStore {
         record::claimed(answer(&reply)?).map_err(unreadable)
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let claim = &settlement.claim;
         let (fields, wait) = (record::fields(claim), self.wait());
         let generation = claim.generation.to_string();
@@ -355,13 +364,13 @@ impl ClaimStore for RedisStore {
         let reply = self.run(script, &settlement.key, &arguments, wait).await?;
         answer(&reply)?;
         Ok(if reply.confirmed < self.settings.wait_replicas {
-            Kept::ByTooFew
+            Replication::ByTooFew
         } else {
-            Kept::Safely
+            Replication::Safely
         })
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         let how = match how {
             Release::Delete => "delete",
             Release::EndLease => "end",
@@ -373,10 +382,10 @@ impl ClaimStore for RedisStore {
         answer(&reply).map(drop)
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         let arguments: [&str; 3] = [
             &asked.generation.to_string(),
-            &record::token_text(Token::new()),
+            &record::token_text(ClaimToken::new()),
             asked.queue.as_deref().unwrap_or_default(),
         ];
         let reply = self
@@ -384,7 +393,7 @@ impl ClaimStore for RedisStore {
             .await?;
         match answer(&reply)? {
             [forgotten] => Ok(record::text(forgotten).map_err(unreadable)? == "1"),
-            _ => Err(unreadable(Foreign::of(&reply.value))),
+            _ => Err(unreadable(UnexpectedReply::of(&reply.value))),
         }
     }
 

@@ -11,7 +11,7 @@ use crate::delivery::Name;
 
 /// A delivery's names.
 #[derive(Debug, Clone)]
-pub struct About {
+pub struct LogContext {
     /// The tenant's.
     pub tenant: Name,
     /// The source's.
@@ -21,10 +21,10 @@ pub struct About {
 }
 
 tokio::task_local! {
-    static ABOUT: About;
+    static ABOUT: LogContext;
 }
 
-impl About {
+impl LogContext {
     /// Does work that is about this delivery.
     pub fn during<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         ABOUT.scope(self, work)
@@ -54,7 +54,7 @@ impl About {
     }
 }
 
-impl fmt::Display for About {
+impl fmt::Display for LogContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             tenant,

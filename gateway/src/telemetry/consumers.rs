@@ -23,7 +23,7 @@ struct QueueLabels {
 
 /// The metrics of consumers.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Consumers {
+pub(super) struct ConsumerMetrics {
     requests: Family<RequestLabels, Counter>,
     waiting: Gauge,
     oldest: Family<QueueLabels, Gauge>,
@@ -31,7 +31,7 @@ pub(super) struct Consumers {
     disk_full: Gauge,
 }
 
-impl Consumers {
+impl ConsumerMetrics {
     pub(super) fn register(&self, to: &mut Registry) {
         to.register(
             "consumer_requests",
@@ -63,9 +63,9 @@ impl Consumers {
 }
 
 /// A receive while it waits.
-pub struct Waiting<'a>(&'a Gauge);
+pub struct WaitingReceive<'a>(&'a Gauge);
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingReceive<'_> {
     fn drop(&mut self) {
         self.0.dec();
     }
@@ -79,9 +79,9 @@ impl Telemetry {
     }
 
     /// Counts a receive that waits, until the guard is dropped.
-    pub fn consumer_waits(&self) -> Waiting<'_> {
+    pub fn consumer_waits(&self) -> WaitingReceive<'_> {
         self.consumers.waiting.inc();
-        Waiting(&self.consumers.waiting)
+        WaitingReceive(&self.consumers.waiting)
     }
 
     /// Records whether the embedded queue's disk is full.

@@ -27,7 +27,7 @@ fn used() -> Telemetry {
     telemetry.unclaimed(&source);
     telemetry.redelivered(&source);
     telemetry.unstable_id(&source);
-    telemetry.queue_depth(Depth::default());
+    telemetry.queue_depth(QueueDepth::default());
     telemetry.clock_skew("sqs", 0.5);
     telemetry.queue_state("events.fifo", Duration::ZERO, None);
     telemetry.consumer_request("ReceiveMessage", "ok");

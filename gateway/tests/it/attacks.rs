@@ -8,7 +8,7 @@ use hookgate::crypto::Key;
 use hookgate::delivery::{Delivery, RejectKind, Verdict};
 use hookgate::plugin::manifest::SecretKind;
 use hookgate::plugin::sample;
-use hookgate::plugin::{Plugin as _, Setup, WasmPlugin};
+use hookgate::plugin::{Plugin as _, SourceSetup, WasmPlugin};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;
 use ring::hmac;
@@ -21,7 +21,7 @@ const NOW: f64 = 1_760_000_000.0;
 
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-fn setup(plugin: &WasmPlugin, signs_challenges: bool) -> Arc<Setup> {
+fn setup(plugin: &WasmPlugin, signs_challenges: bool) -> Arc<SourceSetup> {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
     let secrets = manifest.secrets.iter();
@@ -31,12 +31,12 @@ fn setup(plugin: &WasmPlugin, signs_challenges: bool) -> Arc<Setup> {
     let defaults = manifest.options.iter();
     let defaults =
         defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
         options: defaults.collect::<BTreeMap<_, _>>(),
         public_url: Some("https://hooks.example/in/acme/s".into()),
         challenge: manifest.challenge.clone().filter(|_| signs_challenges),
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
@@ -252,7 +252,7 @@ fn a_control_character_in_a_signed_field_is_refused_whoever_signed_it() {
 #[test]
 fn a_token_in_a_url_is_not_shown_by_who_sends_it() {
     let plugin = shipped("mailchimp");
-    let draft = sample::Draft {
+    let draft = sample::SampleValues {
         path: "/in/acme/s".into(),
         id: "e".into(),
         now_ms: 1_760_000_000_000,

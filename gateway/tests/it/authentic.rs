@@ -6,9 +6,9 @@ use std::sync::Arc;
 use data_encoding::BASE64URL_NOPAD;
 use hookgate::crypto::{KeyForm, PublicKey};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::kit::vectors::{self, Expect, Kind};
 use hookgate::plugin::sample;
-use hookgate::plugin::{Handled, Plugin as _, Setup, WasmPlugin};
+use hookgate::plugin::{CallResult, Plugin as _, SourceSetup, WasmPlugin};
+use hookgate::plugin_tools::vectors::{self, Expectation, VectorKind};
 use http::{HeaderName, HeaderValue};
 use jsonwebtoken::{Algorithm, EncodingKey, crypto};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
@@ -20,7 +20,7 @@ use crate::presets::{SHIPPED, delivery, draft, setup, shipped, vectors_by_name};
 /// An authentic delivery and its source.
 pub(crate) struct Signed {
     pub(crate) plugin: &'static WasmPlugin,
-    pub(crate) setup: Arc<Setup>,
+    pub(crate) setup: Arc<SourceSetup>,
     pub(crate) delivery: Delivery,
 }
 
@@ -36,7 +36,7 @@ impl Signed {
         })
     }
 
-    pub(crate) fn handle(&self, delivery: Delivery) -> Handled {
+    pub(crate) fn handle(&self, delivery: Delivery) -> CallResult {
         let handled = self.plugin.handle(&Arc::new(delivery), &self.setup);
         handled.unwrap()
     }
@@ -45,7 +45,7 @@ impl Signed {
 /// Returns a published or self-made delivery of every provider that has one, and its source.
 pub(crate) fn of_vectors() -> BTreeMap<String, Signed> {
     let of_presets = vectors_by_name().into_iter();
-    let of_presets = of_presets.map(|(name, all)| (name, all, vectors::Presets::default()));
+    let of_presets = of_presets.map(|(name, all)| (name, all, vectors::OptionsFile::default()));
     let of_plugins = plugins_with_vectors().into_iter().map(|directory| {
         let name = directory.file_name().unwrap().to_str().unwrap().to_owned();
         let all = vectors::read(&directory.join("vectors.json")).unwrap();
@@ -56,9 +56,9 @@ pub(crate) fn of_vectors() -> BTreeMap<String, Signed> {
         let Some(plugin) = SHIPPED.get(&name).map(Arc::as_ref) else {
             continue;
         };
-        let mut events = all
-            .iter()
-            .filter(|vector| vector.expect == Expect::Valid && vector.kind == Kind::Webhook);
+        let mut events = all.iter().filter(|vector| {
+            vector.expect == Expectation::Valid && vector.kind == VectorKind::Webhook
+        });
         let signed = events.find_map(|vector| {
             let (delivery, setup) = vectors::source(plugin, vector, &presets).ok()?;
             let signed = Signed {
@@ -132,7 +132,7 @@ pub(crate) fn with_app_in(member: &str, name: &str) -> Signed {
         }
         other => panic!("{other} has no delivery to try: give its plugin a vector"),
     };
-    let mut delivery = delivery(sample::Request {
+    let mut delivery = delivery(sample::SampleRequest {
         method: http::Method::POST,
         target: "/in/acme/orders".into(),
         headers: http::HeaderMap::new(),

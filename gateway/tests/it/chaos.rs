@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use hookgate::delivery::Message;
-use hookgate::queue::Held;
+use hookgate::queue::StoredMessage;
 use hookgate::tenants::InFlightPolicy;
 
 use provider::Story;
@@ -89,8 +89,8 @@ fn schedule(seed: u64) -> Tally {
     tally
 }
 
-fn check(held: &[Held], stories: &[Story]) -> Result<(), String> {
-    let mut copies: HashMap<&str, Vec<&Held>> = HashMap::new();
+fn check(held: &[StoredMessage], stories: &[Story]) -> Result<(), String> {
+    let mut copies: HashMap<&str, Vec<&StoredMessage>> = HashMap::new();
     for held in held {
         let id = held.message.attribute("ce-id").unwrap();
         copies.entry(id).or_default().push(held);
@@ -104,7 +104,7 @@ fn check(held: &[Held], stories: &[Story]) -> Result<(), String> {
     in_order(&copies, stories)
 }
 
-fn one_inside_the_window(id: &str, copies: &[&Held]) -> Result<(), String> {
+fn one_inside_the_window(id: &str, copies: &[&StoredMessage]) -> Result<(), String> {
     for pair in copies.windows(2) {
         let apart = Duration::from_millis(pair[1].sent_at - pair[0].sent_at);
         if apart < WINDOW {
@@ -126,7 +126,7 @@ fn is_flagged(message: &Message) -> bool {
 }
 
 /// Checks that if e1's 2xx was sent before e2's first request arrived, e1 precedes e2 in their group.
-fn in_order(copies: &HashMap<&str, Vec<&Held>>, stories: &[Story]) -> Result<(), String> {
+fn in_order(copies: &HashMap<&str, Vec<&StoredMessage>>, stories: &[Story]) -> Result<(), String> {
     for earlier in stories {
         for later in stories {
             let (one, two) = (copies[earlier.id.as_str()][0], copies[later.id.as_str()][0]);

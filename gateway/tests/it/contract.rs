@@ -23,12 +23,12 @@ mod store;
 
 use std::time::Duration;
 
-use hookgate::clock::{SharedClock, Span};
+use hookgate::clock::{Deadline, SharedClock};
 use hookgate::delivery::{Message, Response};
-use hookgate::queue::{EventQueue, Sent};
+use hookgate::queue::{EventQueue, SendResult};
 use hookgate::store::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Content, Grant, RECORD_VERSION, Reopening,
-    Settlement, State, Token,
+    Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore, ClaimToken, ContentDigests, Grant,
+    RECORD_VERSION, ReopenRequest, Settlement,
 };
 
 pub const LEASE: Duration = Duration::from_millis(200);
@@ -62,14 +62,14 @@ pub trait StoreBench: Time {
             .unwrap();
     }
 
-    async fn claim(&self, request: &ClaimRequest) -> Claimed {
+    async fn claim(&self, request: &ClaimRequest) -> ClaimResult {
         self.store().claim(request).await.unwrap()
     }
 
     /// Claims what must be free.
     async fn own(&self, request: &ClaimRequest) -> Grant {
         match self.claim(request).await {
-            Claimed::Owner(grant) => grant,
+            ClaimResult::Owner(grant) => grant,
             other => panic!("{other:?}"),
         }
     }
@@ -98,15 +98,15 @@ pub trait QueueBench: Time {
     }
 
     /// Returns what it says of a send that another one would say this of: not every queue tells copies apart.
-    fn says(&self, sent: Sent) -> Sent {
+    fn says(&self, sent: SendResult) -> SendResult {
         sent
     }
 
     /// Returns everything of these groups that it holds, in its order.
     async fn held(&self, groups: &[&str]) -> Vec<Message>;
 
-    fn lease(&self, length: Duration) -> Span {
-        Span::start(&self.clock(), length)
+    fn lease(&self, length: Duration) -> Deadline {
+        Deadline::start(&self.clock(), length)
     }
 }
 
@@ -118,11 +118,11 @@ pub fn fresh(name: &str) -> String {
 pub fn request(key: &str) -> ClaimRequest {
     ClaimRequest {
         key: key.to_owned(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: LEASE,
         group: format!("{key}-group"),
         queue: "q".into(),
-        content: Content {
+        content: ContentDigests {
             digest: "00".repeat(32),
             of_version_1: None,
         },
@@ -141,18 +141,18 @@ pub fn lasting(key: &str) -> ClaimRequest {
 }
 
 /// Asks for one more message, as an operator does.
-pub fn asked(generation: u32) -> Reopening {
-    Reopening {
+pub fn asked(generation: u32) -> ReopenRequest {
+    ReopenRequest {
         generation,
         queue: None,
     }
 }
 
 /// Returns a record of that generation as its owner settles it.
-pub fn accepted(now: u64, token: Token, generation: u32, answer: &str) -> Claim {
+pub fn accepted(now: u64, token: ClaimToken, generation: u32, answer: &str) -> Claim {
     Claim {
         version: RECORD_VERSION,
-        state: State::Accepted,
+        state: ClaimState::Accepted,
         token,
         lease_until: 0,
         first_at: now,
@@ -171,9 +171,9 @@ pub fn accepted(now: u64, token: Token, generation: u32, answer: &str) -> Claim 
 }
 
 /// Returns a record that waits for its owner, who is gone.
-pub fn open(now: u64, token: Token, generation: u32) -> Claim {
+pub fn open(now: u64, token: ClaimToken, generation: u32) -> Claim {
     Claim {
-        state: State::Processing,
+        state: ClaimState::Processing,
         accepted_at: None,
         response: None,
         ..accepted(now, token, generation, "")

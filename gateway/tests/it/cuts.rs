@@ -149,7 +149,7 @@ fn recut(signed: &Signed) -> Vec<Delivery> {
 /// Returns a signed delivery with a body of many cuts; as the provider's is where it signs no other.
 fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
     let setup = setup(plugin);
-    let rich = sample::Draft {
+    let rich = sample::SampleValues {
         path: format!("{}?q=1", draft().path),
         body: Some(BODY.into()),
         ..draft()

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate::crypto::{Key, KeyForm};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin::{Plugin, Setup, WasmPlugin};
+use hookgate::plugin::{Plugin, SourceSetup, WasmPlugin};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;
 use ring::{digest, hmac};
@@ -53,11 +53,11 @@ impl Case {
             .options
             .iter()
             .map(|(n, v)| ((*n).to_owned(), v.clone()));
-        let setup = Setup {
+        let setup = SourceSetup {
             keys,
             options: options.collect::<BTreeMap<_, _>>(),
             public_url: Some(URL.into()),
-            ..Setup::default()
+            ..SourceSetup::default()
         };
         let header = |(name, value): &(&'static str, String)| {
             let name = HeaderName::from_static(name);

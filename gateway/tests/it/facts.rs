@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hookgate::crypto::Key;
-use hookgate::delivery::{Delivery, Event, Label, Verdict};
+use hookgate::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate::plugin::sample;
-use hookgate::plugin::{Plugin as _, Setup};
+use hookgate::plugin::{Plugin as _, SourceSetup};
 use http::HeaderValue;
 use serde_json::Value;
 
@@ -17,11 +17,11 @@ use crate::authentic::{Signed, of_vectors, under_own_key};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped, verdict};
 
 /// Returns the labels of an event, as it has them.
-fn labels(event: &Event) -> [(Label, Option<&str>); 3] {
+fn labels(event: &Event) -> [(EventPart, Option<&str>); 3] {
     [
-        (Label::Id, event.id.as_deref()),
-        (Label::Type, event.event_type.as_deref()),
-        (Label::Ordering, event.ordering_key.as_deref()),
+        (EventPart::Id, event.id.as_deref()),
+        (EventPart::Type, event.event_type.as_deref()),
+        (EventPart::Ordering, event.ordering_key.as_deref()),
     ]
 }
 
@@ -118,7 +118,7 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
 
 /// Returns what the event has, and what of it a sender can change. Panics where a message would not say of a changed body
 /// that it is not signed.
-fn forgeable(signed: &Signed) -> (BTreeSet<Label>, BTreeSet<Label>) {
+fn forgeable(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSet<EventPart>) {
     let manifest = signed.plugin.manifest();
     let (name, delivery) = (&manifest.name, &signed.delivery);
     let Verdict::Accept(event) = signed.handle(delivery.clone()).verdict else {
@@ -126,7 +126,7 @@ fn forgeable(signed: &Signed) -> (BTreeSet<Label>, BTreeSet<Label>) {
     };
     let known = labels(&event);
     let has = known.iter().filter(|(_, value)| value.is_some());
-    let body = (!delivery.body.is_empty()).then_some(Label::Body);
+    let body = (!delivery.body.is_empty()).then_some(EventPart::Body);
     let has: BTreeSet<_> = has.map(|(label, _)| *label).chain(body).collect();
     let unsigned: Vec<_> = manifest
         .unsigned(&signed.setup.options)
@@ -145,7 +145,7 @@ fn forgeable(signed: &Signed) -> (BTreeSet<Label>, BTreeSet<Label>) {
         if body != delivery.body {
             let is_named = !handled.verified.covers_body(&unsigned);
             assert!(is_named, "{name} takes {body:?} as signed");
-            forged.insert(Label::Body);
+            forged.insert(EventPart::Body);
         }
     }
     forged.retain(|label| has.contains(label));
@@ -212,7 +212,12 @@ fn a_checksum_signs_no_body_and_messages_say_so() {
     };
     assert_eq!(event.id.as_deref(), Some("forged"));
     let unsigned = signed.plugin.manifest().unsigned(&signed.setup.options);
-    let all = [Label::Id, Label::Type, Label::Ordering, Label::Body];
+    let all = [
+        EventPart::Id,
+        EventPart::Type,
+        EventPart::Ordering,
+        EventPart::Body,
+    ];
     assert_eq!(unsigned, all.into());
     assert!(!handled.verified.covers_body(&all));
 }
@@ -285,11 +290,11 @@ fn respelled(form: &str) -> String {
 fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
     let plugin = shipped("gitlab");
     let (_, forged) = forgeable(&Signed::sample(plugin).unwrap());
-    assert_eq!(forged, [Label::Type].into());
+    assert_eq!(forged, [EventPart::Type].into());
 
-    let mut by_token = Setup {
+    let mut by_token = SourceSetup {
         keys: plugin.manifest().keyring(),
-        ..Setup::default()
+        ..SourceSetup::default()
     };
     let secret = Key::decode(
         plugin.manifest().secrets[0].form,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate::crypto::{Key, KeyForm};
 use hookgate::delivery::{Delivery, Event, RejectKind, Verdict};
-use hookgate::plugin::{Fault, Plugin, Setup, SignedBody};
+use hookgate::plugin::{Plugin, PluginFault, SignedBody, SourceSetup};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use ring::hmac;
 
@@ -57,7 +57,7 @@ fn delivery(method: Method, target: &str, headers: &[(&str, &str)], body: &[u8])
 }
 
 /// Returns a source of the provider with these options.
-fn with(name: &str, options: &[(&str, &str)]) -> Arc<Setup> {
+fn with(name: &str, options: &[(&str, &str)]) -> Arc<SourceSetup> {
     let mut source = Arc::into_inner(setup(shipped(name))).unwrap();
     for (option, value) in options {
         source.options.insert((*option).into(), (*value).into());
@@ -65,7 +65,7 @@ fn with(name: &str, options: &[(&str, &str)]) -> Arc<Setup> {
     Arc::new(source)
 }
 
-fn verdict_of(name: &str, setup: &Arc<Setup>, delivery: Delivery) -> Verdict {
+fn verdict_of(name: &str, setup: &Arc<SourceSetup>, delivery: Delivery) -> Verdict {
     let handled = shipped(name).handle(&Arc::new(delivery), setup);
     handled.unwrap().verdict
 }
@@ -439,7 +439,7 @@ fn a_bomb_is_its_senders_fault_where_what_it_stands_for_is_signed() {
     assert!(matches!(wire.verdict, Verdict::Reject(_)));
     source.signed_body = SignedBody::Decoded;
     let fault = plugin.handle(&delivery(), &Arc::new(source)).unwrap_err();
-    assert!(matches!(fault, Fault::TooCostly { .. }), "{fault}");
+    assert!(matches!(fault, PluginFault::TooCostly { .. }), "{fault}");
 }
 
 #[test]

@@ -11,10 +11,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::clock::{ManualClock, SharedClock, Span};
-use hookgate::queue::{EventQueue as _, QueueError, Sent};
+use hookgate::clock::{Deadline, ManualClock, SharedClock};
+use hookgate::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate::store::{
-    Claim, ClaimRequest, ClaimStore as _, Claimed, Grant, IMPOSSIBLE_LEASE, Release, State, Token,
+    Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Grant,
+    IMPOSSIBLE_LEASE, Release,
 };
 use proptest::prelude::*;
 
@@ -81,7 +82,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Known {
     Processing {
-        token: Token,
+        token: ClaimToken,
         lease_until: u64,
         first_at: u64,
         generation: u32,
@@ -96,7 +97,7 @@ enum Known {
 struct Owner {
     request: ClaimRequest,
     grant: Grant,
-    span: Span,
+    span: Deadline,
     /// The pair's time at its claim, which no instance's clock can bend.
     claimed_at: u64,
     /// Whether each of its attempts was certainly without effect.
@@ -108,7 +109,7 @@ struct Run<B> {
     bench: B,
     instances: Vec<Arc<ManualClock>>,
     owners: [Option<Owner>; OWNERS],
-    seen: [Option<Token>; KEYS.len()],
+    seen: [Option<ClaimToken>; KEYS.len()],
     model: HashMap<usize, Known>,
     /// The digest of each record's content.
     contents: HashMap<usize, String>,
@@ -120,7 +121,7 @@ struct Run<B> {
 impl<B: StoreBench + QueueBench> Run<B> {
     async fn new(bench: B) -> Self {
         let now = bench.now();
-        let token = Token::new();
+        let token = ClaimToken::new();
         bench
             .plant(
                 KEYS[1],
@@ -198,30 +199,30 @@ impl<B: StoreBench + QueueBench> Run<B> {
         };
         let key = KEYS.iter().position(|known| *known == request.key).unwrap();
         request.take_over = self.seen[key].filter(|_| forced);
-        let (span, now) = (Span::start(&self.clock(place), LEASE), self.bench.now());
+        let (span, now) = (Deadline::start(&self.clock(place), LEASE), self.bench.now());
         let claimed = self.bench.claim(&request).await;
         let definite = self.owners[place].take().is_none_or(|owner| owner.definite);
         let content = &request.content.digest;
         let is_other = self.contents.get(&key).is_some_and(|of| of != content);
         match (self.model.get(&key), claimed) {
-            (Some(_), Claimed::OtherEvent) => assert!(is_other, "the same content"),
+            (Some(_), ClaimResult::OtherEvent) => assert!(is_other, "the same content"),
             (Some(known), claimed) if is_other => {
                 panic!("{known:?} is another event's: {claimed:?}")
             }
-            (Some(Known::Accepted { answer, .. }), Claimed::Duplicate(claim)) => {
+            (Some(Known::Accepted { answer, .. }), ClaimResult::Duplicate(claim)) => {
                 assert_eq!(answer.as_bytes(), answer_of(&claim));
             }
             (
                 Some(Known::Processing {
                     token, lease_until, ..
                 }),
-                Claimed::InFlight { owner, .. },
+                ClaimResult::InFlight { owner, .. },
             ) => {
                 assert!(*lease_until > now && *token == owner && *token != request.token);
                 assert_ne!(request.take_over, Some(owner));
                 self.seen[key] = Some(owner);
             }
-            (known, Claimed::Owner(grant)) => {
+            (known, ClaimResult::Owner(grant)) => {
                 let (first_at, generation) = match known {
                     Some(Known::Processing {
                         token,
@@ -296,9 +297,9 @@ impl<B: StoreBench + QueueBench> Run<B> {
         match self.bench.queue().send(&copy, &owner.span).await {
             Err(QueueError::LeaseEnded) => return assert!(!owner.span.is_running()),
             Err(other) => panic!("{other}"),
-            Ok(Sent::Held) => panic!("it tells copies apart"),
-            Ok(Sent::Deduplicated) => {}
-            Ok(Sent::New) => self
+            Ok(SendResult::Held) => panic!("it tells copies apart"),
+            Ok(SendResult::Deduplicated) => {}
+            Ok(SendResult::New) => self
                 .copies
                 .entry(id.clone())
                 .or_default()
@@ -418,11 +419,11 @@ impl<B: StoreBench + QueueBench> Run<B> {
 
 fn known(claim: &Claim) -> Known {
     match claim.state {
-        State::Accepted => Known::Accepted {
+        ClaimState::Accepted => Known::Accepted {
             answer: String::from_utf8(answer_of(claim).to_vec()).unwrap(),
             generation: claim.generation,
         },
-        State::Processing => Known::Processing {
+        ClaimState::Processing => Known::Processing {
             token: claim.token,
             lease_until: claim.lease_until,
             first_at: claim.first_at,

@@ -10,8 +10,8 @@ use std::sync::{Arc, LazyLock};
 use data_encoding::HEXLOWER;
 use hookgate::crypto::{Key, KeyForm, Keyring};
 use hookgate::delivery::{Delivery, Event, RejectKind, Verdict};
-use hookgate::kit::vectors::{self, Presets, Vector};
-use hookgate::plugin::{Limits, Plugin, Sandbox, Setup, WasmPlugin};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
+use hookgate::plugin_tools::vectors::{self, OptionsFile, Vector};
 use http::{HeaderMap, HeaderValue, Method};
 use proptest::prelude::*;
 use ring::hmac;
@@ -19,7 +19,8 @@ use ring::hmac;
 const SECRET: &str = "whsec_a secret of the tests alone";
 const NOW_MS: u64 = 1_760_000_000_000;
 
-static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| Sandbox::new(Limits::default()).unwrap());
+static SANDBOX: LazyLock<Sandbox> =
+    LazyLock::new(|| Sandbox::new(SandboxLimits::default()).unwrap());
 static STRIPE: LazyLock<WasmPlugin> = LazyLock::new(|| plugin("stripe"));
 static HMAC: LazyLock<WasmPlugin> = LazyLock::new(|| plugin("hmac"));
 static GITHUB: LazyLock<WasmPlugin> = LazyLock::new(|| plugin("github"));
@@ -57,12 +58,12 @@ pub(crate) fn plugins_with_vectors() -> Vec<PathBuf> {
         .collect()
 }
 
-pub(crate) fn presets(directory: &Path) -> Presets {
+pub(crate) fn presets(directory: &Path) -> OptionsFile {
     let file = directory.join("options.json");
     if file.is_file() {
         vectors::read_presets(&file).unwrap()
     } else {
-        Presets::default()
+        OptionsFile::default()
     }
 }
 
@@ -111,7 +112,7 @@ fn delivery(header: &'static str, value: &str, body: &[u8]) -> Delivery {
     }
 }
 
-fn setup(options: &[(&str, &str)]) -> Arc<Setup> {
+fn setup(options: &[(&str, &str)]) -> Arc<SourceSetup> {
     let mut keys = Keyring::default();
     keys.add(
         "secret",
@@ -120,14 +121,18 @@ fn setup(options: &[(&str, &str)]) -> Arc<Setup> {
     let options = options
         .iter()
         .map(|(name, value)| ((*name).into(), (*value).into()));
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
         options: options.collect::<BTreeMap<_, _>>(),
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
-pub(crate) fn verdict(plugin: &dyn Plugin, delivery: Delivery, setup: &Arc<Setup>) -> Verdict {
+pub(crate) fn verdict(
+    plugin: &dyn Plugin,
+    delivery: Delivery,
+    setup: &Arc<SourceSetup>,
+) -> Verdict {
     plugin.handle(&Arc::new(delivery), setup).unwrap().verdict
 }
 
@@ -246,7 +251,7 @@ fn replayed(later_s: u64) -> Vector {
     Vector {
         provider: "stripe".into(),
         scheme: "stripe".into(),
-        kind: vectors::Kind::Webhook,
+        kind: vectors::VectorKind::Webhook,
         method: Method::POST,
         url: None,
         headers,
@@ -256,7 +261,7 @@ fn replayed(later_s: u64) -> Vector {
         cert_pem: None,
         sig_header: None,
         timestamp_now: Some(NOW_MS / 1000 + later_s),
-        expect: vectors::Expect::Valid,
+        expect: vectors::Expectation::Valid,
         event_id: Some("evt_1".into()),
         expected_response: None,
         recorded: None,
@@ -266,7 +271,7 @@ fn replayed(later_s: u64) -> Vector {
 #[test]
 fn a_stripe_delivery_replayed_ten_minutes_later_is_stale() {
     let outcomes = [0, 300, 301, 600].map(replayed);
-    let report = vectors::run(&*STRIPE, &outcomes, &Presets::default());
+    let report = vectors::run(&*STRIPE, &outcomes, &OptionsFile::default());
     let what: Vec<_> = report.lines.iter().map(|line| line.what.as_str()).collect();
     let stale = RejectKind::Stale.as_str();
     assert_eq!(

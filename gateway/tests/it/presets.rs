@@ -8,12 +8,12 @@ use std::sync::{Arc, LazyLock};
 
 use hookgate::crypto::{Key, KeyForm, PublicKey};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::kit::vectors::{self, Expect, Presets, Vector};
 use hookgate::plugin::grammar::Grammar;
 use hookgate::plugin::manifest::{Evidence, OptionSpec, SecretKind};
 use hookgate::plugin::registry::Registry;
-use hookgate::plugin::sample::{self, Draft, Request, SampleError};
-use hookgate::plugin::{Limits, Plugin, Sandbox, Setup, TriedOut, WasmPlugin};
+use hookgate::plugin::sample::{self, SampleError, SampleRequest, SampleValues};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, TrialResult, WasmPlugin};
+use hookgate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 use http::{HeaderName, HeaderValue};
 
 use crate::plugins::{built, workspace};
@@ -24,7 +24,7 @@ const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
 /// The plugins as they are shipped, with their presets beside them.
 pub(crate) static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
-    let sandbox = Box::leak(Box::new(Sandbox::new(Limits::default()).unwrap()));
+    let sandbox = Box::leak(Box::new(Sandbox::new(SandboxLimits::default()).unwrap()));
     let registry = Registry::open(sandbox, &built()).unwrap();
     let refused: Vec<_> = registry.refused.iter().map(ToString::to_string).collect();
     assert!(refused.is_empty(), "{refused:?}\nhint: run `make plugins`");
@@ -84,7 +84,7 @@ fn the_binary_holds_every_provider_of_the_tree_and_knows_its_manifest_uncompiled
 }
 
 /// Returns a source of this provider that says nothing but its secret.
-pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
+pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
     for spec in manifest
@@ -96,21 +96,21 @@ pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     }
     let options = manifest.options.iter();
     let options = options.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
         options: options.collect::<BTreeMap<_, _>>(),
         public_url: Some("https://hooks.example/in/acme/orders".into()),
         signed_body: manifest.signed_body,
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
-fn signed(plugin: &WasmPlugin, setup: &Arc<Setup>) -> Result<Request, SampleError> {
+fn signed(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> Result<SampleRequest, SampleError> {
     sample::sign(plugin, setup, &draft())
 }
 
-pub(crate) fn draft() -> Draft {
-    Draft {
+pub(crate) fn draft() -> SampleValues {
+    SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_of_the_tests".into(),
         now_ms: NOW_MS,
@@ -119,12 +119,16 @@ pub(crate) fn draft() -> Draft {
     }
 }
 
-pub(crate) fn verdict(plugin: &WasmPlugin, setup: &Arc<Setup>, request: Request) -> Verdict {
+pub(crate) fn verdict(
+    plugin: &WasmPlugin,
+    setup: &Arc<SourceSetup>,
+    request: SampleRequest,
+) -> Verdict {
     let handled = plugin.handle(&Arc::new(delivery(request)), setup);
     handled.unwrap().verdict
 }
 
-pub(crate) fn delivery(request: Request) -> Delivery {
+pub(crate) fn delivery(request: SampleRequest) -> Delivery {
     Delivery {
         id: uuid::Uuid::nil(),
         received_at: NOW_MS,
@@ -137,7 +141,7 @@ pub(crate) fn delivery(request: Request) -> Delivery {
 }
 
 /// Returns whether the scheme covers the body, so that a changed one is refused. Tokens cover nothing.
-fn covers_body(of: &str, setup: &Setup) -> bool {
+fn covers_body(of: &str, setup: &SourceSetup) -> bool {
     let signed = setup.options.get("signed").map_or("{body}", String::as_str);
     !["token", "jwt", "microsoft-graph"].contains(&of) && signed.contains("{body")
 }
@@ -189,7 +193,7 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
             .get(&name)
             .into_iter()
             .flatten()
-            .map(|v| v.expect == Expect::Valid)
+            .map(|v| v.expect == Expectation::Valid)
             .collect();
         assert_eq!(
             expected.len(),
@@ -200,7 +204,7 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
 }
 
 /// Returns what becomes of the header that carries a signature on its way through careless hands.
-fn mistreated(request: &Request, header: &HeaderName) -> Vec<(&'static str, Request)> {
+fn mistreated(request: &SampleRequest, header: &HeaderName) -> Vec<(&'static str, SampleRequest)> {
     let good = request.headers[header].clone();
     let with = |values: &[&[u8]]| {
         let mut request = request.clone();
@@ -310,7 +314,7 @@ fn published_signatures_verify_by_the_presets_options_alone() {
     // signs each source's own app key.
     let strict = r#"{"paddle-billing":{"options":{"max_age":"5"}},
                      "hmac-sha256-hex/tiktok-shop":{"options":{"constant":"abcdef"}}}"#;
-    let strict: Presets = serde_json::from_str(strict).unwrap();
+    let strict: OptionsFile = serde_json::from_str(strict).unwrap();
     let names = names();
     let all = vectors_by_name()
         .into_iter()
@@ -522,7 +526,7 @@ fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
             spec.grammar.check(value).is_err(),
             "{name}: {option} = {value:?}"
         );
-        let setup = Setup {
+        let setup = SourceSetup {
             label: "/acme/orders".into(),
             keys: manifest.keyring(),
             options: [
@@ -541,15 +545,15 @@ fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
             ]
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into(),
-            ..Setup::default()
+            ..SourceSetup::default()
         };
         let tried = plugin.try_out(&setup.into());
         match tried {
-            TriedOut::Misconfigured(what) => {
+            TrialResult::Misconfigured(what) => {
                 assert!(what.starts_with(option), "{name}: {option}: {what}");
             }
             // It reads this one once there is a token.
-            TriedOut::Unknown if name == "token" && option == "encoding" => {}
+            TrialResult::Unknown if name == "token" && option == "encoding" => {}
             other => panic!("{name}: {option} = {value:?}: {other:?}"),
         }
     }
@@ -590,8 +594,8 @@ fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
             continue;
         }
         match plugin.try_out(&Arc::new(setup)) {
-            TriedOut::Fits => fits += 1,
-            TriedOut::Unknown => unknown.push(name),
+            TrialResult::Fits => fits += 1,
+            TrialResult::Unknown => unknown.push(name),
             wrong => panic!("{name}: {wrong:?}"),
         }
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use hookgate::crypto::Key;
 use hookgate::delivery::{Delivery, Event};
-use hookgate::plugin::sample::{self, Draft, SampleError};
-use hookgate::plugin::{Limits, Plugin, Sandbox, Setup, WasmPlugin};
+use hookgate::plugin::sample::{self, SampleError, SampleValues};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use proptest::prelude::*;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -20,22 +20,22 @@ const URL: &str = "https://hooks.example/x";
 
 static STANDARD: LazyLock<WasmPlugin> = LazyLock::new(|| plugin("standard-webhooks"));
 
-fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
+fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
     let spec = &plugin.manifest().secrets[0];
     let mut keys = plugin.manifest().keyring();
     let key = Key::decode(spec.form, b"00112233445566778899aabbccddeeff", false);
     keys.add(&spec.name, key.unwrap());
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
         public_url: Some(URL.into()),
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
 /// Returns the plugin's sample with this body and these headers, signed.
 fn delivery(plugin: &WasmPlugin, headers: &[(&str, &str)], body: &str) -> Delivery {
     let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-    let draft = Draft {
+    let draft = SampleValues {
         path: "/in/acme/x".into(),
         id: "the-id".into(),
         now_ms: NOW_MS,
@@ -160,7 +160,7 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
         Arc::new(setup)
     };
     let delivery = |url: &str| {
-        let draft = Draft {
+        let draft = SampleValues {
             path: "/in/acme/x".into(),
             id: "the-id".into(),
             now_ms: NOW_MS,
@@ -251,7 +251,7 @@ fn an_authentic_event_is_not_refused_because_of_its_labels() {
         let setup = setup(&plugin);
         for body in bodies {
             // Only their providers can sign for some; those are read by the same code.
-            let draft = Draft {
+            let draft = SampleValues {
                 path: "/in/acme/x".into(),
                 id: "the-id".into(),
                 now_ms: NOW_MS,
@@ -292,9 +292,9 @@ fn an_unsent_message_is_another_event_than_the_message() {
 fn a_batch_as_large_as_a_body_may_be_is_accepted() {
     // The time of this thread is bounded below, as a gateway's wall clock bounds a delivery of 6 MiB: that clock would
     // also count what else a busy machine does.
-    let limits = Limits {
+    let limits = SandboxLimits {
         wall_clock: Duration::from_mins(10),
-        ..Limits::default()
+        ..SandboxLimits::default()
     };
     let sandbox = Sandbox::new(limits).unwrap();
     let plugin = load(&sandbox, "hubspot");

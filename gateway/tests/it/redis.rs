@@ -13,15 +13,15 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::clock::skew::Skew;
+use hookgate::clock::skew::ClockSkew;
 use hookgate::store::redis::{RedisSettings, RedisStore, RedisTimeouts};
 use hookgate_backends::redis::Redis;
 
 /// Short, so that what is never answered costs little.
 const CALL: Duration = Duration::from_millis(300);
 
-fn skew() -> Arc<Skew> {
-    Arc::new(Skew::of("redis"))
+fn skew() -> Arc<ClockSkew> {
+    Arc::new(ClockSkew::of("redis"))
 }
 
 fn settings(url: String) -> RedisSettings {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use hookgate::crypto::{Key, KeyForm, PublicKey};
 use hookgate::delivery::Verdict;
 use hookgate::plugin::manifest::SecretKind;
-use hookgate::plugin::sample::{self, Draft, SampleError};
-use hookgate::plugin::{Plugin, Setup, WasmPlugin};
+use hookgate::plugin::sample::{self, SampleError, SampleValues};
+use hookgate::plugin::{Plugin, SourceSetup, WasmPlugin};
 
 use crate::plugins::{plugin, plugins_with_vectors};
 use crate::presets::{self, SHIPPED};
@@ -19,8 +19,8 @@ const NOW_MS: u64 = 1_760_000_000_000;
 /// Reads as raw, hexadecimal and base64 alike.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-fn draft() -> Draft {
-    Draft {
+fn draft() -> SampleValues {
+    SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_of_the_tests".into(),
         now_ms: NOW_MS,
@@ -30,7 +30,7 @@ fn draft() -> Draft {
 }
 
 /// Returns a source with a value for each of the plugin's MACs.
-fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> Setup {
+fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> SourceSetup {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
     let secrets = manifest.secrets.iter();
@@ -42,11 +42,11 @@ fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> Setup {
     let given = options
         .iter()
         .map(|(name, value)| ((*name).into(), (*value).into()));
-    Setup {
+    SourceSetup {
         keys,
         options: defaults.chain(given).collect::<BTreeMap<_, _>>(),
         public_url: Some("https://hooks.example/in/acme/orders".into()),
-        ..Setup::default()
+        ..SourceSetup::default()
     }
 }
 
@@ -169,7 +169,7 @@ fn the_first_active_value_signs() {
     let plugin = plugin("github");
     let key = |value: &[u8]| Key::decode(KeyForm::Raw, value, false).unwrap();
     let signed_with = |values: &[&[u8]]| {
-        let mut setup = Setup::default();
+        let mut setup = SourceSetup::default();
         for value in values {
             setup.keys.add("secret", key(value));
         }
@@ -185,9 +185,9 @@ fn the_first_active_value_signs() {
 fn what_only_the_provider_can_sign_is_an_error_that_says_so() {
     let plugin = plugin("standard-webhooks");
     let public = PublicKey::decode(KeyForm::Raw, b"an Ed25519 key that is 32 bytes!", None);
-    let mut setup = Setup {
+    let mut setup = SourceSetup {
         keys: plugin.manifest().keyring(),
-        ..Setup::default()
+        ..SourceSetup::default()
     };
     setup.keys.add_public("public_key", public.unwrap());
     let setup = Arc::new(setup);

@@ -1,6 +1,6 @@
 //! The service as another program uses it, without the command line.
 
-use hookgate::service::{self, Reach};
+use hookgate::service::{self, CheckScope};
 
 #[test]
 fn a_check_tries_the_store_only_where_it_is_live() {
@@ -8,7 +8,7 @@ fn a_check_tries_the_store_only_where_it_is_live() {
     let file = directory.path().join("hookgate.toml");
     let text = "admin.listen = \"127.0.0.1:0\"\nplugins.directory = \".\"\nstore.path = \"hookgate.toml\"\n";
     std::fs::write(&file, text).unwrap();
-    for (reach, names_store) in [(Reach::Offline, false), (Reach::Live, true)] {
+    for (reach, names_store) in [(CheckScope::Offline, false), (CheckScope::Live, true)] {
         let problems = service::check(&file, reach).to_string();
         assert!(problems.contains("there are no sources"), "{problems}");
         assert_eq!(problems.contains("store.path"), names_store, "{problems}");

@@ -7,8 +7,8 @@ use std::time::Duration;
 use hookgate::crypto::Key;
 use hookgate::plugin::manifest::SecretKind;
 use hookgate::plugin::registry::Registry;
-use hookgate::plugin::sample::{self, Draft, SampleError};
-use hookgate::plugin::{Fault, Limits, Plugin as _, Sandbox, Setup, WasmPlugin};
+use hookgate::plugin::sample::{self, SampleError, SampleValues};
+use hookgate::plugin::{Plugin as _, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
@@ -20,11 +20,11 @@ const MIB: usize = 1 << 20;
 
 /// The plugins as they are shipped, under the limits of a gateway that takes 10 MiB.
 static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
-    let limits = Limits {
+    let limits = SandboxLimits {
         max_body: 10 * MIB,
         // Fuel is what is tried here, and machines differ.
         wall_clock: Duration::from_secs(600),
-        ..Limits::default()
+        ..SandboxLimits::default()
     };
     let sandbox = Box::leak(Box::new(Sandbox::new(limits).unwrap()));
     Registry::open(sandbox, &built()).unwrap()
@@ -39,7 +39,7 @@ fn plugins() -> Vec<(&'static str, &'static WasmPlugin)> {
         .collect()
 }
 
-fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
+fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
     let secrets = manifest.secrets.iter();
@@ -53,11 +53,11 @@ fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     options
         .entry("header".into())
         .or_insert_with(|| "X-Sig".into());
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
         options,
         public_url: Some("https://hooks.example/in/acme/orders".into()),
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
@@ -77,8 +77,8 @@ fn grown(sample: &str, size: usize) -> String {
     }
 }
 
-fn draft(body: String) -> Draft {
-    Draft {
+fn draft(body: String) -> SampleValues {
+    SampleValues {
         path: "/in/acme/orders".into(),
         id: "evt_1".into(),
         now_ms: NOW_MS,
@@ -150,7 +150,7 @@ fn exhausting(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<Str
             draft.headers = vec![("Content-Type".into(), media.into())];
             match sample::sign(plugin, &setup, &draft) {
                 // More pairs than a form may have.
-                Err(SampleError::Fault(Fault::TooCostly { .. })) => {}
+                Err(SampleError::Fault(PluginFault::TooCostly { .. })) => {}
                 Err(SampleError::Fault(fault)) => found.push(format!("{what} as {media}: {fault}")),
                 Ok(_) | Err(_) => {}
             }

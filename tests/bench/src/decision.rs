@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hookgate::crypto::{Key, KeyForm, Keyring};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin::{Limits, Plugin, Sandbox, Setup, WasmPlugin};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use http::{HeaderMap, Method};
 use ring::hmac;
 
@@ -28,21 +28,21 @@ pub fn plugin(name: &str) -> Vec<u8> {
 }
 
 pub fn github() -> Box<WasmPlugin> {
-    let sandbox = Sandbox::new(Limits::default()).expect("a sandbox");
+    let sandbox = Sandbox::new(SandboxLimits::default()).expect("a sandbox");
     let plugin = sandbox.load(&plugin("github")).expect("a plugin");
     std::mem::forget(sandbox);
     Box::new(plugin)
 }
 
-pub fn setup() -> Arc<Setup> {
+pub fn setup() -> Arc<SourceSetup> {
     let mut keys = Keyring::default();
     keys.add(
         "secret",
         Key::decode(KeyForm::Raw, SECRET.as_bytes(), false).expect("a key"),
     );
-    Arc::new(Setup {
+    Arc::new(SourceSetup {
         keys,
-        ..Setup::default()
+        ..SourceSetup::default()
     })
 }
 
@@ -89,7 +89,7 @@ pub fn delivery(headers: HeaderMap, body: Bytes) -> Arc<Delivery> {
     })
 }
 
-pub fn accepts(plugin: &WasmPlugin, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> bool {
+pub fn accepts(plugin: &WasmPlugin, delivery: &Arc<Delivery>, setup: &Arc<SourceSetup>) -> bool {
     let handled = plugin.handle(delivery, setup);
     matches!(handled, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)))
 }

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hookgate::plugin::{Setup, WasmPlugin};
+use hookgate::plugin::{SourceSetup, WasmPlugin};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -185,7 +185,7 @@ fn fsync(directory: &str) -> std::io::Result<()> {
 enum Rung {
     Raw,
     Native(hmac::Key),
-    Sandbox(Box<WasmPlugin>, Arc<Setup>),
+    Sandbox(Box<WasmPlugin>, Arc<SourceSetup>),
 }
 
 #[tokio::main]

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use aws_sdk_sqs::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_sqs::types::DeleteMessageBatchRequestEntry;
 use aws_sdk_sqs::{Client, Config};
-use hookgate::clock::{SharedClock, Span, SystemClock};
+use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::embedded::Embedded;
 use hookgate::queue::EventQueue as _;
@@ -83,7 +83,7 @@ pub fn memory(process: &Child) -> Result<u64> {
 
 async fn filled(depth: u32, keys: u32) -> Result<TempDir> {
     let (directory, clock): (_, SharedClock) = (tempfile::tempdir()?, Arc::new(SystemClock));
-    let lease = Span::start(&clock, Duration::from_hours(1));
+    let lease = Deadline::start(&clock, Duration::from_hours(1));
     let queue = Arc::new(Embedded::open(
         &directory.path().join("data"),
         clock,

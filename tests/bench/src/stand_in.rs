@@ -15,7 +15,7 @@ use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use hookgate::aws::{self, AwsSettings};
 use hookgate::clock::SystemClock;
-use hookgate::clock::skew::Skew;
+use hookgate::clock::skew::ClockSkew;
 use hookgate::store::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_backends::redis::Redis;
 use http::{Request, Response};
@@ -122,7 +122,10 @@ async fn dynamodb() -> io::Result<SocketAddr> {
         table: TABLE.into(),
         timeout,
     };
-    let compared = (Arc::new(Skew::of("dynamodb")), Arc::new(SystemClock) as _);
+    let compared = (
+        Arc::new(ClockSkew::of("dynamodb")),
+        Arc::new(SystemClock) as _,
+    );
     let store = DynamoStore::new(&shared, &settings, compared);
     store.create_table().await.map_err(io::Error::other)?;
     Ok(address)

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use crate::component;
 use hookgate::delivery::Delivery;
-use hookgate::plugin::{Limits, Plugin, Sandbox, Setup};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup};
 
 static GUESTS: LazyLock<[Vec<u8>; 5]> = LazyLock::new(|| {
     [
@@ -20,11 +20,11 @@ static GUESTS: LazyLock<[Vec<u8>; 5]> = LazyLock::new(|| {
 });
 
 static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
-    let limits = Limits {
+    let limits = SandboxLimits {
         fuel: 100_000,
         memory: 1 << 20,
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     };
     Sandbox::new(limits).expect("a sandbox")
 });
@@ -76,5 +76,5 @@ pub fn run(input: &[u8]) {
         body: input.to_vec().into(),
     });
     // A fault is an answer like any other.
-    let _ = plugin.handle(&delivery, &Arc::<Setup>::default());
+    let _ = plugin.handle(&delivery, &Arc::<SourceSetup>::default());
 }

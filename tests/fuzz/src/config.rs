@@ -8,10 +8,10 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use crate::component;
-use hookgate::config::secret::Surroundings;
-use hookgate::config::sources::Plugins;
+use hookgate::config::secret::Environment;
+use hookgate::config::sources::PluginCatalog;
 use hookgate::config::{self, Problems};
-use hookgate::plugin::{Limits, Plugin, Sandbox, WasmPlugin};
+use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, WasmPlugin};
 use hookgate::telemetry::Telemetry;
 
 /// A part of the secret that nothing else holds.
@@ -24,7 +24,7 @@ const FILE: &str = "hookgate.toml";
 
 struct Around<'a>(&'a [u8]);
 
-impl Surroundings for Around<'_> {
+impl Environment for Around<'_> {
     fn variable(&self, name: &str) -> Option<Vec<u8>> {
         (name.len() > 1).then(|| SECRET.into())
     }
@@ -41,7 +41,7 @@ impl Surroundings for Around<'_> {
 /// One plugin by every name but one.
 struct AnyName(Arc<WasmPlugin>);
 
-impl Plugins for AnyName {
+impl PluginCatalog for AnyName {
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
         (name != "absent").then(|| Arc::clone(&self.0) as Arc<dyn Plugin>)
     }
@@ -52,9 +52,9 @@ impl Plugins for AnyName {
 }
 
 static PLUGIN: LazyLock<AnyName> = LazyLock::new(|| {
-    let sandbox = Sandbox::new(Limits {
+    let sandbox = Sandbox::new(SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     })
     .expect("a sandbox");
     let bytes = component(include_str!("../../guests/accept.wat"));

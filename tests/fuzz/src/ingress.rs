@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use crate::{gateway, policy, runtime};
 use hookgate::delivery::{
-    Delivery, Event, Ordering, RejectKind, Rejection, Response, Verdict, Verified,
+    Delivery, Event, Ordering, RejectKind, Rejection, Response, Verdict, Verification,
 };
-use hookgate::http::{self, Ingress, Limits};
-use hookgate::plugin::{Fault, Handled, Manifest, Plugin, Setup};
-use hookgate::tenants::SameId;
+use hookgate::http::{self, ConnectionLimits, Ingress};
+use hookgate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
+use hookgate::tenants::SameIdPolicy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -28,9 +28,13 @@ impl Plugin for Any {
         &self.0
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, _: &Arc<Setup>) -> Result<Handled, Fault> {
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        _: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
         let verdict = match delivery.body.first() {
-            Some(b'f') => return Err(Fault::NoSlot { slots: 1 }),
+            Some(b'f') => return Err(PluginFault::NoSlot { slots: 1 }),
             Some(b'h') => Verdict::Respond(Response {
                 status: Some(200),
                 headers: vec![("x-shake".into(), "hands".into())],
@@ -42,9 +46,9 @@ impl Plugin for Any {
                 ..Event::default()
             }),
         };
-        Ok(Handled {
+        Ok(CallResult {
             verdict,
-            verified: Verified::default(),
+            verified: Verification::default(),
             key: None,
             confirm: None,
             fuel: 0,
@@ -53,8 +57,8 @@ impl Plugin for Any {
 }
 
 /// Small, so that inputs reach them.
-fn limits() -> Limits {
-    Limits {
+fn limits() -> ConnectionLimits {
+    ConnectionLimits {
         max_body: 512,
         max_header_bytes: 8 << 10,
         max_headers: 12,
@@ -63,7 +67,7 @@ fn limits() -> Limits {
         body_timeout: Duration::from_millis(100),
         max_connections: 16,
         memory_budget: 8 << 10,
-        ..Limits::default()
+        ..ConnectionLimits::default()
     }
 }
 
@@ -71,7 +75,7 @@ async fn start() -> SocketAddr {
     let manifest = Manifest::parse(r#"{"v":1,"name":"any","version":"1"}"#).expect("a manifest");
     let gateway = gateway(
         Arc::new(Any(manifest)),
-        policy(Ordering::Key, SameId::Alone),
+        policy(Ordering::Key, SameIdPolicy::Alone),
     );
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");

@@ -5,24 +5,24 @@
 
 use std::thread;
 
-use hookgate::plugin::json::{self, Looked, LookupError, Value};
+use hookgate::plugin::json::{self, JsonValue, LookupError, LookupResult};
 
 /// Less than one frame for each level of the deepest input.
 const STACK: usize = 128 << 10;
 
 /// Returns the value as a strict reader has it.
-fn strict(value: &Value) -> serde_json::Value {
+fn strict(value: &JsonValue) -> serde_json::Value {
     match value {
-        Value::Text(text) => text.as_str().into(),
-        Value::Boolean(value) => (*value).into(),
-        Value::Null => serde_json::Value::Null,
-        Value::Number(source) | Value::Raw(source) => {
+        JsonValue::Text(text) => text.as_str().into(),
+        JsonValue::Boolean(value) => (*value).into(),
+        JsonValue::Null => serde_json::Value::Null,
+        JsonValue::Number(source) | JsonValue::Raw(source) => {
             serde_json::from_str(source).expect("a part of what was read")
         }
     }
 }
 
-fn looked_up(document: &[u8], pointers: &[&str]) -> (Vec<Looked>, Vec<u8>) {
+fn looked_up(document: &[u8], pointers: &[&str]) -> (Vec<LookupResult>, Vec<u8>) {
     let alone = pointers.iter().map(|pointer| {
         let mut one = json::lookup(document, &[pointer]);
         one.pop().expect("one answer for one pointer")

@@ -20,8 +20,8 @@ use hookgate::pipeline::{Gateway, Timing};
 use hookgate::plugin::Plugin;
 use hookgate::telemetry::Telemetry;
 use hookgate::tenants::{
-    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, Policy, Ready, Repeat, SameId, Source,
-    Tenants,
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,
+    Source, SourcePolicy, Tenants,
 };
 
 const WORLD: &str = include_str!("../../guests/world.wat");
@@ -48,14 +48,14 @@ pub fn component(guest: &str) -> Vec<u8> {
 
 /// Returns the policies under which an event gets its ids in different ways.
 #[must_use]
-pub fn policy(ordering: Ordering, same_id: SameId) -> Policy {
-    Policy {
+pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
+    SourcePolicy {
         ordering,
         max_age: Duration::MAX,
         max_future: Duration::MAX,
         no_event_id: NoEventId::Hash,
         same_id,
-        repeat: Repeat::Duplicate,
+        repeat: RepeatPolicy::Duplicate,
         claim_ttl: Duration::from_secs(86_400),
         content_ttl: Duration::from_secs(400),
         lease: Duration::from_secs(4),
@@ -73,7 +73,7 @@ pub fn policy(ordering: Ordering, same_id: SameId) -> Policy {
 ///
 /// Never: `t` and `s` are names.
 #[must_use]
-pub fn gateway(plugin: Arc<dyn Plugin>, policy: Policy) -> Arc<Gateway<MemoryPair>> {
+pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<MemoryPair>> {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry = Arc::new(Telemetry::default());
     let (tenant, name) = (
@@ -84,7 +84,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: Policy) -> Arc<Gateway<MemoryPai
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,
-        state: Ok(Ready {
+        state: Ok(ReadySource {
             plugin,
             setup: Arc::default(),
             signature_headers: "x-signature".parse().into_iter().collect(),

@@ -14,8 +14,10 @@ use hookgate::backend::{Backend, MemoryPair};
 use hookgate::delivery::{Delivery, Ordering, Verdict};
 use hookgate::outcome::Outcome;
 use hookgate::pipeline::Gateway;
-use hookgate::plugin::{Fault, Handled, Limits, Manifest, Plugin, Sandbox, Setup, WasmPlugin};
-use hookgate::tenants::SameId;
+use hookgate::plugin::{
+    CallResult, Manifest, Plugin, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
+};
+use hookgate::tenants::SameIdPolicy;
 use hookgate_message::{MAX_BROKER_ID, MAX_MESSAGE};
 
 /// Where the guest has its verdict, and where its strings' addresses count from.
@@ -205,7 +207,11 @@ impl Plugin for Echo {
         self.0.manifest()
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault> {
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
         let next = NEXT.with(RefCell::take);
         let handled = self.0.handle(&of(delivery.headers.clone(), next), setup);
         let accepts =
@@ -228,9 +234,9 @@ fn of(headers: http::HeaderMap, body: Vec<u8>) -> Arc<Delivery> {
 }
 
 static PLUGIN: LazyLock<Arc<Echo>> = LazyLock::new(|| {
-    let sandbox = Sandbox::new(Limits {
+    let sandbox = Sandbox::new(SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     })
     .expect("a sandbox");
     let bytes = component(include_str!("../../guests/echo.wat"));
@@ -240,8 +246,9 @@ static PLUGIN: LazyLock<Arc<Echo>> = LazyLock::new(|| {
 
 /// Returns one gateway for each setting.
 fn gateways() -> Vec<Arc<Gateway<MemoryPair>>> {
-    let settings = [Ordering::Key, Ordering::Source, Ordering::None]
-        .map(|ordering| [SameId::Compared, SameId::Distinct].map(|same| policy(ordering, same)));
+    let settings = [Ordering::Key, Ordering::Source, Ordering::None].map(|ordering| {
+        [SameIdPolicy::Compared, SameIdPolicy::Distinct].map(|same| policy(ordering, same))
+    });
     let plugin = || Arc::<Echo>::clone(&PLUGIN);
     settings
         .into_iter()

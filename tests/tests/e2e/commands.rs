@@ -17,7 +17,7 @@ use crate::world::{self, DEADLINE};
 const SECRET: &str = "a secret that only this test knows";
 
 /// A gateway with the sources `acme/orders` and `acme/refunds`, and how many events each is given.
-struct Shop {
+struct CommandShop {
     directory: TempDir,
     gateway: Gateway,
 }
@@ -39,7 +39,7 @@ async fn output(mut command: Command) -> Said {
     }
 }
 
-impl Shop {
+impl CommandShop {
     async fn open(head: &str) -> Self {
         let directory = world::directory();
         let sources = ["orders", "refunds"].map(|name| world::orders("acme", name, "SECRET"));
@@ -81,7 +81,7 @@ impl Shop {
 
 #[tokio::test]
 async fn events_are_counted_filtered_and_told_to_scripts() {
-    let shop = Shop::open(&world::head()).await;
+    let shop = CommandShop::open(&world::head()).await;
     shop.deliver("orders", 0..103).await;
     shop.deliver("refunds", 0..2).await;
     let last = async |arguments: &[&str]| {
@@ -119,7 +119,7 @@ async fn events_are_counted_filtered_and_told_to_scripts() {
 
 #[tokio::test]
 async fn tail_goes_on_after_it_has_caught_up_until_nobody_reads() {
-    let shop = Shop::open(&world::head()).await;
+    let shop = CommandShop::open(&world::head()).await;
     shop.deliver("orders", [1]).await;
     let mut command = shop.command(&["events", "tail", "--source", "acme/orders", "--json"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -159,7 +159,7 @@ async fn unread(mut command: Command) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
-    let shop = Shop::open(&world::head()).await;
+    let shop = CommandShop::open(&world::head()).await;
     shop.deliver("orders", [1]).await;
     let quiet = (Some(0), String::new());
     for arguments in [["events", "list"], ["events", "tail"]] {
@@ -285,7 +285,7 @@ async fn health_tells_of_refused_changes_and_unavailable_sources() {
         + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
     world::configure(directory.path(), &config).unwrap();
     let gateway = Gateway::start(directory.path(), &[("SECRET", SECRET)]).await;
-    let shop = Shop {
+    let shop = CommandShop {
         gateway: gateway.unwrap_or_else(|error| panic!("no start: {error}")),
         directory,
     };

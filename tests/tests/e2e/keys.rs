@@ -50,12 +50,12 @@ const FORGEABLE: &str = "anybody with a Google Cloud project can forge events";
 
 /// What is at each path of a provider's host, and the paths that were asked for.
 #[derive(Default)]
-struct Site {
+struct KeySite {
     documents: Mutex<HashMap<String, (u16, String)>>,
     asked: Mutex<Vec<String>>,
 }
 
-impl Site {
+impl KeySite {
     fn has(&self, path: &str, status: u16, document: &str) {
         self.documents
             .lock()
@@ -85,7 +85,7 @@ impl Site {
 }
 
 /// Serves a provider's host; where it listens, and the authority that vouches for it, as PEM.
-async fn serve(host: &str, site: Arc<Site>) -> (std::net::SocketAddr, String) {
+async fn serve(host: &str, site: Arc<KeySite>) -> (std::net::SocketAddr, String) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
@@ -186,7 +186,7 @@ fn at(path: &str) -> String {
 }
 
 /// Returns a gateway whose source is SNS's, which is at a server of this test.
-async fn gateway(sns: &Arc<Site>) -> (Gateway, tempfile::TempDir) {
+async fn gateway(sns: &Arc<KeySite>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
     let directory = world::directory();
     let config = format!(
@@ -207,7 +207,7 @@ async fn gateway(sns: &Arc<Site>) -> (Gateway, tempfile::TempDir) {
 
 #[tokio::test]
 async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
-    let sns = Arc::new(Site::default());
+    let sns = Arc::new(KeySite::default());
     sns.has(GOOD, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
     let (here, to) = (directory.path(), format!("--to http://{}", gateway.ingress));
@@ -222,7 +222,7 @@ async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
 
 #[tokio::test]
 async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_is_confirmed() {
-    let sns = Arc::new(Site::default());
+    let sns = Arc::new(KeySite::default());
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
@@ -300,7 +300,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
 /// SNS signs fields line by line, so a line break within one would make others of them.
 #[tokio::test]
 async fn what_sns_signs_line_by_line_holds_no_control_character() {
-    let sns = Arc::new(Site::default());
+    let sns = Arc::new(KeySite::default());
     sns.has(OTHER, 200, CERTIFICATE);
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
@@ -371,7 +371,7 @@ fn push(id: &str, audience: &str, email: &str) -> Signed {
 #[tokio::test]
 async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_names_its_own_takes_no_other()
  {
-    let google = Arc::new(Site::default());
+    let google = Arc::new(KeySite::default());
     let pair = RsaKeyPair::from_pkcs8(KEY).unwrap();
     let key: ring::rsa::PublicKeyComponents<Vec<u8>> = pair.public().into();
     let [n, e] = [key.n, key.e].map(|number| BASE64URL_NOPAD.encode(&number));
@@ -442,7 +442,7 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
     const TOKEN: &str = "a-token-of-the-webhook-uri";
     let vectors = include_str!("../../../plugins/truelayer/vectors.json");
     let vector = &vectors.parse::<serde_json::Value>().unwrap()[0];
-    let host = Arc::new(Site::default());
+    let host = Arc::new(KeySite::default());
     let keys = format!(r#"{{"keys":[{}]}}"#, vector["public_key"].as_str().unwrap());
     host.has("/.well-known/jwks", 200, &keys);
     let (address, authority) = serve(LIVE, Arc::clone(&host)).await;

@@ -17,8 +17,8 @@ use hookgate::clock::{Clock as _, SystemClock};
 use hookgate::crypto::Key;
 use hookgate::plugin::manifest::{SecretKind, SignedTime};
 use hookgate::plugin::registry::Registry;
-use hookgate::plugin::sample::{self, Draft, Request};
-use hookgate::plugin::{Limits, Manifest, Plugin as _, Sandbox, Setup, WasmPlugin};
+use hookgate::plugin::sample::{self, SampleRequest, SampleValues};
+use hookgate::plugin::{Manifest, Plugin as _, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use serde_json::Value;
@@ -40,7 +40,7 @@ fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
 /// A provider, as a source of its own has it.
 struct Provider {
     plugin: Arc<WasmPlugin>,
-    setup: Arc<Setup>,
+    setup: Arc<SourceSetup>,
 }
 
 impl Provider {
@@ -56,11 +56,11 @@ impl Provider {
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
         let given = needed(&manifest.name).iter();
         let given = given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        let setup = Setup {
+        let setup = SourceSetup {
             keys,
             options: defaults.chain(given).collect::<BTreeMap<_, _>>(),
             public_url: Some(format!("https://hooks.example/in/acme/{}", manifest.name)),
-            ..Setup::default()
+            ..SourceSetup::default()
         };
         Self {
             plugin: Arc::clone(plugin),
@@ -89,8 +89,8 @@ impl Provider {
 
     /// Returns a delivery of the sample's event under this id, at this moment, with this body in the place of its own. `None`
     /// where only the provider can sign it.
-    fn sign(&self, id: &str, now_ms: u64, body: Option<Bytes>) -> Option<Request> {
-        let draft = Draft {
+    fn sign(&self, id: &str, now_ms: u64, body: Option<Bytes>) -> Option<SampleRequest> {
+        let draft = SampleValues {
             path: format!("/in/acme/{}", self.manifest().name),
             id: id.to_owned(),
             now_ms,
@@ -113,7 +113,7 @@ impl Provider {
     }
 
     /// Returns the provider's own retry of a delivery: with all that it changes, and signed as it signs.
-    fn retry(&self, first: &Request, id: &str, now_ms: u64) -> Request {
+    fn retry(&self, first: &SampleRequest, id: &str, now_ms: u64) -> SampleRequest {
         if self.manifest().signed_time == Some(SignedTime::Event) {
             return first.clone();
         }
@@ -135,7 +135,12 @@ impl Provider {
     }
 
     /// Returns the deliveries of other events that differ from this one in a single value of the body, that can be signed.
-    fn siblings(&self, first: &Request, id: &str, now_ms: u64) -> Vec<(String, Request)> {
+    fn siblings(
+        &self,
+        first: &SampleRequest,
+        id: &str,
+        now_ms: u64,
+    ) -> Vec<(String, SampleRequest)> {
         let Ok(json) = serde_json::from_slice::<Value>(&first.body) else {
             return Vec::new();
         };
@@ -196,7 +201,7 @@ fn pointers(json: &Value, at: &str, all: &mut Vec<String>) {
     }
 }
 
-fn sent(request: Request) -> Signed {
+fn sent(request: SampleRequest) -> Signed {
     let text = |value: &http::HeaderValue| value.to_str().unwrap().to_owned();
     let headers = request.headers.iter();
     Signed {
@@ -210,9 +215,9 @@ fn sent(request: Request) -> Signed {
 }
 
 fn library() -> Vec<Provider> {
-    let limits = Limits {
+    let limits = SandboxLimits {
         cache: Some(world::PLUGIN_CACHE.into()),
-        ..Limits::default()
+        ..SandboxLimits::default()
     };
     let sandbox = Sandbox::new(limits).unwrap();
     let registry = Registry::open(&sandbox, &gateway::plugins()).unwrap();

@@ -3,14 +3,14 @@
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
-use hookgate_message::harmless::{line, lines};
+use hookgate_message::escape::{line, lines};
 use serde::Serialize;
 
 use super::payload;
-use crate::cli::{Refusal, failed};
+use crate::cli::{CommandError, failed};
 use crate::event::Event;
-use crate::parking::Parked;
-use crate::parking::command::{Audit, Command, Report, Row, What};
+use crate::parking::ParkedEvent;
+use crate::parking::command::{Audit, Command, CommandKind, Report, Row};
 
 const TITLES: [&str; 8] = [
     "KEY",
@@ -36,7 +36,7 @@ const LAST_SECOND: u64 = 253_402_300_799;
 pub(super) fn to(
     out: &mut dyn Write,
     print: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<(), Refusal> {
+) -> Result<(), CommandError> {
     let mut out = BufWriter::new(out);
     match print(&mut out).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(failed(error)),
@@ -64,7 +64,7 @@ fn quoted(key: &str) -> String {
 
 pub(super) fn report(command: &Command, report: &Report, out: &mut dyn Write) -> io::Result<()> {
     match command.what {
-        What::Show => report
+        CommandKind::Show => report
             .keys
             .iter()
             .try_for_each(|row| key(row, command, out))?,
@@ -77,10 +77,12 @@ pub(super) fn report(command: &Command, report: &Report, out: &mut dyn Write) ->
     }
     if command.dry_run {
         let (events, verb) = match command.what {
-            What::Skip => (keys, "be removed"),
-            What::Drop => (report.events(), "be removed"),
-            What::Retry | What::Replay => (report.events(), "be sent"),
-            What::Stop | What::List | What::Show => (report.events(), "stay parked"),
+            CommandKind::Skip => (keys, "be removed"),
+            CommandKind::Drop => (report.events(), "be removed"),
+            CommandKind::Retry | CommandKind::Replay => (report.events(), "be sent"),
+            CommandKind::Stop | CommandKind::List | CommandKind::Show => {
+                (report.events(), "stay parked")
+            }
         };
         write!(out, "; dry run: {} would {verb}", count(events, "event"))?;
     }
@@ -164,7 +166,7 @@ fn field(
     Ok(())
 }
 
-fn event(parked: &Parked, out: &mut dyn Write) -> io::Result<()> {
+fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     let event = &parked.event;
     writeln!(out, "event {}", line(event.id()))?;
     field(out, "source", [event.source()])?;

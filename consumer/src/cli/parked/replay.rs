@@ -9,12 +9,12 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::Paced;
+use super::RetryArgs;
 use super::print::{self, count};
-use super::store::{PROGRESS, Store};
-use crate::cli::{Refusal, failed, runtime};
+use super::store::{PROGRESS, ParkingAccess};
+use crate::cli::{CommandError, failed, runtime};
 use crate::parking::KeyState;
-use crate::parking::command::{Command, Report, Row, What, Which};
+use crate::parking::command::{Command, CommandKind, KeyFilter, Report, Row};
 
 /// The pause between two looks at keys that are under way.
 const POLL: Duration = Duration::from_millis(250);
@@ -39,26 +39,26 @@ Examples:
     mut_arg("until", |arg| arg.help("Only keys with an event received before then")),
     mut_arg("rate", |arg| arg.help("Events a second of all keys together, for each worker; 0 for no limit")),
 )]
-pub(in crate::cli) struct Replay {
+pub(in crate::cli) struct ReplayCommand {
     #[command(flatten)]
-    paced: Paced,
+    paced: RetryArgs,
 }
 
 /// The result, as `--json` prints it.
 #[derive(Serialize)]
-struct Replayed {
+struct ReplayReport {
     #[serde(flatten)]
     report: Report,
     /// The keys that are parked again.
     failed: Vec<Row>,
 }
 
-impl Replay {
-    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), Refusal> {
-        let (common, command) = self.paced.command(What::Replay, None)?;
+impl ReplayCommand {
+    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
+        let (common, command) = self.paced.command(CommandKind::Replay, None)?;
         let replayed = runtime()?.block_on(async {
-            let store = Store::open(&common.config, command.changes()).await?;
-            if command.changes() && matches!(store, Store::File(_)) {
+            let store = ParkingAccess::open(&common.config, command.changes()).await?;
+            if command.changes() && matches!(store, ParkingAccess::File(_)) {
                 return Err(failed("no worker runs here\nhint: start it first, or use `parked retry`, which needs none"));
             }
             let report = store.run(&command, err).await?;
@@ -66,7 +66,7 @@ impl Replay {
                 true => watch(&store, &command.which, &report, err).await?,
                 false => Vec::new(),
             };
-            Ok(Replayed { report, failed })
+            Ok(ReplayReport { report, failed })
         })?;
         let (keys, again) = (
             replayed.report.keys.len() as u64,
@@ -92,11 +92,11 @@ impl Replay {
 
 /// Waits until none of the keys is under way. Returns those that are parked again.
 async fn watch(
-    store: &Store,
-    which: &Which,
+    store: &ParkingAccess,
+    which: &KeyFilter,
     report: &Report,
     err: &mut dyn Write,
-) -> Result<Vec<Row>, Refusal> {
+) -> Result<Vec<Row>, CommandError> {
     let mut left: BTreeMap<_, _> = report
         .keys
         .iter()

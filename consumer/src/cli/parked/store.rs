@@ -9,10 +9,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::print::count;
-use crate::cli::ask::{LATER, ask};
+use crate::cli::admin_client::{LATER, ask};
 use crate::cli::source::ConfigFile;
-use crate::cli::{Refusal, failed};
-use crate::config::Listener;
+use crate::cli::{CommandError, failed};
+use crate::config::AdminEndpoint;
 use crate::parking::command::{Audit, Command, Report};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::file::FileParking;
@@ -24,15 +24,15 @@ use crate::worker::ParkingSettings;
 /// The time between two lines of progress.
 pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 
-pub(super) enum Store {
+pub(super) enum ParkingAccess {
     File(FileParking),
     Table(DynamoParking),
     Database(PostgresParking),
-    Worker(Listener),
+    Worker(AdminEndpoint),
 }
 
-impl Store {
-    pub async fn open(config: &ConfigFile, writes: bool) -> Result<Self, Refusal> {
+impl ParkingAccess {
+    pub async fn open(config: &ConfigFile, writes: bool) -> Result<Self, CommandError> {
         let opened = match &config.parking()? {
             ParkingSettings::Table(table) => {
                 return Ok(Self::Table(
@@ -55,7 +55,7 @@ impl Store {
         }
     }
 
-    pub async fn page(&self, command: &Command) -> Result<Report, Refusal> {
+    pub async fn page(&self, command: &Command) -> Result<Report, CommandError> {
         match self {
             Self::File(parking) => command.page(parking, wall_ms()).await.map_err(failed),
             Self::Table(parking) => Box::pin(command.page(parking, wall_ms()))
@@ -68,7 +68,7 @@ impl Store {
         }
     }
 
-    pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, Refusal> {
+    pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         match self {
             Self::File(parking) => parking.audit(limit).await.map_err(failed),
             Self::Table(parking) => parking.audit(limit).await.map_err(failed),
@@ -78,7 +78,11 @@ impl Store {
     }
 
     /// Runs a command page by page, up to its limit, and tells of its progress.
-    pub async fn run(&self, command: &Command, err: &mut dyn Write) -> Result<Report, Refusal> {
+    pub async fn run(
+        &self,
+        command: &Command,
+        err: &mut dyn Write,
+    ) -> Result<Report, CommandError> {
         let (mut report, mut rest, began) = (Report::default(), command.clone(), Instant::now());
         let mut ticks = interval_at(began + PROGRESS, PROGRESS);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -141,10 +145,10 @@ async fn telling<T>(
 
 /// Has the running worker do it.
 async fn post<T: DeserializeOwned>(
-    worker: &Listener,
+    worker: &AdminEndpoint,
     path: &str,
     asked: &impl Serialize,
-) -> Result<T, Refusal> {
+) -> Result<T, CommandError> {
     let body = serde_json::to_vec(asked).map_err(failed)?;
     match ask(worker, Method::POST, path, body, LATER).await? {
         (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),

@@ -19,8 +19,8 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use ring::digest::{SHA256, digest};
 use tokio::sync::{Mutex, OnceCell};
 
-use crate::aws::{AccessKey, Calls};
-use crate::destination::http::{Caller, caller, now};
+use crate::aws::{AccessKey, ClientSettings};
+use crate::destination::http::{HttpClient, caller, now};
 use crate::outcome::{Failure, chain};
 
 /// The time for a connection, and for finding credentials.
@@ -87,7 +87,7 @@ pub(crate) struct Stage {
     settings: StageSettings,
     environment: OnceCell<SdkConfig>,
     credentials: Mutex<Option<Credentials>>,
-    caller: Caller,
+    caller: HttpClient,
 }
 
 impl Stage {
@@ -109,7 +109,7 @@ impl Stage {
 
     /// Returns the region and credentials that last.
     async fn access(&self) -> Result<(&str, Credentials), Failure> {
-        let calls = Calls {
+        let calls = ClientSettings {
             region: self.settings.region.as_deref(),
             endpoint: None,
             key: self.settings.key.clone(),

@@ -18,7 +18,7 @@ pub(crate) enum Dialect<'a> {
 }
 
 #[derive(Clone, Copy)]
-enum Kind {
+enum ColumnType {
     Text,
     Time,
     Json,
@@ -26,25 +26,28 @@ enum Kind {
 }
 
 /// The fields of a line. All but the last are columns of the table.
-const FIELDS: [(&str, Kind); 12] = [
-    ("effect", Kind::Text),
-    ("key", Kind::Text),
-    ("tenant", Kind::Text),
-    ("source", Kind::Text),
-    ("id", Kind::Text),
-    ("type", Kind::Text),
-    ("time", Kind::Time),
-    ("subject", Kind::Text),
-    ("content_type", Kind::Text),
-    ("context", Kind::Json),
-    ("body", Kind::Bytes),
-    ("seen_at", Kind::Time),
+const FIELDS: [(&str, ColumnType); 12] = [
+    ("effect", ColumnType::Text),
+    ("key", ColumnType::Text),
+    ("tenant", ColumnType::Text),
+    ("source", ColumnType::Text),
+    ("id", ColumnType::Text),
+    ("type", ColumnType::Text),
+    ("time", ColumnType::Time),
+    ("subject", ColumnType::Text),
+    ("content_type", ColumnType::Text),
+    ("context", ColumnType::Json),
+    ("body", ColumnType::Bytes),
+    ("seen_at", ColumnType::Time),
 ];
 
-const MARKERS: [(&str, Kind); 2] = [("first_seen_at", Kind::Time), ("last_seen_at", Kind::Time)];
+const MARKERS: [(&str, ColumnType); 2] = [
+    ("first_seen_at", ColumnType::Time),
+    ("last_seen_at", ColumnType::Time),
+];
 
 impl Dialect<'_> {
-    fn type_of(self, kind: Kind) -> &'static str {
+    fn type_of(self, kind: ColumnType) -> &'static str {
         let names = match self {
             Self::Postgres => ["text", "timestamptz", "jsonb", "bytea"],
             Self::DuckDb => ["VARCHAR", "TIMESTAMPTZ", "JSON", "BLOB"],
@@ -55,18 +58,22 @@ impl Dialect<'_> {
     }
 
     /// Returns the value of a field of the line `r`.
-    fn value(self, (name, kind): (&str, Kind)) -> String {
+    fn value(self, (name, kind): (&str, ColumnType)) -> String {
         let text = match self {
             Self::Snowflake(_) => format!("r.$1:{name}::STRING"),
             _ => format!("r.{name}"),
         };
         match (kind, self) {
-            (Kind::Text, _) => text,
-            (Kind::Json, Self::Snowflake(_) | Self::BigQuery(_)) => format!("PARSE_JSON({text})"),
-            (Kind::Time | Kind::Json, _) => format!("CAST({text} AS {})", self.type_of(kind)),
-            (Kind::Bytes, Self::Postgres) => format!("decode({text}, 'base64')"),
-            (Kind::Bytes, Self::Snowflake(_)) => format!("BASE64_DECODE_BINARY({text})"),
-            (Kind::Bytes, _) => format!("FROM_BASE64({text})"),
+            (ColumnType::Text, _) => text,
+            (ColumnType::Json, Self::Snowflake(_) | Self::BigQuery(_)) => {
+                format!("PARSE_JSON({text})")
+            }
+            (ColumnType::Time | ColumnType::Json, _) => {
+                format!("CAST({text} AS {})", self.type_of(kind))
+            }
+            (ColumnType::Bytes, Self::Postgres) => format!("decode({text}, 'base64')"),
+            (ColumnType::Bytes, Self::Snowflake(_)) => format!("BASE64_DECODE_BINARY({text})"),
+            (ColumnType::Bytes, _) => format!("FROM_BASE64({text})"),
         }
     }
 
@@ -85,7 +92,7 @@ impl Dialect<'_> {
 
     /// Returns the lines as a source of rows, and the statement that makes it, if it needs one.
     fn lines(self, table: &str) -> (String, Option<String>) {
-        let text = self.type_of(Kind::Text);
+        let text = self.type_of(ColumnType::Text);
         let fields = FIELDS.map(|(name, _)| format!("{name} {text}")).join(", ");
         match self {
             Self::Postgres => (
@@ -135,7 +142,7 @@ impl Statements {
         let [fields @ .., seen_at] = FIELDS;
         let (lines, stage) = dialect.lines(table);
         let columns: Vec<_> = fields.into_iter().chain(MARKERS).collect();
-        let each = |write: &dyn Fn((&str, Kind)) -> String, between: &str| {
+        let each = |write: &dyn Fn((&str, ColumnType)) -> String, between: &str| {
             columns
                 .iter()
                 .copied()

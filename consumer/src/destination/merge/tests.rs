@@ -27,13 +27,18 @@ impl Warehouse {
 
     fn settings(&self) -> MergeSettings {
         let (target, dialect) = match self {
-            Self::Postgres(_, database) => (Target::Postgres(database.clone()), Dialect::Postgres),
+            Self::Postgres(_, database) => {
+                (MergeTarget::Postgres(database.clone()), Dialect::Postgres)
+            }
             Self::DuckDb(directory) => {
                 let (program, file) = (
                     duckdb::program().unwrap(),
                     directory.path().join("it's a.duckdb"),
                 );
-                (Target::DuckDb(DuckDb { program, file }), Dialect::DuckDb)
+                (
+                    MergeTarget::DuckDb(DuckDb { program, file }),
+                    Dialect::DuckDb,
+                )
             }
         };
         MergeSettings {

@@ -8,20 +8,20 @@ use crate::parking::tests::{command, failed, fill, ids};
 #[tokio::test(start_paused = true)]
 async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or_stop() {
     for (what, seen, left) in [
-        (What::Skip, &["a1"][..], 0),
-        (What::Drop, &[], 0),
-        (What::Stop, &[], 2),
+        (CommandKind::Skip, &["a1"][..], 0),
+        (CommandKind::Drop, &[], 0),
+        (CommandKind::Stop, &[], 2),
     ] {
         // Shorter and longer than the time between two renewals.
         for wait in [2, 600] {
-            let rig = Rig::new();
+            let rig = TestEngine::new();
             fill(&*rig.parking, "a", 2).await;
             let later = Failure::Transient {
                 reason: "later".into(),
                 after: Some(seconds(wait)),
             };
             rig.effects.fail("a0", later, 1);
-            asked(&*rig.parking, What::Retry, None).await;
+            asked(&*rig.parking, CommandKind::Retry, None).await;
             rig.during(async |_| {
                 sleep(seconds(1)).await;
                 asked(&*rig.parking, what, None).await;
@@ -36,8 +36,8 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
 
 #[tokio::test(start_paused = true)]
 async fn the_rate_of_a_retry_is_each_keys_and_that_of_a_replay_is_shared() {
-    for (what, expected) in [(What::Retry, 18), (What::Replay, 6)] {
-        let rig = Rig::new();
+    for (what, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
+        let rig = TestEngine::new();
         for key in ["a", "b", "c"] {
             fill(&*rig.parking, key, 9).await;
         }
@@ -55,7 +55,7 @@ async fn the_rate_of_a_retry_is_each_keys_and_that_of_a_replay_is_shared() {
 
 #[tokio::test(start_paused = true)]
 async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     rig.limits.max_bytes = 7 << 20;
     for key in 0..1_010 {
         fill(&*rig.parking, &format!("{key}."), 1).await;
@@ -63,7 +63,7 @@ async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
     rig.during(async |work| {
         sleep(seconds(1)).await;
         assert!(work.telemetry.encode().contains("parked_keys 1010\n"));
-        asked(&*rig.parking, What::Retry, None).await;
+        asked(&*rig.parking, CommandKind::Retry, None).await;
         sleep(seconds(4)).await;
         assert!(work.telemetry.encode().contains("parked_events 0\n"));
     })
@@ -74,14 +74,17 @@ async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_bounded_error() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     fill(&*rig.parking, "a", 2).await;
     rig.effects
         .fail("a0", Failure::Permanent("€".repeat(1 << 20)), 1);
-    asked(&*rig.parking, What::Retry, None).await;
+    asked(&*rig.parking, CommandKind::Retry, None).await;
     rig.during(async |_| sleep(seconds(9)).await).await;
     assert!(rig.effects.seen().is_empty());
-    let row = asked(&*rig.parking, What::List, None).await.keys.remove(0);
+    let row = asked(&*rig.parking, CommandKind::List, None)
+        .await
+        .keys
+        .remove(0);
     assert_eq!(
         (row.state.name(), row.attempts, row.error.unwrap().len()),
         ("parked", Some(2), 16_383)
@@ -91,7 +94,7 @@ async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_b
 #[tokio::test(start_paused = true)]
 async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue_gives_them() {
     for from in [0, 100, 900] {
-        let rig = Rig::new();
+        let rig = TestEngine::new();
         let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
         for n in [2, 3, 6] {
             rig.parking.park(&failed(event(n, 100)), 1).await.unwrap();
@@ -114,7 +117,7 @@ async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue
 #[tokio::test(start_paused = true)]
 async fn a_predecessor_that_comes_during_an_attempt_of_its_successor_is_not_forgotten() {
     use crate::guard::tests::numbered;
-    let mut rig = Rig::new();
+    let mut rig = TestEngine::new();
     (rig.effects.guards_sequence, rig.effects.slow) = (true, seconds(4));
     rig.effects.fail("a3", Failure::OutOfOrder("a2".into()), 2);
     rig.queue.send(numbered("a3", "3", 1));

@@ -10,7 +10,7 @@ fn throttled(times: usize) -> Vec<BrokerError> {
     vec![BrokerError::Unavailable("throttled".into()); times]
 }
 
-impl Memory {
+impl MemoryParking {
     /// Lets the visibility of all messages run out.
     fn expire(&self) {
         let expired = std::mem::take(&mut self.state().in_flight);
@@ -20,7 +20,7 @@ impl Memory {
     }
 }
 
-impl Rig {
+impl TestEngine {
     /// Makes one with so many keys of so many events each.
     fn filled(keys: u64, each: u64) -> Self {
         let rig = Self::new();
@@ -49,7 +49,7 @@ impl Rig {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
-    let rig = Rig::filled(1, 3);
+    let rig = TestEngine::filled(1, 3);
     rig.queue.state().loses_receipts = true;
     rig.during(async |_| sleep(seconds(5)).await).await;
     assert_eq!(rig.effects.seen(), ["0.0"]);
@@ -57,7 +57,7 @@ async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibility() {
-    let rig = Rig::filled(1, 2);
+    let rig = TestEngine::filled(1, 2);
     rig.queue.state().latency = seconds(999);
     let later = Failure::Transient {
         reason: "later".into(),
@@ -77,7 +77,7 @@ async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibi
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
-    let mut rig = Rig::filled(1, 2);
+    let mut rig = TestEngine::filled(1, 2);
     rig.effects.slow = seconds(10);
     rig.during(async |_| {
         sleep(seconds(1)).await;
@@ -91,7 +91,7 @@ async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
-    let mut rig = Rig::filled(5, 10);
+    let mut rig = TestEngine::filled(5, 10);
     (rig.queue.state().latency, rig.effects.slow) = (seconds(8), seconds(15));
     rig.during(async |_| sleep(seconds(151)).await).await;
     assert!(rig.queue.is_empty());
@@ -99,7 +99,7 @@ async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
-    let (queue, began) = (Memory::default(), Instant::now());
+    let (queue, began) = (MemoryParking::default(), Instant::now());
     let visibility = Duration::from_hours(9);
     let lease = Lease::new(
         Arc::new(queue.clone()),
@@ -116,7 +116,7 @@ async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
 
 #[tokio::test]
 async fn a_panic_parks_its_key_and_others_go_on() {
-    let rig = Rig::filled(1, 1);
+    let rig = TestEngine::filled(1, 1);
     rig.queue.send(sample("p", "panic", 7));
     rig.until(async || rig.queue.is_empty()).await;
     let parked = parking::first(&*rig.parking, "p").await.unwrap().unwrap();
@@ -126,7 +126,7 @@ async fn a_panic_parks_its_key_and_others_go_on() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
-    let rig = Rig::filled(1, 2);
+    let rig = TestEngine::filled(1, 2);
     rig.effects.fail(
         "0.0",
         Failure::Unavailable {
@@ -141,7 +141,7 @@ async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
 
 #[tokio::test(start_paused = true)]
 async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
-    let mut rig = Rig::filled(30, 1);
+    let mut rig = TestEngine::filled(30, 1);
     rig.effects.pace = Some(Arc::new(Pace::new(1, 0)));
     for key in 0..30 {
         rig.effects
@@ -161,7 +161,7 @@ async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
 #[tokio::test(start_paused = true)]
 async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
     for (pace, at_once, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
-        let mut rig = Rig::filled(50, 1);
+        let mut rig = TestEngine::filled(50, 1);
         (rig.effects.pace, rig.effects.slow) = (Some(Arc::new(pace)), Duration::from_millis(800));
         let stopping = rig
             .during(async |_| sleep(Duration::from_millis(3_500)).await)
@@ -178,7 +178,7 @@ async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
 #[tokio::test(start_paused = true)]
 async fn a_drain_ends_in_time_and_gives_back_what_it_cut_off() {
     for (latency, given_back) in [(0, 3), (999, 0)] {
-        let mut rig = Rig::filled(1, 3);
+        let mut rig = TestEngine::filled(1, 3);
         (rig.queue.state().latency, rig.effects.slow) = (seconds(latency), seconds(999));
         let stopping = rig.during(async |_| sleep(seconds(1)).await).await;
         assert!((30..=32).contains(&stopping.as_secs()), "{stopping:?}");
@@ -188,7 +188,7 @@ async fn a_drain_ends_in_time_and_gives_back_what_it_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn an_event_whose_deletion_a_drain_cut_off_is_not_delivered_again() {
-    let mut rig = Rig::filled(1, 2);
+    let mut rig = TestEngine::filled(1, 2);
     rig.queue.state().refusals.insert("1", throttled(999));
     rig.during(async |_| sleep(seconds(1)).await).await;
     rig.queue.expire();
@@ -200,7 +200,7 @@ async fn an_event_whose_deletion_a_drain_cut_off_is_not_delivered_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_pull_gives_up_only_the_keys_that_the_queue_does_not_confirm() {
-    let rig = Rig::new();
+    let rig = TestEngine::new();
     rig.queue.state().refusals = BTreeMap::from([
         ("2", vec![BrokerError::Lost("over".into())]),
         ("3", throttled(2)),

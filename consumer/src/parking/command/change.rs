@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, What};
+use super::{Command, CommandKind};
 use crate::parking::KeyState;
 
 /// The record of a change. A command on many keys or events leaves several.
@@ -13,7 +13,7 @@ pub struct Audit {
     /// The operator, by their own word.
     pub who: String,
     /// The command.
-    pub what: What,
+    pub what: CommandKind,
     /// The keys that were changed.
     pub keys: Vec<String>,
     /// The ids of the events that were removed without their effect.
@@ -67,7 +67,7 @@ impl Change {
     /// Makes the change by which the worker itself has a key retried.
     pub(crate) fn retry(group: &str, reason: String, now: u64) -> Self {
         let command = Command {
-            what: What::Retry,
+            what: CommandKind::Retry,
             who: "hookgate-worker".into(),
             reason,
             ..Command::default()
@@ -91,6 +91,6 @@ impl Change {
 
     /// Returns whether its rate holds for all keys together.
     pub fn shares_rate(&self) -> bool {
-        self.audit.what == What::Replay
+        self.audit.what == CommandKind::Replay
     }
 }

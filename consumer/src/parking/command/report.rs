@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::parking::{Key, KeyState, Parked};
+use crate::parking::{Key, KeyState, ParkedEvent};
 
 /// The keys that a command found, as they were before it.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -61,11 +61,11 @@ pub struct Row {
     pub attempts: Option<u32>,
     /// The events that `show` was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub all: Vec<Parked>,
+    pub all: Vec<ParkedEvent>,
 }
 
 impl Row {
-    pub(super) fn new(key: &Key, first: &Parked) -> Self {
+    pub(super) fn new(key: &Key, first: &ParkedEvent) -> Self {
         let (event, failed) = (&first.event, first.failed.as_ref());
         Self {
             key: event.group().to_owned(),

@@ -14,7 +14,7 @@ use aws_sdk_dynamodb::types::{
 use super::record::{self, Item, key_at, names, parked_key, text};
 use super::{DynamoParking, ROUNDS};
 use crate::outcome::chain;
-use crate::parking::{Key, Parked, ParkingError};
+use crate::parking::{Key, ParkedEvent, ParkingError};
 
 async fn give_way(round: u32) {
     let most = 10 << round.min(6);
@@ -87,7 +87,10 @@ impl DynamoParking {
     }
 
     /// Makes what stores an event, which must be new.
-    pub(super) fn puts(&self, parked: &Parked) -> Result<Vec<TransactWriteItem>, ParkingError> {
+    pub(super) fn puts(
+        &self,
+        parked: &ParkedEvent,
+    ) -> Result<Vec<TransactWriteItem>, ParkingError> {
         let items = record::items(parked)?.into_iter().enumerate();
         let puts = items.map(|(n, item)| {
             let put = Put::builder().table_name(&self.table).set_item(Some(item));

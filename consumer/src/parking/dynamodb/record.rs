@@ -8,7 +8,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
-use crate::parking::{Failed, Key, KeyState, Parked, ParkingError};
+use crate::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError};
 
 pub(super) type Item = HashMap<String, AttributeValue>;
 
@@ -21,9 +21,9 @@ const REMEMBERED: Duration = Duration::from_hours(30 * 24);
 
 /// What changes of a parked event.
 #[derive(Serialize, Deserialize)]
-pub(super) struct State {
+pub(super) struct EventState {
     pub(super) parked_at: u64,
-    pub(super) failed: Option<Failed>,
+    pub(super) failed: Option<FailureRecord>,
     pub(super) done: Vec<String>,
 }
 
@@ -139,9 +139,9 @@ pub(super) fn done_item(known_by: &str, done: &[String]) -> Result<Item, Parking
     Ok(item)
 }
 
-impl State {
+impl EventState {
     /// Returns what of an event changes, as its first item has it.
-    pub(super) fn of(parked: &Parked) -> Result<AttributeValue, ParkingError> {
+    pub(super) fn of(parked: &ParkedEvent) -> Result<AttributeValue, ParkingError> {
         let state = Self {
             parked_at: parked.parked_at,
             failed: parked.failed.clone(),
@@ -152,7 +152,7 @@ impl State {
 }
 
 /// Cuts an event into items, of which the first one has all that changes.
-pub(super) fn items(parked: &Parked) -> Result<Vec<Item>, ParkingError> {
+pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
     let (group, sequence) = (parked.event.group(), parked.event.sequence.as_str());
     let packed = packed(&parked.event)?;
     let parts = packed.len().div_ceil(PART);
@@ -167,7 +167,7 @@ pub(super) fn items(parked: &Parked) -> Result<Vec<Item>, ParkingError> {
             let acknowledged = AttributeValue::Bool(parked.acknowledged);
             item.insert("known_by".into(), text(parked.event.known_by()));
             item.insert("parts".into(), number(parts));
-            item.insert("state".into(), State::of(parked)?);
+            item.insert("state".into(), EventState::of(parked)?);
             item.insert("acknowledged".into(), acknowledged);
         }
         items.push(item);

@@ -38,25 +38,25 @@ from_redb!(
     redb::CommitError
 );
 
-enum Handle {
+enum DatabaseHandle {
     Writable(redb::Database),
     ReadOnly(ReadOnlyDatabase),
     Closed,
 }
 
 /// One opening of the file.
-struct Opening {
-    handle: Handle,
+struct OpenFile {
+    handle: DatabaseHandle,
     at: Instant,
     /// The first failure since. Later ones only say that there was one.
     failure: OnceLock<String>,
 }
 
 /// The database. Every call but [`Self::read_now`] may block.
-pub(super) struct Database {
+pub(super) struct ParkingFile {
     path: PathBuf,
     inode: Option<u64>,
-    opening: RwLock<Opening>,
+    opening: RwLock<OpenFile>,
 }
 
 fn builder() -> Builder {
@@ -67,8 +67,8 @@ fn builder() -> Builder {
     builder
 }
 
-impl Opening {
-    fn new(handle: Handle) -> Self {
+impl OpenFile {
+    fn new(handle: DatabaseHandle) -> Self {
         Self {
             handle,
             at: Instant::now(),
@@ -78,9 +78,9 @@ impl Opening {
 
     fn begin_read(&self) -> Result<ReadTransaction, ParkingError> {
         match &self.handle {
-            Handle::Writable(database) => Ok(database.begin_read()?),
-            Handle::ReadOnly(database) => Ok(database.begin_read()?),
-            Handle::Closed => Err(ParkingError::Database("it is closed".into())),
+            DatabaseHandle::Writable(database) => Ok(database.begin_read()?),
+            DatabaseHandle::ReadOnly(database) => Ok(database.begin_read()?),
+            DatabaseHandle::Closed => Err(ParkingError::Database("it is closed".into())),
         }
     }
 
@@ -89,7 +89,7 @@ impl Opening {
     }
 }
 
-impl Database {
+impl ParkingFile {
     /// Opens the file and checks all of it, or makes it.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
         let unusable = |reason| ParkingError::Unusable {
@@ -114,7 +114,7 @@ impl Database {
         // A new file outlives a power cut only with its name.
         let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
         synced
-            .and_then(|()| Self::with(path, Handle::Writable(database)))
+            .and_then(|()| Self::with(path, DatabaseHandle::Writable(database)))
             .map_err(unusable)
     }
 
@@ -129,7 +129,7 @@ impl Database {
         Ok(Some(Self {
             path,
             inode: None,
-            opening: RwLock::new(Opening::new(Handle::Writable(database))),
+            opening: RwLock::new(OpenFile::new(DatabaseHandle::Writable(database))),
         }))
     }
 
@@ -140,14 +140,14 @@ impl Database {
         let database = std::panic::catch_unwind(|| builder().open_read_only(&path))
             .ok()?
             .ok()?;
-        Self::with(path, Handle::ReadOnly(database)).ok()
+        Self::with(path, DatabaseHandle::ReadOnly(database)).ok()
     }
 
-    fn with(path: PathBuf, handle: Handle) -> std::io::Result<Self> {
+    fn with(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
         Ok(Self {
             inode: Some(path.metadata()?.ino()),
             path,
-            opening: RwLock::new(Opening::new(handle)),
+            opening: RwLock::new(OpenFile::new(handle)),
         })
     }
 
@@ -165,7 +165,8 @@ impl Database {
         read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError>,
     ) -> Option<T> {
         let opening = self.opening.try_read().ok()?;
-        if opening.failure.get().is_some() || !matches!(opening.handle, Handle::Writable(_)) {
+        if opening.failure.get().is_some() || !matches!(opening.handle, DatabaseHandle::Writable(_))
+        {
             return None;
         }
         read(&opening.begin_read().ok()?).ok()
@@ -184,7 +185,7 @@ impl Database {
         change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
         self.call(|opening| {
-            let Handle::Writable(database) = &opening.handle else {
+            let DatabaseHandle::Writable(database) = &opening.handle else {
                 return Err(ParkingError::Database("it is not open for writing".into()));
             };
             let transaction = database.begin_write()?;
@@ -196,7 +197,7 @@ impl Database {
 
     fn call<T>(
         &self,
-        call: impl FnOnce(&Opening) -> Result<T, ParkingError>,
+        call: impl FnOnce(&OpenFile) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
         let current = || self.opening.read().unwrap_or_else(PoisonError::into_inner);
         if current().needs_reopening() {
@@ -219,11 +220,11 @@ impl Database {
         if !opening.needs_reopening() {
             return;
         }
-        opening.handle = Handle::Closed;
+        opening.handle = DatabaseHandle::Closed;
         // Never made anew: an empty file would let the events of parked keys overtake.
         match builder().open(&self.path) {
             Ok(database) => {
-                *opening = Opening::new(Handle::Writable(database));
+                *opening = OpenFile::new(DatabaseHandle::Writable(database));
                 tracing::warn!("the parking database is open again");
             }
             Err(error) => {

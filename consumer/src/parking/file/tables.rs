@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::event::Event;
 use crate::parking::command::Change;
-use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, Parked, ParkingError};
+use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError};
 
 /// Parked events as JSON, by key and sequence.
 pub(super) const EVENTS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("events");
@@ -51,7 +51,7 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    fn event(&self, group: &str, sequence: &str) -> Result<Option<Parked>, ParkingError> {
+    fn event(&self, group: &str, sequence: &str) -> Result<Option<ParkedEvent>, ParkingError> {
         let found = self.events.get((group, sequence))?;
         found.map(|event| json(event.value())).transpose()
     }
@@ -61,7 +61,7 @@ impl<'a> Tables<'a> {
         found.map_or(Ok(Vec::new()), |done| json(done.value()))
     }
 
-    fn put(&mut self, parked: &Parked) -> Result<(), ParkingError> {
+    fn put(&mut self, parked: &ParkedEvent) -> Result<(), ParkingError> {
         let at = (parked.event.group(), parked.event.sequence.as_str());
         let record = serde_json::to_vec(parked)?;
         self.events.insert(at, record.as_slice())?;
@@ -69,7 +69,7 @@ impl<'a> Tables<'a> {
     }
 
     /// Returns an event's place, and what is stored of the event there.
-    fn place(&self, event: &Event) -> Result<(String, Option<Parked>), ParkingError> {
+    fn place(&self, event: &Event) -> Result<(String, Option<ParkedEvent>), ParkingError> {
         let mut sequence = event.sequence.clone();
         loop {
             match self.event(event.group(), &sequence)? {
@@ -82,7 +82,7 @@ impl<'a> Tables<'a> {
     }
 
     /// Stores an event and counts it in its key, unless it is stored already.
-    fn add(&mut self, mut parked: Parked, mut key: Key) -> Result<(), ParkingError> {
+    fn add(&mut self, mut parked: ParkedEvent, mut key: Key) -> Result<(), ParkingError> {
         let (sequence, None) = self.place(&parked.event)? else {
             return Ok(());
         };
@@ -93,7 +93,7 @@ impl<'a> Tables<'a> {
         self.forget(parked.event.known_by())
     }
 
-    pub fn park(&mut self, parked: Parked, now: u64) -> Result<(), ParkingError> {
+    pub fn park(&mut self, parked: ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let before = self.key(parked.event.group())?;
         let key = Key {
             state: KeyState::Parked,
@@ -109,7 +109,7 @@ impl<'a> Tables<'a> {
         let Some(key) = self.key(event.group())? else {
             return Ok(false);
         };
-        let parked = Parked {
+        let parked = ParkedEvent {
             done: self.done(event.known_by())?,
             event,
             parked_at: now,
@@ -121,7 +121,7 @@ impl<'a> Tables<'a> {
 
     pub fn acknowledged(&mut self, event: &Event) -> Result<(), ParkingError> {
         match self.place(event)?.1 {
-            Some(parked) => self.put(&Parked {
+            Some(parked) => self.put(&ParkedEvent {
                 acknowledged: true,
                 ..parked
             }),
@@ -130,7 +130,7 @@ impl<'a> Tables<'a> {
         }
     }
 
-    pub fn fail_again(&mut self, mut parked: Parked) -> Result<(), ParkingError> {
+    pub fn fail_again(&mut self, mut parked: ParkedEvent) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let (Some(stored), Some(key)) =
             (self.event(group, &parked.event.sequence)?, self.key(group)?)

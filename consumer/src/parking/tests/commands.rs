@@ -18,11 +18,11 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
     fill(parking, "a", 3).await;
     fill(parking, "aa", 1).await;
     let steps = [
-        (What::Retry, Some((KeyState::Retry, 3)), &[][..]),
-        (What::Stop, Some((KeyState::Parked, 3)), &[]),
-        (What::Replay, Some((KeyState::Retry, 3)), &[]),
-        (What::Skip, Some((KeyState::Retry, 2)), &["a0"]),
-        (What::Drop, None, &["a1", "a2"]),
+        (CommandKind::Retry, Some((KeyState::Retry, 3)), &[][..]),
+        (CommandKind::Stop, Some((KeyState::Parked, 3)), &[]),
+        (CommandKind::Replay, Some((KeyState::Retry, 3)), &[]),
+        (CommandKind::Skip, Some((KeyState::Retry, 2)), &["a0"]),
+        (CommandKind::Drop, None, &["a1", "a2"]),
     ];
     for (n, (what, expected, removed)) in steps.into_iter().enumerate() {
         let (before, now) = (key(parking, "a").await, NOON + n as u64);
@@ -38,7 +38,9 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
         assert!(command.run(parking, now).await.unwrap().changed);
         let after = key(parking, "a").await;
         assert_eq!(after.as_ref().map(|key| (key.state, key.events)), expected);
-        assert!(after.is_none_or(|key| (key.rate, key.shares_rate) == (5, what == What::Replay)));
+        assert!(
+            after.is_none_or(|key| (key.rate, key.shares_rate) == (5, what == CommandKind::Replay))
+        );
         let audit = parking.audit(9).await.unwrap();
         assert_eq!(
             (audit.len(), audit[0].at, audit[0].what, &*audit[0].who),
@@ -59,7 +61,7 @@ async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parki
     ] {
         let skip = Command {
             id: id.map(Into::into),
-            ..command(What::Skip, None)
+            ..command(CommandKind::Skip, None)
         };
         let report = skip.run(parking, NOON).await.unwrap();
         assert_eq!(
@@ -87,8 +89,8 @@ async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &imp
         assert_eq!(names(&report), all);
         assert_eq!(report.next, None);
     }
-    assert_eq!(names(&asked(parking, What::Drop, None).await), all);
-    assert_eq!(amount(parking).await, Amount::default());
+    assert_eq!(names(&asked(parking, CommandKind::Drop, None).await), all);
+    assert_eq!(amount(parking).await, ParkedTotals::default());
 }
 
 async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
@@ -98,7 +100,7 @@ async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
     for (id, expected) in [("a50", 1), ("a51", 1), ("a119", 1), ("a120", 0)] {
         let show = Command {
             id: Some(id.into()),
-            ..command(What::Show, None)
+            ..command(CommandKind::Show, None)
         };
         let report = show.run(parking, NOON).await.unwrap();
         let shown = report.keys.iter().flat_map(|row| &row.all);
@@ -107,7 +109,7 @@ async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
             vec![id; expected]
         );
     }
-    asked(parking, What::Drop, None).await;
+    asked(parking, CommandKind::Drop, None).await;
     assert_eq!(key(parking, "a").await, None);
     let audit = parking.audit(9).await.unwrap();
     let removed: std::collections::BTreeSet<_> =
@@ -130,7 +132,10 @@ async fn replay_looks_at_every_event_and_retry_at_the_first(parking: &impl Parki
         (r#"{"since":500,"kind":"hmac.paid"}"#, "ab", ""),
         (r#"{"until":1700000000001}"#, "a", "ab"),
     ] {
-        for (what, expected) in [(What::Retry, of_retry), (What::Replay, of_replay)] {
+        for (what, expected) in [
+            (CommandKind::Retry, of_retry),
+            (CommandKind::Replay, of_replay),
+        ] {
             let command = Command {
                 which: serde_json::from_str(which).unwrap(),
                 ..command(what, None)

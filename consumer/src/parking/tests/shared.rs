@@ -34,7 +34,7 @@ async fn a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone
 ) {
     let first = failed(sample("a", "a1", 1));
     one.park(&first, NOON).await.unwrap();
-    asked(&one, What::Retry, None).await;
+    asked(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON).await.unwrap().is_some());
     let over = NOON + 1_000 * TAKEN.as_secs();
     assert!(other.take("a", over - 1_000).await.unwrap().is_none());
@@ -64,9 +64,14 @@ async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_g
 
 async fn no_command_hands_a_key_that_is_at_work_to_a_second_worker<P: Parking>(one: P, other: P) {
     fill(&one, "a", 3).await;
-    asked(&one, What::Retry, None).await;
+    asked(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON).await.unwrap().is_some());
-    for what in [What::Retry, What::Stop, What::Replay, What::Skip] {
+    for what in [
+        CommandKind::Retry,
+        CommandKind::Stop,
+        CommandKind::Replay,
+        CommandKind::Skip,
+    ] {
         asked(&other, what, None).await;
         assert_eq!(other.take("a", NOON).await.unwrap(), None, "{what:?}");
     }

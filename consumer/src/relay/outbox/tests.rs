@@ -14,7 +14,12 @@ async fn write(sql: &Sql, effects: &str) {
     .await;
 }
 
-async fn take(outbox: &Outbox, after: &str, most: usize, lease: Duration) -> (String, Vec<Row>) {
+async fn take(
+    outbox: &Outbox,
+    after: &str,
+    most: usize,
+    lease: Duration,
+) -> (String, Vec<LeasedRow>) {
     let mut rows = outbox.take("mail", after, most, lease).await.unwrap();
     rows.sort_by(|a, b| a.key.cmp(&b.key));
     let effects: Vec<_> = rows.iter().map(|row| &*row.effect).collect();

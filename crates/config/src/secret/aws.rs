@@ -9,7 +9,7 @@ use super::{SecretValue, without_newline};
 
 /// The service that keeps a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Keeper {
+pub enum SecretService {
     /// Secrets Manager.
     SecretsManager,
     /// The Parameter Store of Systems Manager.
@@ -20,7 +20,7 @@ pub enum Keeper {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AwsSecret {
     /// The service.
-    pub keeper: Keeper,
+    pub keeper: SecretService,
     /// Its name there, or its ARN.
     pub name: String,
     /// The key of the value, where the secret is a JSON object.
@@ -29,7 +29,7 @@ pub struct AwsSecret {
 
 impl AwsSecret {
     /// Reads what follows the colon. No name at AWS holds a `#` or a blank.
-    pub(super) fn parse(keeper: Keeper, text: &str) -> Option<Self> {
+    pub(super) fn parse(keeper: SecretService, text: &str) -> Option<Self> {
         let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
         let (name, key) = (parts.next()?, parts.next());
         (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
@@ -57,8 +57,8 @@ impl AwsSecret {
 impl fmt::Display for AwsSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.keeper {
-            Keeper::SecretsManager => write!(f, "secretsmanager:{}", self.name)?,
-            Keeper::Ssm => write!(f, "ssm:{}", self.name)?,
+            SecretService::SecretsManager => write!(f, "secretsmanager:{}", self.name)?,
+            SecretService::Ssm => write!(f, "ssm:{}", self.name)?,
         }
         self.key.iter().try_for_each(|key| write!(f, "#{key}"))
     }
@@ -67,10 +67,10 @@ impl fmt::Display for AwsSecret {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::secret::{Process, SecretRef};
+    use crate::secret::{ProcessEnvironment, SecretRef};
 
     fn value(reference: &str, text: &str) -> Result<String, &'static str> {
-        let secret = AwsSecret::parse(Keeper::SecretsManager, reference).unwrap();
+        let secret = AwsSecret::parse(SecretService::SecretsManager, reference).unwrap();
         let value = secret.value_in(text)?;
         Ok(String::from_utf8(value.expose().to_vec()).unwrap())
     }
@@ -108,7 +108,9 @@ mod tests {
 
     #[test]
     fn a_program_that_fetches_nothing_says_what_to_write_instead() {
-        let said = SecretRef::parse("ssm:/a").unwrap().read(&Process);
+        let said = SecretRef::parse("ssm:/a")
+            .unwrap()
+            .read(&ProcessEnvironment);
         assert!(said.unwrap_err().contains("`env:NAME` or `file:PATH`"));
     }
 }

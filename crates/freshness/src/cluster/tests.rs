@@ -15,8 +15,8 @@ fn position(timeline: u32, lsn: u64) -> Position {
     }
 }
 
-fn written(timeline: u32, lsn: u64) -> Written {
-    Written {
+fn written(timeline: u32, lsn: u64) -> PrimaryPosition {
+    PrimaryPosition {
         position: position(timeline, lsn),
         sent: lsn,
         is_uncommitted: false,
@@ -36,16 +36,16 @@ impl Pair {
         )
     }
 
-    fn answer<T>(&self, millisecond: u64, found: Result<T, Trouble>) -> Answer<T> {
+    fn answer<T>(&self, millisecond: u64, found: Result<T, Trouble>) -> PollResult<T> {
         let at = self.1 + Duration::from_millis(millisecond);
-        Answer {
+        PollResult {
             found,
             asked: at,
             answered: at,
         }
     }
 
-    fn primary(&mut self, millisecond: u64, found: Result<Written, Trouble>) {
+    fn primary(&mut self, millisecond: u64, found: Result<PrimaryPosition, Trouble>) {
         self.0.primary_answered(self.answer(millisecond, found));
     }
 

@@ -22,7 +22,7 @@ const QUIET: Duration = Duration::from_mins(1);
 
 /// The ways of a read, in the order of [`WAYS`].
 #[derive(Clone, Copy)]
-pub(super) enum Way {
+pub(super) enum ProjectionReadPath {
     Projection,
     AfterWait,
     Merged,
@@ -93,7 +93,7 @@ pub(super) struct Series {
 }
 
 impl Series {
-    pub fn read(&self, way: Way) {
+    pub fn read(&self, way: ProjectionReadPath) {
         self.reads[way as usize].inc();
     }
 

@@ -15,12 +15,12 @@ use crate::telemetry::target;
 
 /// The log's filter.
 #[derive(Debug)]
-pub struct Filter {
+pub struct LogFilter {
     by_target: EnvFilter,
     by_module: Targets,
 }
 
-impl From<EnvFilter> for Filter {
+impl From<EnvFilter> for LogFilter {
     fn from(by_target: EnvFilter) -> Self {
         let directives = by_target.to_string();
         let by_module = directives
@@ -38,7 +38,7 @@ impl From<EnvFilter> for Filter {
     }
 }
 
-impl Filter {
+impl LogFilter {
     /// Returns whether a line is logged, or `None` if no directive names its module.
     fn module_enables(&self, line: &Metadata<'_>) -> Option<bool> {
         let module = line.module_path()?;
@@ -50,7 +50,7 @@ impl Filter {
     }
 }
 
-impl<S: Subscriber> Layer<S> for Filter {
+impl<S: Subscriber> Layer<S> for LogFilter {
     fn register_callsite(&self, line: &'static Metadata<'static>) -> Interest {
         match self.module_enables(line) {
             Some(true) => Interest::always(),

@@ -5,13 +5,13 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Finding, PluginCommandError};
-use crate::crypto::{Hash, Key, KeyForm, Mac, Piece, sign, verify_mac};
+use super::{CommandOutcome, PluginCommandError};
+use crate::crypto::{Hash, Key, KeyForm, Mac, MessagePart, sign, verify_mac};
 use crate::delivery::Delivery;
-use crate::kit::vectors::{self, Expect, Presets, Vector};
 use crate::plugin::manifest::SecretKind;
-use crate::plugin::sample::{self, Draft};
-use crate::plugin::{Manifest, Plugin, Setup, WasmPlugin};
+use crate::plugin::sample::{self, SampleValues};
+use crate::plugin::{Manifest, Plugin, SourceSetup, WasmPlugin};
+use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
 /// Calls of each kind in a round, and rounds by turns.
 const CALLS: usize = 200;
@@ -23,7 +23,7 @@ const WARM_UP: usize = 500;
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
 /// The plugin's file, as it was loaded.
-pub(super) struct Loaded<'a> {
+pub(super) struct LoadedPlugin<'a> {
     pub plugin: &'a WasmPlugin,
     pub bytes: usize,
     pub compiled_in: Duration,
@@ -31,18 +31,18 @@ pub(super) struct Loaded<'a> {
 
 /// Measures one delivery: the sample, or the first valid vector.
 pub(super) fn run(
-    loaded: &Loaded<'_>,
+    loaded: &LoadedPlugin<'_>,
     vectors: &[Vector],
-    presets: &Presets,
+    presets: &OptionsFile,
     out: &mut dyn Write,
-) -> Result<Finding, PluginCommandError> {
+) -> Result<CommandOutcome, PluginCommandError> {
     let plugin = loaded.plugin;
     let (what, delivery, setup) = subject(plugin, vectors, presets)?;
     let handled = plugin.handle(&delivery, &setup).map_err(|fault| {
         PluginCommandError::Bench(format!("the plugin failed on {what}: {fault}"))
     })?;
     let key = Key::decode(KeyForm::Raw, SECRET, true).expect("the secret is a key");
-    let pieces = [Piece::Bytes(&delivery.body)];
+    let pieces = [MessagePart::Bytes(&delivery.body)];
     let mac = Mac::Hmac(Hash::Sha256);
     let signature = sign(mac, &key, &pieces);
     let keys = [key];
@@ -63,9 +63,9 @@ pub(super) fn run(
         in_sandbox.extend((0..CALLS).map(|_| timed(sandboxed)));
         alone.extend((0..CALLS).map(|_| timed(native)));
     }
-    let report = Report {
-        in_sandbox: Times::of(in_sandbox),
-        alone: Times::of(alone),
+    let report = BenchReport {
+        in_sandbox: Timings::of(in_sandbox),
+        alone: Timings::of(alone),
     };
     let kib = |bytes: usize| f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / 1024.0;
     writeln!(
@@ -81,7 +81,7 @@ pub(super) fn run(
         handled.fuel
     )?;
     report.write(out)?;
-    Ok(Finding::Good)
+    Ok(CommandOutcome::Good)
 }
 
 fn timed(call: impl Fn()) -> Duration {
@@ -90,15 +90,15 @@ fn timed(call: impl Fn()) -> Duration {
     started.elapsed()
 }
 
-type Subject = (&'static str, Arc<Delivery>, Arc<Setup>);
+type BenchCase = (&'static str, Arc<Delivery>, Arc<SourceSetup>);
 
 fn subject(
     plugin: &WasmPlugin,
     vectors: &[Vector],
-    presets: &Presets,
-) -> Result<Subject, PluginCommandError> {
+    presets: &OptionsFile,
+) -> Result<BenchCase, PluginCommandError> {
     let own = |vector: &&Vector| {
-        vector.expect == Expect::Valid
+        vector.expect == Expectation::Valid
             && vector.recorded.is_none()
             && plugin.manifest().schemes.contains(&vector.scheme)
     };
@@ -108,7 +108,7 @@ fn subject(
         return Ok(("a published delivery", Arc::new(delivery), Arc::new(setup)));
     }
     let setup = Arc::new(sample_setup(plugin.manifest()));
-    let draft = Draft {
+    let draft = SampleValues {
         path: "/in/bench/bench".into(),
         id: "evt_of_the_bench".into(),
         now_ms: 1_760_000_000_000,
@@ -124,7 +124,7 @@ fn subject(
 }
 
 /// Returns a source with the plugin's defaults, and one value for all that is a secret.
-fn sample_setup(manifest: &Manifest) -> Setup {
+fn sample_setup(manifest: &Manifest) -> SourceSetup {
     let mut keys = manifest.keyring();
     let secrets = manifest
         .secrets
@@ -136,7 +136,7 @@ fn sample_setup(manifest: &Manifest) -> Setup {
         }
     }
     let defaults = manifest.options.iter();
-    Setup {
+    SourceSetup {
         label: "/bench/bench".into(),
         keys,
         options: defaults
@@ -144,17 +144,17 @@ fn sample_setup(manifest: &Manifest) -> Setup {
             .collect(),
         public_url: Some("https://hooks.example/in/bench/bench".into()),
         challenge: manifest.challenge.clone(),
-        ..Setup::default()
+        ..SourceSetup::default()
     }
 }
 
 /// Times of many calls.
-struct Times {
+struct Timings {
     median: Duration,
     p99: Duration,
 }
 
-impl Times {
+impl Timings {
     fn of(mut all: Vec<Duration>) -> Self {
         all.sort_unstable();
         Self {
@@ -164,12 +164,12 @@ impl Times {
     }
 }
 
-struct Report {
-    in_sandbox: Times,
-    alone: Times,
+struct BenchReport {
+    in_sandbox: Timings,
+    alone: Timings,
 }
 
-impl Report {
+impl BenchReport {
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let us = |time: Duration| time.as_secs_f64() * 1e6;
         let Self { in_sandbox, alone } = self;

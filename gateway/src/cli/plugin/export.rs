@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{Finding, PluginCommandError};
+use super::{CommandOutcome, PluginCommandError};
 use crate::plugin::file;
-use crate::plugin::shipped::{self, Shipped};
+use crate::plugin::shipped::{self, ShippedProvider};
 
 /// What to write, and where to.
 #[derive(Debug, clap::Args)]
@@ -34,14 +34,14 @@ pub enum ExportError {
 }
 
 impl ExportCommand {
-    pub(super) fn run(&self, out: &mut dyn Write) -> Result<Finding, PluginCommandError> {
+    pub(super) fn run(&self, out: &mut dyn Write) -> Result<CommandOutcome, PluginCommandError> {
         let find = |name: &String| shipped::find(name).ok_or(ExportError::NotShipped(name.clone()));
         let all: Vec<_> = match self.names.is_empty() {
             true => shipped::all().collect(),
             false => self.names.iter().map(find).collect::<Result<_, _>>()?,
         };
-        let path = |shipped: &Shipped| self.out.join(shipped.file());
-        let is_other = |shipped: &&Shipped| {
+        let path = |shipped: &ShippedProvider| self.out.join(shipped.file());
+        let is_other = |shipped: &&ShippedProvider| {
             let path = path(shipped);
             path.exists() && !file::read(&path).is_ok_and(|bytes| bytes == shipped.bytes())
         };
@@ -57,7 +57,7 @@ impl ExportCommand {
             [one] => writeln!(out, "{}", path(one).display())?,
             _ => writeln!(out, "{} files in {}", all.len(), self.out.display())?,
         }
-        Ok(Finding::Good)
+        Ok(CommandOutcome::Good)
     }
 }
 

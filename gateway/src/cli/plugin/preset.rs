@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
-use super::{Finding, Given, PluginCommandError, RuntimeLimits, Upon};
-use crate::config::secret::{Process, SecretRef};
+use super::{BasePluginArgs, CommandOutcome, PluginCommandError, PluginFile, RuntimeLimits};
+use crate::config::secret::{ProcessEnvironment, SecretRef};
 use crate::delivery::{Name, Verdict};
-use crate::kit::discover::{self, Captured, CapturedError, Proof};
-use crate::kit::scaffold::ScaffoldError;
-use crate::kit::vectors::{self, Expect, Kind, Presets, Vector};
 use crate::plugin::Plugin as _;
+use crate::plugin_tools::discover::{self, CapturedError, CapturedRequest, Proof};
+use crate::plugin_tools::scaffold::ScaffoldError;
+use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
 
 /// What is asked for.
-pub(super) struct Asked {
+pub(super) struct PresetRequest {
     /// The provider's name.
     pub(super) name: String,
     /// The file of the request.
@@ -27,17 +27,17 @@ pub(super) struct Asked {
     /// The file of the preset.
     pub(super) to: PathBuf,
     /// Where the plugin is.
-    pub(super) upon: Upon,
+    pub(super) upon: BasePluginArgs,
 }
 
-impl Asked {
+impl PresetRequest {
     /// Returns what the command line asks for, which has a request and a secret.
     pub(super) fn new(
         name: String,
         request: Option<PathBuf>,
         secret: Option<String>,
         to: Option<PathBuf>,
-        upon: Upon,
+        upon: BasePluginArgs,
     ) -> Self {
         Self {
             to: to.unwrap_or_else(|| PathBuf::from(format!("{name}.json"))),
@@ -88,7 +88,10 @@ pub enum PresetCommandError {
 }
 
 /// Makes a preset.
-pub(super) fn make(asked: &Asked, out: &mut dyn Write) -> Result<Finding, PluginCommandError> {
+pub(super) fn make(
+    asked: &PresetRequest,
+    out: &mut dyn Write,
+) -> Result<CommandOutcome, PluginCommandError> {
     if Name::new(&asked.name).is_none() {
         return Err(ScaffoldError::Name(asked.name.clone()).into());
     }
@@ -96,19 +99,20 @@ pub(super) fn make(asked: &Asked, out: &mut dyn Write) -> Result<Finding, Plugin
         return Err(ScaffoldError::Exists(asked.to.clone()).into());
     }
     let bytes = super::read(&asked.request)?;
-    let request = Captured::parse(&bytes).map_err(|source| PresetCommandError::Request {
+    let request = CapturedRequest::parse(&bytes).map_err(|source| PresetCommandError::Request {
         path: asked.request.clone(),
         source,
     })?;
     let none = "it is neither `env:NAME` nor `file:PATH`\nhint: a secret itself never stands in a command line";
     let secret = SecretRef::parse(&asked.secret).ok_or_else(|| none.to_owned());
-    let secret = secret.and_then(|at| at.read(&Process));
+    let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
     // Every text ends with nothing: it would be a token wherever one looks.
     if secret.expose().is_empty() {
         return Err(PresetCommandError::Secret(format!("{} is empty", asked.secret)).into());
     }
-    let fits = |request: Captured| Some((discover::find(&request, secret.expose())?, request));
+    let fits =
+        |request: CapturedRequest| Some((discover::find(&request, secret.expose())?, request));
     let trimmed = request.without_last_line_break();
     let whole = fits(request);
     let is_whole = whole.is_some();
@@ -138,7 +142,7 @@ pub(super) fn make(asked: &Asked, out: &mut dyn Write) -> Result<Finding, Plugin
         "\nWhat its retries change, how long they come, the documentation's address and the key of order are yours to\n\
          say: docs/guides/plugins.md"
     )?;
-    Ok(Finding::Good)
+    Ok(CommandOutcome::Good)
 }
 
 fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
@@ -189,15 +193,19 @@ fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
 }
 
 /// Has the plugin take the request: what it says of the event.
-fn take(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<String, PluginCommandError> {
-    let plugin = Given::read(&asked.to)?.load_any(&asked.upon, RuntimeLimits::default())?;
+fn take(
+    asked: &PresetRequest,
+    request: &CapturedRequest,
+    secret: &[u8],
+) -> Result<String, PluginCommandError> {
+    let plugin = PluginFile::read(&asked.to)?.load_any(&asked.upon, RuntimeLimits::default())?;
     let refused = |reason: String| PresetCommandError::NotTaken {
         path: asked.to.clone(),
         reason,
     };
     let vector = vector(asked, request, secret).map_err(refused)?;
     let (delivery, setup) =
-        vectors::source(&plugin, &vector, &Presets::default()).map_err(refused)?;
+        vectors::source(&plugin, &vector, &OptionsFile::default()).map_err(refused)?;
     let handled = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
     let handled = handled.map_err(|fault| refused(fault.to_string()))?;
     match handled.verdict {
@@ -210,7 +218,11 @@ fn take(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<String, Plug
     }
 }
 
-fn vector(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<Vector, String> {
+fn vector(
+    asked: &PresetRequest,
+    request: &CapturedRequest,
+    secret: &[u8],
+) -> Result<Vector, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in &request.headers {
         let name = HeaderName::try_from(name.as_str()).map_err(|error| error.to_string())?;
@@ -220,7 +232,7 @@ fn vector(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<Vector, St
     Ok(Vector {
         provider: asked.name.clone(),
         scheme: asked.name.clone(),
-        kind: Kind::Webhook,
+        kind: VectorKind::Webhook,
         method: Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?,
         url: Some(format!("https://example.test{}", request.target)),
         headers,
@@ -230,7 +242,7 @@ fn vector(asked: &Asked, request: &Captured, secret: &[u8]) -> Result<Vector, St
         cert_pem: None,
         sig_header: None,
         timestamp_now: None,
-        expect: Expect::Valid,
+        expect: Expectation::Valid,
         event_id: None,
         expected_response: None,
         recorded: None,

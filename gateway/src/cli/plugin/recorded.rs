@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use tokio::runtime::Runtime;
 
-use crate::cli::source::{SourceError, Sources};
-use crate::config::{self, Loaded};
+use crate::cli::source::{ConfiguredSources, SourceError};
+use crate::config::{self, LoadedConfig};
 use crate::delivery::Delivery;
 use crate::http::route;
-use crate::kit::vectors::{Configured, Vector};
-use crate::plugin::{Fault, Handled, Manifest, Plugin, Setup, WasmPlugin};
+use crate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, WasmPlugin};
+use crate::plugin_tools::vectors::{ConfiguredSource, Vector};
 
 /// The most keys by URL that are fetched for one delivery.
 const MOST_FETCHES: usize = 3;
@@ -29,11 +29,11 @@ pub(super) fn configure(
         return Ok(());
     }
     let loaded = config::open(config).map_err(SourceError::Config)?;
-    let sources = Sources::of(&loaded)?;
+    let sources = ConfiguredSources::of(&loaded)?;
     for recorded in own {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
         let source = sources.get(name)?;
-        recorded.source = Some(Arc::new(Configured {
+        recorded.source = Some(Arc::new(ConfiguredSource {
             setup: Arc::clone(source.setup),
             max_age: source.policy.max_age,
             max_future: source.policy.max_future,
@@ -45,8 +45,8 @@ pub(super) fn configure(
 
 /// Returns the values of a source's first secret.
 fn secrets(
-    loaded: &Loaded,
-    sources: &Sources<'_>,
+    loaded: &LoadedConfig,
+    sources: &ConfiguredSources<'_>,
     name: &str,
     of: &Manifest,
 ) -> Vec<config::secret::SecretValue> {
@@ -61,17 +61,21 @@ fn secrets(
 }
 
 /// A plugin for which keys by URL are fetched, as the gateway does.
-pub(super) struct Fetching<'a>(pub &'a WasmPlugin, pub Runtime);
+pub(super) struct KeyFetchingPlugin<'a>(pub &'a WasmPlugin, pub Runtime);
 
-impl Plugin for Fetching<'_> {
+impl Plugin for KeyFetchingPlugin<'_> {
     fn manifest(&self) -> &Manifest {
         self.0.manifest()
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, setup: &Arc<Setup>) -> Result<Handled, Fault> {
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        setup: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
         for _ in 0..MOST_FETCHES {
             match (self.0.handle(delivery, setup), &setup.remote) {
-                (Err(Fault::KeyNeeded(wanted)), Some(remote)) => {
+                (Err(PluginFault::KeyNeeded(wanted)), Some(remote)) => {
                     self.1.block_on(remote.fetch(wanted));
                 }
                 (handled, _) => return handled,

@@ -17,7 +17,7 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
     "later":true,"sooner":[]}"#;
 
 /// Returns a command's finding and what it wrote to both outputs.
-fn carry_out(command: PluginCommand) -> (Result<Finding, String>, String, String) {
+fn carry_out(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let finding = run(command, &mut out, &mut err).map_err(|error| error.to_string());
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -33,14 +33,14 @@ fn directory(vectors: &str) -> tempfile::TempDir {
     directory
 }
 
-fn test_with(vectors: &str) -> (Result<Finding, String>, String) {
+fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
     let directory = directory(vectors);
     let (finding, out, _) = carry_out(PluginCommand::Test {
         config: ConfigFile {
             config: "hookgate.toml".into(),
         },
         file: directory.path().join("acme.wasm"),
-        upon: Upon::default(),
+        upon: BasePluginArgs::default(),
         vectors: directory.path().join("vectors.json"),
         options: None,
         explain: false,
@@ -61,10 +61,10 @@ fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
     let file = directory.path().join("acme.wasm");
     let (finding, out, err) = carry_out(PluginCommand::Inspect {
         file,
-        upon: Upon::default(),
+        upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
     });
-    assert_eq!(finding, Ok(Finding::Good));
+    assert_eq!(finding, Ok(CommandOutcome::Good));
     assert_eq!(
         err,
         "warning: this gateway does not know the manifest's later, sooner\n"
@@ -80,7 +80,7 @@ fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
         vector("acme-v2", "invalid"),
     ];
     let (finding, out) = test_with(&format!("[{}]", vectors.join(",")));
-    assert_eq!(finding, Ok(Finding::Bad));
+    assert_eq!(finding, Ok(CommandOutcome::Bad));
     assert_eq!(
         out,
         "ok     #1 acme/acme: accepted evt_1\n\
@@ -93,10 +93,10 @@ fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
 #[test]
 fn test_succeeds_only_if_something_was_run() {
     let (finding, out) = test_with(&format!("[{}]", vector("acme", "valid")));
-    assert_eq!(finding.map(Finding::exit_code), Ok(0));
+    assert_eq!(finding.map(CommandOutcome::exit_code), Ok(0));
     assert!(out.ends_with("\n0 skipped\n1 passed, 0 failed\n"), "{out}");
     let (finding, out) = test_with(&format!("[{}]", vector("other", "valid")));
-    assert_eq!(finding.map(Finding::exit_code), Ok(1));
+    assert_eq!(finding.map(CommandOutcome::exit_code), Ok(1));
     let expected = "nothing was run; 1 skipped, of schemes that the manifest does not name: other (1)\n\
                     0 passed, 0 failed\n";
     assert_eq!(out, expected);
@@ -123,7 +123,7 @@ fn a_file_that_is_no_plugin_is_named_with_the_reason() {
         let file = directory.path().join(name);
         let (finding, ..) = carry_out(PluginCommand::Inspect {
             file: file.clone(),
-            upon: Upon::default(),
+            upon: BasePluginArgs::default(),
             limits: RuntimeLimits::default(),
         });
         let begin = format!("loading {}: ", file.display());
@@ -142,7 +142,7 @@ fn a_file_that_is_not_there_is_named_with_a_hint() {
     let file = "no-such.wasm".into();
     let (finding, ..) = carry_out(PluginCommand::Inspect {
         file,
-        upon: Upon::default(),
+        upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
     });
     let error = finding.unwrap_err();
@@ -175,10 +175,10 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     let limits = RuntimeLimits::default();
     let (finding, out, _) = carry_out(PluginCommand::Inspect {
         file: file.clone(),
-        upon: Upon::default(),
+        upon: BasePluginArgs::default(),
         limits,
     });
-    assert_eq!(finding, Ok(Finding::Good));
+    assert_eq!(finding, Ok(CommandOutcome::Good));
     assert!(out.starts_with("name              lighthouse\n"), "{out}");
     assert!(out.contains("header (default \"X-Light\")"), "{out}");
     let test = |file, plugins| {
@@ -187,7 +187,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
                 config: "hookgate.toml".into(),
             },
             file,
-            upon: Upon { plugins },
+            upon: BasePluginArgs { plugins },
             vectors: directory.path().join("vectors.json"),
             options: None,
             explain: false,
@@ -195,7 +195,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
         })
     };
     let (finding, out, _) = test(file.clone(), None);
-    assert_eq!(finding, Ok(Finding::Good), "{out}");
+    assert_eq!(finding, Ok(CommandOutcome::Good), "{out}");
     let end = "1 skipped, of other providers than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
     assert!(out.ends_with(end), "{out}");
     // Away from its plugin it has to be told where that is.
@@ -209,7 +209,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
         "{refused}"
     );
     let (finding, ..) = test(moved.clone(), Some(directory.path().into()));
-    assert_eq!(finding, Ok(Finding::Good));
+    assert_eq!(finding, Ok(CommandOutcome::Good));
     fs::write(&moved, PRESET.replace("acme", "../acme")).unwrap();
     let (refused, ..) = test(moved, Some(directory.path().join("vectors")));
     assert!(
@@ -235,7 +235,7 @@ fn no_preset_is_made_of_a_secret_that_is_none_and_none_is_repeated() {
             request: Some(at("request.http")),
             secret: Some(secret),
             out: Some(at("acme.json")),
-            upon: Upon::default(),
+            upon: BasePluginArgs::default(),
         });
         assert!(!at("acme.json").exists() && out.is_empty() && err.is_empty());
         finding.unwrap_err()

@@ -4,10 +4,10 @@ use super::*;
 
 const S: Duration = Duration::from_secs(1);
 
-fn provider(says: &str) -> Provider {
+fn provider(says: &str) -> ProviderFacts {
     let comma = if says.is_empty() { "" } else { "," };
     let json = format!(r#"{{"v": 1, "name": "p", "version": "1"{comma} {says}}}"#);
-    Provider::of(&Manifest::parse(&json).unwrap())
+    ProviderFacts::of(&Manifest::parse(&json).unwrap())
 }
 
 fn source() -> SourceSettings {
@@ -40,7 +40,7 @@ fn source() -> SourceSettings {
     }
 }
 
-fn resolved(says: &str) -> Policy {
+fn resolved(says: &str) -> SourcePolicy {
     policy(&source(), &provider(says), &Timing::default())
 }
 
@@ -120,15 +120,27 @@ fn identity_follows_what_the_plugin_says() {
         let policy = resolved(says);
         (policy.no_event_id, policy.same_id, policy.repeat)
     };
-    let usual = (NoEventId::Hash, SameId::Compared, Repeat::Duplicate);
+    let usual = (
+        NoEventId::Hash,
+        SameIdPolicy::Compared,
+        RepeatPolicy::Duplicate,
+    );
     assert_eq!(sameness(""), usual);
     assert_eq!(
         sameness(r#""every_delivery_has_id": true, "body_stable": true"#),
-        (NoEventId::Reject, SameId::Distinct, Repeat::Duplicate)
+        (
+            NoEventId::Reject,
+            SameIdPolicy::Distinct,
+            RepeatPolicy::Duplicate
+        )
     );
     assert_eq!(
         sameness(r#""thin": true"#),
-        (NoEventId::Hash, SameId::Compared, Repeat::Deliver)
+        (
+            NoEventId::Hash,
+            SameIdPolicy::Compared,
+            RepeatPolicy::Deliver
+        )
     );
 }
 
@@ -143,7 +155,7 @@ fn claims_outlive_the_providers_retries() {
         claim_ttl: Some(ttl),
         ..source()
     };
-    let fixed = super::policy(&with(day), &Provider::default(), &Timing::default());
+    let fixed = super::policy(&with(day), &ProviderFacts::default(), &Timing::default());
     assert_eq!(
         (fixed.claim_ttl, fixed.claim_ttl_follows_queue),
         (day, false)
@@ -162,7 +174,13 @@ fn redeliveries_are_for_providers_that_no_longer_retry_by_then() {
         redelivery_after: after,
         ..source()
     };
-    let of = |after| policy(&forwards(after), &Provider::default(), &Timing::default());
+    let of = |after| {
+        policy(
+            &forwards(after),
+            &ProviderFacts::default(),
+            &Timing::default(),
+        )
+    };
     assert_eq!(of(None).redelivery_after, Some(600 * S));
     assert_eq!(of(Some(90 * S)).redelivery_after, Some(90 * S));
     assert_eq!(found(&forwards(None), r#""max_attempts": 1"#), [""; 0]);
@@ -249,7 +267,7 @@ fn a_signed_time_is_noticed_in_any_unit_and_in_a_tokens_claims() {
     ] {
         let manifest = Manifest::parse(&format!(r#"{{"v":1,"name":"a","version":"1",{fact}}}"#));
         assert_eq!(
-            Provider::of(&manifest.unwrap()).signs_time,
+            ProviderFacts::of(&manifest.unwrap()).signs_time,
             signs_time,
             "{fact}"
         );

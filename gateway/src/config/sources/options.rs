@@ -8,8 +8,8 @@ use super::missing;
 use crate::config::problem::{KeyPath, Problem, Severity, nearest};
 use crate::config::settings::SourceSettings;
 use crate::plugin::grammar::Grammar;
-use crate::plugin::{HANDSHAKE_OPTIONS, Manifest, TriedOut};
-use crate::tenants::{NoEventId, Policy, Ready, Repeat};
+use crate::plugin::{HANDSHAKE_OPTIONS, Manifest, TrialResult};
+use crate::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
 
 /// Tells of options that the plugin needs and the source lacks.
 pub(super) fn missing_ones(
@@ -51,10 +51,11 @@ pub(super) fn unknown_ones(
 pub(super) fn bad_ones(
     options: &BTreeMap<String, String>,
     manifest: &Manifest,
-    policy: &Policy,
+    policy: &SourcePolicy,
     path: &KeyPath,
 ) -> Vec<Problem> {
-    let needs_id = (policy.no_event_id == NoEventId::Reject && policy.repeat != Repeat::Deliver)
+    let needs_id = (policy.no_event_id == NoEventId::Reject
+        && policy.repeat != RepeatPolicy::Deliver)
         || options
             .get("signed")
             .is_some_and(|signed| signed.contains("{id}"));
@@ -101,7 +102,11 @@ pub(super) fn unused_answer(
 }
 
 /// Tries the source out: options that do not fit one another would refuse its genuine deliveries for good.
-pub(super) fn try_out(source: &SourceSettings, ready: &Ready, path: &KeyPath) -> Option<Problem> {
+pub(super) fn try_out(
+    source: &SourceSettings,
+    ready: &ReadySource,
+    path: &KeyPath,
+) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
         let what = "keys may not be fetched from this URL";
         let hint =
@@ -109,21 +114,23 @@ pub(super) fn try_out(source: &SourceSettings, ready: &Ready, path: &KeyPath) ->
         return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
     }
     match ready.plugin.try_out(&ready.setup) {
-        TriedOut::Fits | TriedOut::Unknown => None,
-        TriedOut::Misconfigured(what) => Some(misconfigured(&what, ready.plugin.manifest(), path)),
-        TriedOut::Refused(reason) => {
+        TrialResult::Fits | TrialResult::Unknown => None,
+        TrialResult::Misconfigured(what) => {
+            Some(misconfigured(&what, ready.plugin.manifest(), path))
+        }
+        TrialResult::Refused(reason) => {
             let what = format!(
                 "the plugin refuses its own sample, signed with this source's secrets: {reason}"
             );
             let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
-        TriedOut::Handshake(option) => {
+        TrialResult::Handshake(option) => {
             let what = "a sample event, with its signature or without, is taken for a handshake: such events get 200 and are lost";
             let hint = "add to `challenge_if` what only the handshake has, as in `method=GET`, `json:/type=ping`, or `body=` for an empty one";
             Some(Problem::warning(path.then("options").then(option), what).hint(hint))
         }
-        TriedOut::Failed(fault) => {
+        TrialResult::Failed(fault) => {
             let what = format!("its sample would be answered 500: {fault}");
             let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
             Some(Problem::warning(path.clone(), what).hint(hint))
@@ -132,7 +139,7 @@ pub(super) fn try_out(source: &SourceSettings, ready: &Ready, path: &KeyPath) ->
 }
 
 /// Returns whether the option `jwks` of a plugin for JSON Web Tokens names a key set that may not be fetched.
-fn has_unapproved_key_set(source: &SourceSettings, ready: &Ready) -> bool {
+fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool {
     let is_approved = |url: &str| match &ready.setup.remote {
         Some(remote) => remote.is_approved(url),
         // A command that fetches no keys has none, whatever is approved.

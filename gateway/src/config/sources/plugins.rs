@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::config::Loaded;
+use crate::config::LoadedConfig;
 use crate::config::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest};
-use crate::plugin::registry::{Loader, RefusedReason, Registry, Withheld};
+use crate::plugin::registry::{LoadError, Loader, Registry, UnavailableReason};
 use crate::plugin::{Plugin, Sandbox, shipped};
 
 /// The plugins at hand.
-pub trait Plugins {
+pub trait PluginCatalog {
     /// Returns the plugin of that name.
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
 
@@ -27,7 +27,7 @@ fn no_plugin(name: &str, path: KeyPath) -> Problem {
     Problem::error(path, format!("there is no plugin `{name}`"))
 }
 
-impl Plugins for Registry {
+impl PluginCatalog for Registry {
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
         self.get(name)
             .map(|plugin| Arc::clone(plugin) as Arc<dyn Plugin>)
@@ -43,7 +43,7 @@ impl Plugins for Registry {
         if shipped::find(name).is_some() {
             return Problem::error(path, withheld(name, self.withheld(name)));
         }
-        let mut hint = nearest(name, "plugins", Plugins::names(self));
+        let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
         if hint.starts_with("plugins: ") {
             hint = "`hookgate providers` lists the names; your own plugins go into `plugins.directory`".into();
         }
@@ -55,19 +55,19 @@ impl Plugins for Registry {
 }
 
 /// Says in one line why a shipped provider does not serve, and what to do.
-fn withheld(name: &str, why: Option<Withheld<'_>>) -> String {
+fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
     match why {
-        Some(Withheld::File(refused)) => {
+        Some(UnavailableReason::File(refused)) => {
             let (file, reason) = (refused.path.display(), refused.reason.to_string());
             let reason = reason.lines().next().unwrap_or_default();
             format!(
                 "{file} goes before the shipped `{name}`, and is refused ({reason}): mend the file, or remove it"
             )
         }
-        Some(Withheld::Unusable(RefusedReason::Preset(misfit))) => format!(
+        Some(UnavailableReason::Unusable(LoadError::Preset(misfit))) => format!(
             "the shipped `{name}` does not fit the file that goes before its plugin ({misfit}): renew that file, or remove it"
         ),
-        Some(Withheld::Unusable(reason)) => {
+        Some(UnavailableReason::Unusable(reason)) => {
             let reason = reason.to_string().replace("\nhint: ", "; ");
             format!("the shipped `{name}` is refused: {reason}")
         }
@@ -78,7 +78,7 @@ fn withheld(name: &str, why: Option<Withheld<'_>>) -> String {
     }
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Loads the directory's plugins and the shipped ones that sources name, and tells what keeps a file from being one.
     /// With a directory that cannot be read there are none.
     pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {

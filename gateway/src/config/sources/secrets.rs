@@ -1,14 +1,14 @@
 //! A source's secrets, from where they are to keys. Their values pass through here and are told to nobody.
 
 use crate::config::problem::{KeyPath, Problem};
-use crate::config::secret::{SecretRef, SecretValue, Surroundings};
+use crate::config::secret::{Environment, SecretRef, SecretValue};
 use crate::config::settings::SourceSettings;
 use crate::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
 use crate::plugin::Manifest;
 use crate::plugin::manifest::{SecretKind, SecretSpec};
 
 /// The keys that can be had.
-pub(super) struct Secrets {
+pub(super) struct SourceSecrets {
     pub keys: Keyring,
     /// Each value that is a key although it is odd, by where it is.
     pub oddities: Vec<String>,
@@ -17,7 +17,7 @@ pub(super) struct Secrets {
 /// Returns the values of secrets that cannot be had. What they would be keys of, only a plugin could tell.
 pub(super) fn unreadable(
     source: &SourceSettings,
-    surroundings: &impl Surroundings,
+    surroundings: &impl Environment,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let all = source
@@ -34,10 +34,10 @@ pub(super) fn unreadable(
 pub(super) fn read(
     source: &SourceSettings,
     manifest: &Manifest,
-    surroundings: &impl Surroundings,
+    surroundings: &impl Environment,
     path: &KeyPath,
     problems: &mut Vec<Problem>,
-) -> Secrets {
+) -> SourceSecrets {
     let (mut keys, mut oddities) = (manifest.keyring(), Vec::new());
     for (name, refs) in &source.secrets {
         let Some(spec) = manifest.secret(name) else {
@@ -75,7 +75,7 @@ pub(super) fn read(
             let _ = add(&mut keys, spec, form, &value, source.allow_weak_key);
         }
     }
-    Secrets { keys, oddities }
+    SourceSecrets { keys, oddities }
 }
 
 /// Adds the keys that one value holds: one, unless the provider shows several as one text.
@@ -102,7 +102,7 @@ fn add(
 
 /// What was most likely added to a value, and what to do about it.
 #[derive(Clone, Copy)]
-struct Oddity {
+struct SecretWarning {
     what: &'static str,
     hint: &'static str,
 }
@@ -111,7 +111,7 @@ fn is_document(form: KeyForm) -> bool {
     matches!(form, KeyForm::Pem | KeyForm::Jwk)
 }
 
-fn oddity(value: &SecretValue, form: KeyForm) -> Option<Oddity> {
+fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
     let what = match is_document(form) {
         // Its lines may end as they like.
         true => SecretValue::new(value.expose().trim_ascii().to_vec()).oddity(),
@@ -119,24 +119,24 @@ fn oddity(value: &SecretValue, form: KeyForm) -> Option<Oddity> {
     };
     let hint = "write the secret alone, as with `printf %s \"$SECRET\"`";
     let has_version = form != KeyForm::Whsec && value.expose().starts_with(b"v1,whsec_");
-    what.map(|what| Oddity { what, hint })
-        .or(has_version.then_some(Oddity {
+    what.map(|what| SecretWarning { what, hint })
+        .or(has_version.then_some(SecretWarning {
             what: "it begins with the version `v1,`, which is taken as a part of it",
             hint: "the form \"whsec\" in `key_forms` takes it as the provider shows it",
         }))
 }
 
 /// Notices a secret of keys and values, as AWS's console makes by default, that is taken whole.
-fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<Oddity> {
+fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
     let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
     let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);
-    (is_whole && is_object).then_some(Oddity {
+    (is_whole && is_object).then_some(SecretWarning {
         what: "it is a JSON object, all of which is taken as the secret",
         hint: "name one of its keys, as NAME#key",
     })
 }
 
-fn no_key(at: &SecretRef, error: KeyError, odd: Option<Oddity>) -> String {
+fn no_key(at: &SecretRef, error: KeyError, odd: Option<SecretWarning>) -> String {
     let (hint, odd) = match error {
         KeyError::Empty | KeyError::Blank => {
             ("put the secret there, as the provider shows it", None)
@@ -151,7 +151,7 @@ fn no_key(at: &SecretRef, error: KeyError, odd: Option<Oddity>) -> String {
         KeyError::TooShort { .. } => ("let the provider make a longer one", odd),
     };
     match odd {
-        Some(Oddity { what, hint }) => {
+        Some(SecretWarning { what, hint }) => {
             format!("{at} cannot be a key: {error}; {what}\nhint: {hint}")
         }
         None => format!("{at} cannot be a key: {error}\nhint: {hint}"),

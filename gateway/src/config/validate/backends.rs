@@ -54,7 +54,7 @@ pub(super) fn backend(
     }
 }
 
-pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Limits {
+pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::PressureLimits {
     let written = &config.queue.pressure;
     let at = |key| KeyPath::new(&["queue", "pressure", key]);
     let low_water = written.low_water.unwrap_or(written.high_water / 5 * 4);
@@ -77,7 +77,7 @@ pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Li
     if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
         problems.add_new(warning);
     }
-    pressure::Limits {
+    pressure::PressureLimits {
         high_water: written.high_water,
         low_water,
         poll: written.poll.0,

@@ -123,14 +123,14 @@ impl Made {
         format!("{signed}.{}", BASE64URL_NOPAD.encode(signature.as_ref()))
     }
 
-    fn pins(&self) -> Pins {
-        Pins {
+    fn pins(&self) -> ChainRequirements {
+        ChainRequirements {
             roots: vec![self.root.clone()],
             extensions: PURPOSES.map(String::from).to_vec(),
         }
     }
 
-    fn refused(&self, pins: &Pins) -> String {
+    fn refused(&self, pins: &ChainRequirements) -> String {
         let token = self.token("{}");
         let jws = Jws::read(token.as_bytes()).unwrap();
         jws.certified_key(pins, NOW).unwrap_err().to_string()
@@ -163,7 +163,7 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
         made.root
     );
     assert_eq!(made.refused(&other.pins()), expected);
-    let nobody = Pins::default();
+    let nobody = ChainRequirements::default();
     assert_eq!(made.refused(&nobody), expected);
 
     let lacks = Chain::LacksPurpose.make();

@@ -150,8 +150,8 @@ fn a_message_says_what_of_it_is_not_signed_and_what_is_not_plain_about_its_reque
     delivery
         .headers
         .insert("x-seal", HeaderValue::from_static("a s3cret-token"));
-    let unsigned = [Label::Id, Label::Type];
-    let tokens = [Secret(b"s3cret-token".to_vec().into())];
+    let unsigned = [EventPart::Id, EventPart::Type];
+    let tokens = [CarriedSecret(b"s3cret-token".to_vec().into())];
     let message = Envelope {
         unsigned: &unsigned,
         tokens: &tokens,

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::clock::{ManualClock, SharedClock, Span};
+use crate::clock::{Deadline, ManualClock, SharedClock};
 use crate::delivery::Message;
-use crate::queue::consume::Moving;
+use crate::queue::consume::MoveStatus;
 use crate::queue::{Browse as _, EventQueue};
 
 use crate::testing::NOON;
 
 fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {
     let clock: SharedClock = Arc::<ManualClock>::clone(clock);
-    let policy = Policy {
+    let policy = QueuePolicy {
         max_receives: 2,
-        ..Policy::default()
+        ..QueuePolicy::default()
     };
     Embedded::open_with(directory, clock, Duration::from_secs(300), policy).unwrap()
 }
@@ -31,12 +31,12 @@ async fn send_body(embedded: &Embedded, key: &str, group: &str, body: String) {
         attributes: vec![("ce-id".into(), key.to_owned())],
         body: body.into(),
     };
-    let lease = Span::start(&embedded.clock, Duration::from_secs(30));
+    let lease = Deadline::start(&embedded.clock, Duration::from_secs(30));
     embedded.send(&message, &lease).await.unwrap();
 }
 
-fn asking(wait: Duration) -> Receive {
-    Receive {
+fn asking(wait: Duration) -> ReceiveRequest {
+    ReceiveRequest {
         max: 10,
         visibility: Duration::from_secs(30),
         wait,
@@ -45,18 +45,18 @@ fn asking(wait: Duration) -> Receive {
     }
 }
 
-async fn receive(embedded: &Embedded, queue: QueueId) -> Vec<Taken> {
+async fn receive(embedded: &Embedded, queue: QueueId) -> Vec<ReceivedMessage> {
     let asked = asking(Duration::ZERO);
     embedded.receive(queue, &asked).await.unwrap()
 }
 
-fn keys(taken: &[Taken]) -> Vec<&str> {
+fn keys(taken: &[ReceivedMessage]) -> Vec<&str> {
     let keys = taken.iter();
     keys.map(|taken| taken.held.message.deduplication_id.as_str())
         .collect()
 }
 
-async fn delete(embedded: &Embedded, taken: &Taken) -> Result<(), HandleError> {
+async fn delete(embedded: &Embedded, taken: &ReceivedMessage) -> Result<(), HandleError> {
     let handles = vec![taken.handle];
     let done = embedded.delete(taken.handle.queue, handles).await;
     done.unwrap()[0]
@@ -69,7 +69,7 @@ async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
     for key in ["a1", "a2"] {
         send(&embedded, key, "a").await;
     }
-    let asked = Receive {
+    let asked = ReceiveRequest {
         max: 1,
         ..asking(Duration::ZERO)
     };
@@ -88,8 +88,8 @@ async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
     drop(embedded);
 
     let embedded = open(directory.path(), &clock);
-    assert_eq!(embedded.state(QueueId::Events), State::default());
-    let never = Handle {
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
+    let never = ReceiptHandle {
         sequence: 99,
         ..taken[0].handle
     };
@@ -161,8 +161,8 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
     assert_eq!(came, ["body of a1", "body of a2"]);
     let moves = embedded.moves();
     assert_eq!((&moves[0].handle, moves[0].moved), (&task, 2));
-    assert_ne!(moves[0].state, Moving::Failed);
-    assert_eq!(embedded.state(QueueId::Dead), State::default());
+    assert_ne!(moves[0].state, MoveStatus::Failed);
+    assert_eq!(embedded.state(QueueId::Dead), QueueState::default());
 }
 
 #[tokio::test]
@@ -171,9 +171,9 @@ async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
     let embedded = open(directory.path(), &clock);
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     send(&embedded, "old", "a").await;
-    clock.advance(Policy::default().retention / 2);
+    clock.advance(QueuePolicy::default().retention / 2);
     send(&embedded, "new", "b").await;
-    clock.advance(Policy::default().retention / 2);
+    clock.advance(QueuePolicy::default().retention / 2);
     let state = embedded.swept_state(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1);
     assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["new"]);
@@ -183,11 +183,11 @@ async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
 #[tokio::test]
 async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
-    let kept = Policy::default().retention;
+    let kept = QueuePolicy::default().retention;
     let shared: SharedClock = Arc::<ManualClock>::clone(&clock);
-    let policy = Policy {
+    let policy = QueuePolicy {
         is_consumed: false,
-        ..Policy::default()
+        ..QueuePolicy::default()
     };
     let window = Duration::from_secs(300);
     let embedded = Embedded::open_with(directory.path(), shared, window, policy).unwrap();
@@ -204,7 +204,7 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     assert_eq!(state.depth.total(), 1, "nobody has come yet");
 
     // The first consumer comes to a gateway that has run for longer than the retention.
-    let asked = Receive {
+    let asked = ReceiveRequest {
         visibility: Duration::ZERO,
         ..asking(Duration::ZERO)
     };
@@ -235,10 +235,10 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
 async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
     send(&open(directory.path(), &clock), "old", "a").await;
-    let policy = Policy {
+    let policy = QueuePolicy {
         is_consumed: false,
         limits_from: LimitsFrom::Start,
-        ..Policy::default()
+        ..QueuePolicy::default()
     };
     let limited = || {
         let clock = Arc::<ManualClock>::clone(&clock);
@@ -252,7 +252,7 @@ async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
     clock.advance(policy.retention);
     assert_eq!(
         embedded.pressing().await.unwrap().unwrap(),
-        Depth::default()
+        QueueDepth::default()
     );
 }
 
@@ -263,17 +263,17 @@ async fn a_purge_takes_all_that_was_there() {
     for n in 0..5 {
         send(&embedded, &format!("k{n}"), &format!("g{n}")).await;
     }
-    let asked = Receive {
+    let asked = ReceiveRequest {
         max: 1,
         ..asking(Duration::ZERO)
     };
     embedded.receive(QueueId::Events, &asked).await.unwrap();
     assert!(embedded.purge(QueueId::Events).await.unwrap());
     assert!(!embedded.purge(QueueId::Events).await.unwrap());
-    assert_eq!(embedded.state(QueueId::Events), State::default());
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
     drop(embedded);
     let embedded = open(directory.path(), &clock);
-    assert_eq!(embedded.state(QueueId::Events), State::default());
+    assert_eq!(embedded.state(QueueId::Events), QueueState::default());
 }
 
 #[tokio::test]
@@ -288,7 +288,7 @@ async fn a_cancelled_move_moves_nothing_more() {
     assert_eq!(embedded.cancel_move(&task), Some(0));
     let asked = asking(Duration::from_millis(300));
     assert_eq!(embedded.receive(QueueId::Events, &asked).await.unwrap(), []);
-    assert_eq!(embedded.moves()[0].state, Moving::Cancelled);
+    assert_eq!(embedded.moves()[0].state, MoveStatus::Cancelled);
 }
 
 #[tokio::test]

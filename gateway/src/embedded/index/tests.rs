@@ -2,31 +2,31 @@ use super::*;
 
 use crate::testing::NOON;
 
-fn index() -> Index {
-    Index::new(Policy {
+fn index() -> MessageIndex {
+    MessageIndex::new(QueuePolicy {
         max_receives: 2,
-        ..Policy::default()
+        ..QueuePolicy::default()
     })
 }
 
 /// Messages 1, 2, … of these groups, in order.
-fn filled(groups: &[&str]) -> Index {
+fn filled(groups: &[&str]) -> MessageIndex {
     let mut index = index();
     for (n, group) in groups.iter().enumerate() {
-        let entry = Entry {
+        let entry = MessageState {
             group: (*group).into(),
             since: NOON,
-            ..Entry::default()
+            ..MessageState::default()
         };
         index.add(QueueId::Events, n as u64 + 1, entry, NOON);
     }
     index
 }
 
-fn pick(index: &mut Index, max: usize, now: u64) -> Vec<(u64, Handle)> {
+fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHandle)> {
     let picked = index.pick(QueueId::Events, max, 1_000, None, now);
-    let handle = |(sequence, entry): (u64, Entry)| {
-        let handle = Handle {
+    let handle = |(sequence, entry): (u64, MessageState)| {
+        let handle = ReceiptHandle {
             queue: QueueId::Events,
             sequence,
             nonce: entry.nonce,
@@ -36,7 +36,7 @@ fn pick(index: &mut Index, max: usize, now: u64) -> Vec<(u64, Handle)> {
     picked.given.into_iter().map(handle).collect()
 }
 
-fn sequences(picked: &[(u64, Handle)]) -> Vec<u64> {
+fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
     picked.iter().map(|(sequence, _)| *sequence).collect()
 }
 
@@ -104,7 +104,7 @@ fn what_was_received_too_often_is_dead_and_the_next_of_its_group_follows() {
 #[test]
 fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
     let mut index = filled(&["a", "b"]);
-    let asked = |index: &mut Index, now| {
+    let asked = |index: &mut MessageIndex, now| {
         let picked = index.pick(QueueId::Events, 1, 1_000, Some("try"), now);
         let given = picked.given.into_iter();
         given
@@ -115,7 +115,7 @@ fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
     let again = asked(&mut index, NOON + 500);
     assert_eq!(again[0].1, first[0].1, "the same handle");
     assert_eq!((again[0].2, again[0].3), (1, NOON + 1_500));
-    let handle = Handle {
+    let handle = ReceiptHandle {
         queue: QueueId::Events,
         sequence: first[0].0,
         nonce: first[0].1,
@@ -127,7 +127,7 @@ fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
 #[test]
 fn retention_takes_what_nobody_holds_from_the_front() {
     let mut index = filled(&["a", "b"]);
-    let kept = millis(Policy::default().retention);
+    let kept = millis(QueuePolicy::default().retention);
     let early = index.expire(QueueId::Events, 10, NOON + 2 * kept);
     assert!(early.is_empty(), "nobody consumes yet: {early:?}");
     index.begin_limits(1, NOON);
@@ -137,7 +137,7 @@ fn retention_takes_what_nobody_holds_from_the_front() {
     assert_eq!(index.expire(QueueId::Events, 10, NOON + kept), [2]);
     assert_eq!(index.delete(handle, NOON + kept), Ok(true));
     let state = index.state(QueueId::Events, NOON + kept);
-    assert_eq!(state, State::default());
+    assert_eq!(state, QueueState::default());
 }
 
 #[test]

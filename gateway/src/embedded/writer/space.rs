@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use redb::Database;
 
 use super::Writer;
-use crate::clock::Span;
-use crate::embedded::compaction::Stored;
+use crate::clock::Deadline;
+use crate::embedded::compaction::StoredBytes;
 use crate::embedded::record::{self, RecordError};
 
 /// The longest wait for readers to finish before a compaction.
@@ -36,26 +36,26 @@ impl Writer {
             let rests = writer
                 .failed_compaction
                 .as_ref()
-                .is_some_and(Span::is_running);
+                .is_some_and(Deadline::is_running);
             let due = writer
                 .stored()
                 .filter(|stored| !rests && stored.is_due(idle, is_full));
             if let Some(Err(error)) = due.map(|stored| writer.compact(stored)) {
                 tracing::error!(%error, "the database could not be compacted; it is opened again");
-                writer.failed_compaction = Some(Span::start(&writer.clock, RETRY_AFTER));
+                writer.failed_compaction = Some(Deadline::start(&writer.clock, RETRY_AFTER));
                 // It logs its own failure.
                 let _ = writer.open();
             }
         });
     }
 
-    fn stored(&self) -> Option<Stored> {
+    fn stored(&self) -> Option<StoredBytes> {
         let (database, messages) = (self.database.load_full()?, self.queues.index().bytes());
         record::stored(&database, messages).ok()
     }
 
     /// Compacts in place, by transactions that outlive a kill like any other. An error leaves the database closed.
-    fn compact(&self, stored: Stored) -> Result<(), RecordError> {
+    fn compact(&self, stored: StoredBytes) -> Result<(), RecordError> {
         let _compacting = self.queues.compacting.lock();
         let Some(mut database) = self.take_database() else {
             return Ok(());

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::query::Query;
-use crate::queue::{Browse, Held, QueueError};
+use crate::queue::{Browse, QueueError, StoredMessage};
 
 /// The most events that one page shows.
 const PAGE: usize = 500;
@@ -26,14 +26,14 @@ const FILTERS: [(&str, &str); 3] = [
 ];
 
 /// What an operator wants to see of the queue.
-pub(super) struct Asked {
+pub(super) struct EventQuery {
     after: u64,
     limit: usize,
     /// The attributes that an event must have, and their values.
     wanted: Vec<(&'static str, String)>,
 }
 
-impl Asked {
+impl EventQuery {
     /// Reads a request's query: `after`, `limit`, `source`, `type`, `id`. Anything else is not looked at.
     pub(super) fn of(query: Query<'_>) -> Self {
         let filters = FILTERS.into_iter();
@@ -46,7 +46,7 @@ impl Asked {
         }
     }
 
-    fn fits(&self, held: &Held) -> bool {
+    fn fits(&self, held: &StoredMessage) -> bool {
         self.wanted.iter().all(|(name, value)| {
             let attributes = &held.message.attributes;
             attributes
@@ -58,7 +58,7 @@ impl Asked {
 
 /// Returns the page that was asked for: its events, the place it ends at, whether more stand after that place, how many
 /// stand in the whole queue, and the run of the gateway that answers.
-pub(super) fn page(queue: &dyn Browse, asked: &Asked, run: Uuid) -> Result<Value, QueueError> {
+pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
     let mut found = Vec::new();
     let (mut after, mut read, mut more) = (asked.after, 0, true);
     while more && found.len() < asked.limit && read < MOST_READ {
@@ -94,7 +94,7 @@ pub(super) fn page(queue: &dyn Browse, asked: &Asked, run: Uuid) -> Result<Value
 }
 
 /// Returns a message as JSON: attributes by name, the body as the text that the queue holds.
-fn event(held: &Held) -> Value {
+fn event(held: &StoredMessage) -> Value {
     let message = &held.message;
     let attributes: Map<_, _> = message
         .attributes

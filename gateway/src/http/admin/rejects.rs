@@ -5,14 +5,18 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::query::Query;
-use crate::rejects::{Reject, Rejects};
+use crate::rejects::{RejectLog, RejectedDelivery};
 use crate::tenants::Tenants;
 
 /// How many are listed where no `limit` is asked for.
 const LIMIT: usize = 100;
 
 /// Lists the newest that fit the query's `source` and `status`, at most its `limit`, and counts all that fit.
-pub(super) fn list(rejects: &Rejects, tenants: &Tenants, query: Query<'_>) -> (StatusCode, Value) {
+pub(super) fn list(
+    rejects: &RejectLog,
+    tenants: &Tenants,
+    query: Query<'_>,
+) -> (StatusCode, Value) {
     let (source, status) = (query.get::<String>("source"), query.get::<u16>("status"));
     let mut all = rejects.newest();
     if let Some(source) = &source {
@@ -27,13 +31,13 @@ pub(super) fn list(rejects: &Rejects, tenants: &Tenants, query: Query<'_>) -> (S
     }
     all.retain(|reject| status.is_none_or(|status| reject.status == status));
     let listed = all.iter().take(query.get("limit").unwrap_or(LIMIT));
-    let listed: Vec<&Reject> = listed.map(AsRef::as_ref).collect();
+    let listed: Vec<&RejectedDelivery> = listed.map(AsRef::as_ref).collect();
     let page = json!({ "rejects": listed, "total": all.len() });
     (StatusCode::OK, page)
 }
 
 /// Shows the refusal of the delivery with this id.
-pub(super) fn show(rejects: &Rejects, delivery: &str) -> (StatusCode, Value) {
+pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
     let (delivery, all) = (delivery.parse::<Uuid>().ok(), rejects.newest());
     match all.iter().find(|reject| Some(reject.delivery) == delivery) {
         Some(reject) => (StatusCode::OK, json!(**reject)),

@@ -12,7 +12,7 @@ use rustls::{
 
 /// Whom a client takes for a gateway.
 #[derive(Debug)]
-struct Known {
+struct GatewayCertVerifier {
     /// The certificate of the gateway whose configuration this is. It is known byte by byte, so that neither the name
     /// it was made for nor who signed it matters.
     own: Option<CertificateDer<'static>>,
@@ -27,7 +27,7 @@ pub fn config(own: Option<CertificateDer<'static>>) -> Result<ClientConfig, Erro
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
-    let known = Known {
+    let known = GatewayCertVerifier {
         own,
         // It fails where there are no authorities at all.
         authorities: verifier.build().ok(),
@@ -41,7 +41,7 @@ pub fn config(own: Option<CertificateDer<'static>>) -> Result<ClientConfig, Erro
     Ok(builder.with_no_client_auth())
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for GatewayCertVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

@@ -7,7 +7,7 @@ use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
 use crate::crypto::sha256;
-use crate::queue::consume::{QueueId, Taken};
+use crate::queue::consume::{QueueId, ReceivedMessage};
 
 /// The system attributes that there are (SQS API reference, ReceiveMessage).
 const SYSTEM: [&str; 7] = [
@@ -33,7 +33,12 @@ pub(super) fn unknown(names: &[String]) -> Option<&str> {
 }
 
 /// Writes a message. `system` and `attributes` are the names that were asked for, `arn` the source of dead letters.
-pub(super) fn write(taken: &Taken, system: &[String], attributes: &[String], arn: &str) -> Value {
+pub(super) fn write(
+    taken: &ReceivedMessage,
+    system: &[String],
+    attributes: &[String],
+    arn: &str,
+) -> Value {
     let message = &taken.held.message;
     let mut json = json!({
         "MessageId": message_id(taken),
@@ -63,7 +68,7 @@ pub(super) fn write(taken: &Taken, system: &[String], attributes: &[String], arn
 }
 
 /// Returns an id that stays the same over every receive and move.
-fn message_id(taken: &Taken) -> String {
+fn message_id(taken: &ReceivedMessage) -> String {
     let held = &taken.held;
     let known = format!("{} {}", held.sent_at, held.message.deduplication_id);
     let digest = sha256(known.as_bytes());
@@ -72,7 +77,7 @@ fn message_id(taken: &Taken) -> String {
     uuid::Builder::from_custom_bytes(id).into_uuid().to_string()
 }
 
-fn system_attributes(taken: &Taken, asked: &[String], arn: &str) -> Map<String, Value> {
+fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Map<String, Value> {
     let (held, message) = (&taken.held, &taken.held.message);
     let value = |name: &str| match name {
         "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),

@@ -8,10 +8,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 
+use super::error::SqsError;
 use super::message;
-use super::refusal::Refusal;
 use crate::queue::consume::{
-    Consume, Handle, HandleError, MOST_AT_ONCE, MoveTask, Moving, QueueId, Receive,
+    Consume, HandleError, MOST_AT_ONCE, MoveStatus, MoveTask, QueueId, ReceiptHandle,
+    ReceiveRequest,
 };
 use crate::telemetry::Telemetry;
 
@@ -68,7 +69,7 @@ pub fn queue_url(endpoint: &str, queue: QueueId) -> String {
 }
 
 /// One request.
-pub(super) struct Call<'a, C> {
+pub(super) struct SqsCall<'a, C> {
     pub(super) queues: &'a C,
     /// What the queues' URLs begin with.
     pub(super) base: String,
@@ -107,12 +108,12 @@ struct HandleInput {
 struct BatchInput {
     queue_url: Option<String>,
     #[serde(default)]
-    entries: Vec<Entry>,
+    entries: Vec<BatchEntry>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Entry {
+struct BatchEntry {
     #[serde(default)]
     id: String,
     #[serde(default)]
@@ -140,15 +141,15 @@ struct MoveInput {
     max_results: Option<i64>,
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    serde_json::from_slice(body).map_err(|error| Refusal::malformed(error.to_string()))
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
+    serde_json::from_slice(body).map_err(|error| SqsError::malformed(error.to_string()))
 }
 
 /// Returns the queue of a URL: its last part.
-fn queue(url: Option<&str>) -> Result<QueueId, Refusal> {
-    let url = url.ok_or_else(|| Refusal::missing("QueueUrl"))?;
+fn queue(url: Option<&str>) -> Result<QueueId, SqsError> {
+    let url = url.ok_or_else(|| SqsError::missing("QueueUrl"))?;
     let name = url.rsplit('/').next().unwrap_or_default();
-    QueueId::named(name).ok_or_else(Refusal::no_queue)
+    QueueId::named(name).ok_or_else(SqsError::no_queue)
 }
 
 fn bounded(
@@ -156,26 +157,26 @@ fn bounded(
     parameter: &str,
     least: i64,
     most: i64,
-) -> Result<Option<u64>, Refusal> {
+) -> Result<Option<u64>, SqsError> {
     let Some(value) = value else {
         return Ok(None);
     };
     if !(least..=most).contains(&value) {
         let reason = format!("Must be between {least} and {most}, if provided.");
-        return Err(Refusal::value(value, parameter, &reason));
+        return Err(SqsError::value(value, parameter, &reason));
     }
     Ok(u64::try_from(value).ok())
 }
 
-fn visibility(value: Option<i64>) -> Result<Option<Duration>, Refusal> {
+fn visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
     let seconds = bounded(value, "VisibilityTimeout", 0, MOST_VISIBILITY)?;
     Ok(seconds.map(Duration::from_secs))
 }
 
 /// Bounds the id of a receive's attempt (SQS API reference, ReceiveMessage: 128 characters). An empty one is none.
-fn attempt(id: Option<String>) -> Result<Option<String>, Refusal> {
+fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
     match id {
-        Some(id) if id.len() > 128 => Err(Refusal::value(
+        Some(id) if id.len() > 128 => Err(SqsError::value(
             format_args!("of {} bytes", id.len()),
             "ReceiveRequestAttemptId",
             "It can be at most 128 characters long.",
@@ -184,9 +185,9 @@ fn attempt(id: Option<String>) -> Result<Option<String>, Refusal> {
     }
 }
 
-impl<C: Consume> Call<'_, C> {
+impl<C: Consume> SqsCall<'_, C> {
     /// Does what is asked.
-    pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, Refusal> {
+    pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
         match operation {
             "ReceiveMessage" => self.receive(parse(body)?).await,
             "DeleteMessage" => self.one(parse(body)?, true).await,
@@ -202,8 +203,8 @@ impl<C: Consume> Call<'_, C> {
             "ListMessageMoveTasks" => self.list_moves(&parse(body)?),
             "CancelMessageMoveTask" => self.cancel_move(&parse(body)?),
             "ListQueueTags" => Ok(json!({})),
-            denied if DENIED.contains(&denied) => Err(Refusal::denied(denied)),
-            _ => Err(Refusal::unknown_operation()),
+            denied if DENIED.contains(&denied) => Err(SqsError::denied(denied)),
+            _ => Err(SqsError::unknown_operation()),
         }
     }
 
@@ -215,7 +216,7 @@ impl<C: Consume> Call<'_, C> {
         format!("arn:aws:sqs:{}:{ACCOUNT}:{}", self.region, queue.name())
     }
 
-    async fn receive(&self, input: ReceiveInput) -> Result<Value, Refusal> {
+    async fn receive(&self, input: ReceiveInput) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         let most = i64::try_from(MOST_AT_ONCE).unwrap_or(1);
         let max = bounded(input.max_number_of_messages, "MaxNumberOfMessages", 1, most)?;
@@ -224,9 +225,9 @@ impl<C: Consume> Call<'_, C> {
         let mut system = input.message_system_attribute_names;
         system.extend(input.attribute_names);
         if let Some(unknown) = message::unknown(&system) {
-            return Err(Refusal::attribute(unknown));
+            return Err(SqsError::attribute(unknown));
         }
-        let asked = Receive {
+        let asked = ReceiveRequest {
             max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
             visibility: hidden.unwrap_or(self.queues.policy().visibility),
             wait: Duration::from_secs(wait.unwrap_or(0)),
@@ -247,15 +248,15 @@ impl<C: Consume> Call<'_, C> {
     }
 
     /// Deletes one message, or changes its visibility.
-    async fn one(&self, input: HandleInput, deletes: bool) -> Result<Value, Refusal> {
+    async fn one(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         let text = input.receipt_handle;
-        let text = text.ok_or_else(|| Refusal::missing("ReceiptHandle"))?;
+        let text = text.ok_or_else(|| SqsError::missing("ReceiptHandle"))?;
         let hidden = visibility(input.visibility_timeout)?;
         if !deletes && hidden.is_none() {
-            return Err(Refusal::missing("VisibilityTimeout"));
+            return Err(SqsError::missing("VisibilityTimeout"));
         }
-        let handle = Handle::parse(&text, queue).ok_or_else(Refusal::no_handle)?;
+        let handle = ReceiptHandle::parse(&text, queue).ok_or_else(SqsError::no_handle)?;
         let done = if deletes {
             self.queues.delete(queue, vec![handle]).await?
         } else {
@@ -263,13 +264,13 @@ impl<C: Consume> Call<'_, C> {
             self.queues.hide(queue, hidden).await?
         };
         match done.first() {
-            Some(Err(error)) => Err(Refusal::handle(*error, &text, deletes)),
+            Some(Err(error)) => Err(SqsError::handle(*error, &text, deletes)),
             _ => Ok(json!({})),
         }
     }
 
     /// Returns the same for up to ten, each with an outcome of its own.
-    async fn batch(&self, input: BatchInput, deletes: bool) -> Result<Value, Refusal> {
+    async fn batch(&self, input: BatchInput, deletes: bool) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         check_entries(&input.entries, deletes)?;
         let mut outcomes = Vec::new();
@@ -278,10 +279,10 @@ impl<C: Consume> Call<'_, C> {
             let read = || {
                 let hidden = visibility(entry.visibility_timeout)?;
                 if !deletes && hidden.is_none() {
-                    return Err(Refusal::missing("VisibilityTimeout"));
+                    return Err(SqsError::missing("VisibilityTimeout"));
                 }
-                let handle = Handle::parse(&entry.receipt_handle, queue);
-                let handle = handle.ok_or_else(Refusal::no_handle)?;
+                let handle = ReceiptHandle::parse(&entry.receipt_handle, queue);
+                let handle = handle.ok_or_else(SqsError::no_handle)?;
                 Ok((handle, hidden.unwrap_or_default()))
             };
             match read() {
@@ -303,7 +304,7 @@ impl<C: Consume> Call<'_, C> {
         };
         for (place, done) in places.into_iter().zip(done) {
             let handle = &input.entries[place].receipt_handle;
-            let refuse = |error: HandleError| Refusal::handle(error, handle, deletes);
+            let refuse = |error: HandleError| SqsError::handle(error, handle, deletes);
             outcomes[place] = done.map_err(refuse);
         }
         let (mut successful, mut failed) = (Vec::new(), Vec::new());
@@ -321,10 +322,10 @@ impl<C: Consume> Call<'_, C> {
         Ok(json!({ "Successful": successful, "Failed": failed }))
     }
 
-    fn url_of(&self, input: &QueueInput) -> Result<Value, Refusal> {
+    fn url_of(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let name = input.queue_name.as_deref();
-        let name = name.ok_or_else(|| Refusal::missing("QueueName"))?;
-        let queue = QueueId::named(name).ok_or_else(Refusal::no_queue)?;
+        let name = name.ok_or_else(|| SqsError::missing("QueueName"))?;
+        let queue = QueueId::named(name).ok_or_else(SqsError::no_queue)?;
         Ok(json!({ "QueueUrl": self.url(queue) }))
     }
 
@@ -339,7 +340,7 @@ impl<C: Consume> Call<'_, C> {
         }
     }
 
-    fn sources(&self, input: &QueueInput) -> Result<Value, Refusal> {
+    fn sources(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let urls: Vec<String> = match queue(input.queue_url.as_deref())? {
             QueueId::Dead => vec![self.url(QueueId::Events)],
             QueueId::Events => Vec::new(),
@@ -347,7 +348,7 @@ impl<C: Consume> Call<'_, C> {
         Ok(json!({ "queueUrls": urls }))
     }
 
-    fn attributes(&self, input: &QueueInput) -> Result<Value, Refusal> {
+    fn attributes(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         let all = self.all_attributes(queue);
         let mut chosen = Map::new();
@@ -360,7 +361,7 @@ impl<C: Consume> Call<'_, C> {
                 Some(value) => drop(chosen.insert(name.clone(), value.clone())),
                 // What SQS knows and this queue does not have is left out there too.
                 None if OTHER_ATTRIBUTES.contains(&name.as_str()) => {}
-                None => return Err(Refusal::attribute(name)),
+                None => return Err(SqsError::attribute(name)),
             }
         }
         Ok(match chosen.is_empty() {
@@ -410,35 +411,35 @@ impl<C: Consume> Call<'_, C> {
         all
     }
 
-    async fn purge(&self, input: &QueueInput) -> Result<Value, Refusal> {
+    async fn purge(&self, input: &QueueInput) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         match self.queues.purge(queue).await? {
             true => Ok(json!({})),
-            false => Err(Refusal::purged(queue)),
+            false => Err(SqsError::purged(queue)),
         }
     }
 
-    fn start_move(&self, input: &MoveInput) -> Result<Value, Refusal> {
+    fn start_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
         dead_letters(input)?;
         if let Some(to) = &input.destination_arn
             && named(to) != Some(QueueId::Events)
         {
             let what = "Dead letters of this queue can only be moved to events.fifo.";
-            return Err(Refusal::unsupported(what));
+            return Err(SqsError::unsupported(what));
         }
         let rate = input.max_number_of_messages_per_second;
         let rate = bounded(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
         let rate = rate.and_then(|rate| u32::try_from(rate).ok());
         match self.queues.start_move(rate) {
             Some(handle) => Ok(json!({ "TaskHandle": handle })),
-            None => Err(Refusal::unsupported(
+            None => Err(SqsError::unsupported(
                 "There is already a task running. Only one active task is allowed for a source queue arn at a given \
                  time.",
             )),
         }
     }
 
-    fn list_moves(&self, input: &MoveInput) -> Result<Value, Refusal> {
+    fn list_moves(&self, input: &MoveInput) -> Result<Value, SqsError> {
         dead_letters(input)?;
         let most = bounded(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
         let most = usize::try_from(most).unwrap_or(1);
@@ -450,10 +451,10 @@ impl<C: Consume> Call<'_, C> {
     fn moving(&self, task: &MoveTask) -> Value {
         let mut shown = json!({
             "Status": match task.state {
-                Moving::Running => "RUNNING",
-                Moving::Completed => "COMPLETED",
-                Moving::Cancelled => "CANCELLED",
-                Moving::Failed => "FAILED",
+                MoveStatus::Running => "RUNNING",
+                MoveStatus::Completed => "COMPLETED",
+                MoveStatus::Cancelled => "CANCELLED",
+                MoveStatus::Failed => "FAILED",
             },
             "SourceArn": self.arn(QueueId::Dead),
             "DestinationArn": self.arn(QueueId::Events),
@@ -462,17 +463,17 @@ impl<C: Consume> Call<'_, C> {
             "ApproximateNumberOfMessagesToMove": task.to_move,
             "StartedTimestamp": task.started_at,
         });
-        if task.state == Moving::Running {
+        if task.state == MoveStatus::Running {
             shown["TaskHandle"] = json!(task.handle);
         }
         shown
     }
 
-    fn cancel_move(&self, input: &MoveInput) -> Result<Value, Refusal> {
+    fn cancel_move(&self, input: &MoveInput) -> Result<Value, SqsError> {
         let handle = input.task_handle.as_deref();
-        let handle = handle.ok_or_else(|| Refusal::missing("TaskHandle"))?;
+        let handle = handle.ok_or_else(|| SqsError::missing("TaskHandle"))?;
         let moved = self.queues.cancel_move(handle);
-        let moved = moved.ok_or_else(|| Refusal::no_resource("Task does not exist."))?;
+        let moved = moved.ok_or_else(|| SqsError::no_resource("Task does not exist."))?;
         Ok(json!({ "ApproximateNumberOfMessagesMoved": moved }))
     }
 }
@@ -493,39 +494,39 @@ fn named(arn: &str) -> Option<QueueId> {
 }
 
 /// Returns whether the source is the dead-letter queue: only from there is anything moved.
-fn dead_letters(input: &MoveInput) -> Result<(), Refusal> {
+fn dead_letters(input: &MoveInput) -> Result<(), SqsError> {
     let arn = input.source_arn.as_deref();
-    let arn = arn.ok_or_else(|| Refusal::missing("SourceArn"))?;
+    let arn = arn.ok_or_else(|| SqsError::missing("SourceArn"))?;
     match named(arn) {
         Some(QueueId::Dead) => Ok(()),
-        Some(QueueId::Events) => Err(Refusal::value(
+        Some(QueueId::Events) => Err(SqsError::value(
             arn,
             "SourceArn",
             "Source queue must be configured as a Dead Letter Queue.",
         )),
-        None => Err(Refusal::no_resource(
+        None => Err(SqsError::no_resource(
             "The resource that you specified for the SourceArn parameter doesn't exist.",
         )),
     }
 }
 
-fn check_entries(entries: &[Entry], deletes: bool) -> Result<(), Refusal> {
+fn check_entries(entries: &[BatchEntry], deletes: bool) -> Result<(), SqsError> {
     if entries.is_empty() {
-        return Err(Refusal::empty_batch(match deletes {
+        return Err(SqsError::empty_batch(match deletes {
             true => "DeleteMessageBatchRequestEntry",
             false => "ChangeMessageVisibilityBatchRequestEntry",
         }));
     }
     if entries.len() > MOST_AT_ONCE {
-        return Err(Refusal::too_many(entries.len()));
+        return Err(SqsError::too_many(entries.len()));
     }
     let of_id = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     for (n, entry) in entries.iter().enumerate() {
         if entry.id.is_empty() || entry.id.len() > 80 || !entry.id.bytes().all(of_id) {
-            return Err(Refusal::entry_id());
+            return Err(SqsError::entry_id());
         }
         if entries[..n].iter().any(|before| before.id == entry.id) {
-            return Err(Refusal::repeated(&entry.id));
+            return Err(SqsError::repeated(&entry.id));
         }
     }
     Ok(())

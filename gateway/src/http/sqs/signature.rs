@@ -11,8 +11,8 @@ use http::header;
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery};
 
-use super::refusal::Refusal;
-use crate::crypto::sigv4::{AccessSecret, Scope};
+use super::error::SqsError;
+use crate::crypto::sigv4::{AccessSecret, SigningScope};
 
 /// The access keys by their ids.
 pub type AccessKeys = BTreeMap<String, AccessSecret>;
@@ -55,12 +55,12 @@ struct Authorization<'a> {
 }
 
 impl<'a> Authorization<'a> {
-    fn of(head: &'a Parts) -> Result<Self, Refusal> {
+    fn of(head: &'a Parts) -> Result<Self, SqsError> {
         let text = head.headers.get(header::AUTHORIZATION);
-        let text = text.ok_or_else(Refusal::missing_token)?;
-        let text = text.to_str().map_err(|_| Refusal::missing_token())?;
+        let text = text.ok_or_else(SqsError::missing_token)?;
+        let text = text.to_str().map_err(|_| SqsError::missing_token())?;
         Self::parse(text).ok_or_else(|| {
-            Refusal::incomplete_signature(
+            SqsError::incomplete_signature(
                 "Authorization header requires 'Credential', 'SignedHeaders' and 'Signature' parameters of \
                  AWS4-HMAC-SHA256.",
             )
@@ -89,11 +89,11 @@ impl<'a> Authorization<'a> {
 }
 
 /// Refuses a request that names none of these access keys. Proves nothing.
-pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), Refusal> {
+pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError> {
     let id = Authorization::of(head)?.id;
     keys.contains_key(id)
         .then_some(())
-        .ok_or_else(Refusal::unknown_key)
+        .ok_or_else(SqsError::unknown_key)
 }
 
 /// Verifies a request's signature.
@@ -102,10 +102,10 @@ pub(super) fn verify(
     body: &[u8],
     keys: &AccessKeys,
     now: u64,
-) -> Result<Signer, Refusal> {
+) -> Result<Signer, SqsError> {
     let authorization = Authorization::of(head)?;
     if !head.headers.contains_key("x-amz-target") {
-        return Err(Refusal::incomplete_signature(
+        return Err(SqsError::incomplete_signature(
             "The request has no 'x-amz-target'. These queues speak AWS JSON 1.0, not the older query protocol: upgrade the SDK \
              or the AWS CLI.",
         ));
@@ -114,34 +114,34 @@ pub(super) fn verify(
     for name in ALWAYS_SIGNED {
         if !signed.contains(&name) {
             let message = format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.");
-            return Err(Refusal::incomplete_signature(message));
+            return Err(SqsError::incomplete_signature(message));
         }
     }
     if authorization.service != "sqs" {
         let message = "Credential should be scoped to correct service: 'sqs'.";
-        return Err(Refusal::incomplete_signature(message));
+        return Err(SqsError::incomplete_signature(message));
     }
     let date = text(head, "x-amz-date").unwrap_or_default();
     let time = moment(date).ok_or_else(|| {
-        Refusal::incomplete_signature(
+        SqsError::incomplete_signature(
             "Date must be in ISO-8601 'basic format', as 20231114T221320Z.",
         )
     })?;
     if date[..8] != *authorization.day {
         let message =
             "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date.";
-        return Err(Refusal::incomplete_signature(message));
+        return Err(SqsError::incomplete_signature(message));
     }
     let secret = keys
         .get(authorization.id)
-        .ok_or_else(Refusal::unknown_key)?;
+        .ok_or_else(SqsError::unknown_key)?;
     // No session is ever given out for these keys.
     if head.headers.contains_key("x-amz-security-token") {
-        return Err(Refusal::unknown_key());
+        return Err(SqsError::unknown_key());
     }
     let now = UNIX_EPOCH + Duration::from_millis(now);
     if time + SKEW < now || now + SKEW < time {
-        return Err(Refusal::skewed(date, time < now));
+        return Err(SqsError::skewed(date, time < now));
     }
     let Authorization {
         region,
@@ -149,14 +149,14 @@ pub(super) fn verify(
         signature,
         ..
     } = authorization;
-    let scope = Scope {
+    let scope = SigningScope {
         time,
         region,
         service,
     };
     let request = signable(head, &signed, body);
     if !request.is_some_and(|request| secret.verifies(scope, request, signature)) {
-        return Err(Refusal::wrong_signature());
+        return Err(SqsError::wrong_signature());
     }
     Ok(Signer {
         id: authorization.id.to_owned(),

@@ -2,38 +2,38 @@
 
 use super::*;
 use crate::crypto::{Key, KeyForm};
-use crate::http::admin::{Access, Admin, FORGET_HEADER};
-use crate::store::{Claim, ClaimRequest, ClaimStore as _, Claimed, Content, Token};
+use crate::http::admin::{AdminAccess, AdminHandler, FORGET_HEADER};
+use crate::store::{Claim, ClaimRequest, ClaimResult, ClaimStore as _, ClaimToken, ContentDigests};
 
 const TOKEN: &str = "0123456789abcdef-of-the-tests";
 
 /// Where the admin listener of a new gateway is. An event is claimed there.
 struct Operators {
     address: SocketAddr,
-    rig: Rig,
+    rig: TestServer,
     _stop: oneshot::Sender<()>,
 }
 
-async fn operators(access: Access) -> Operators {
+async fn operators(access: AdminAccess) -> Operators {
     let rig = rig(limits()).await;
     let request = ClaimRequest {
         key: "claimed".into(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: Duration::from_secs(4),
         group: String::new(),
         queue: String::new(),
-        content: Content::default(),
+        content: ContentDigests::default(),
         any_content: false,
         ttl: Duration::from_secs(60),
         take_over: None,
     };
     let claimed = rig.gateway.backend.store.claim(&request).await.unwrap();
-    assert!(matches!(claimed, Claimed::Owner(_)));
+    assert!(matches!(claimed, ClaimResult::Owner(_)));
     let listener = listen("127.0.0.1:0".parse().unwrap(), "admin.listen")
         .await
         .unwrap();
     let address = listener.local_addr().unwrap();
-    let admin = Admin::new(Arc::clone(&rig.gateway), Arc::default(), access);
+    let admin = AdminHandler::new(Arc::clone(&rig.gateway), Arc::default(), access);
     let (stop, stopped) = oneshot::channel::<()>();
     let telemetry = Arc::clone(&rig.gateway.telemetry);
     tokio::spawn(serve(
@@ -74,7 +74,7 @@ impl Operators {
 
 #[tokio::test]
 async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
-    let operators = operators(Access::default()).await;
+    let operators = operators(AdminAccess::default()).await;
     let own = operators.address;
     let before = format!("{:?}", operators.claim().await.unwrap());
     let forget =
@@ -116,7 +116,7 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
 
 #[tokio::test]
 async fn addresses_localhost_and_configured_names_are_answered() {
-    let operators = operators(Access {
+    let operators = operators(AdminAccess {
         hosts: vec!["Admin.internal".into()],
         token: None,
     })
@@ -142,7 +142,7 @@ async fn addresses_localhost_and_configured_names_are_answered() {
 #[tokio::test]
 async fn without_the_token_nothing_is_told_but_life_and_readiness() {
     let key = Key::decode(KeyForm::Raw, TOKEN.as_bytes(), false).unwrap();
-    let operators = operators(Access {
+    let operators = operators(AdminAccess {
         hosts: Vec::new(),
         token: Some(key),
     })

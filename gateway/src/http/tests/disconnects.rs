@@ -4,12 +4,12 @@
 use tokio::sync::Semaphore;
 
 use super::*;
-use crate::clock::Span;
+use crate::clock::Deadline;
 use crate::delivery::Message;
-use crate::queue::{Browse, EventQueue, QueueError, Sent};
+use crate::queue::{Browse, EventQueue, QueueError, SendResult};
 use crate::store::{
-    Claim, ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError,
-    Token,
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
 };
 
 const FOLLOWERS: usize = 31;
@@ -43,23 +43,23 @@ impl Gated {
 }
 
 impl ClaimStore for Gated {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         self.pass(Gate::BeforeClaim).await;
         let claimed = self.pair.store.claim(request).await;
         self.pass(Gate::AfterClaim).await;
         claimed
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         self.pass(Gate::BeforeSettle).await;
         self.pair.store.settle(settlement).await
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         self.pair.store.release(key, token, how).await
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         self.pair.store.forget(key, asked).await
     }
 
@@ -69,7 +69,7 @@ impl ClaimStore for Gated {
 }
 
 impl EventQueue for Gated {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         self.pass(Gate::BeforeSend).await;
         let sent = self.pair.queue.send(message, lease).await;
         self.pass(Gate::AfterSend).await;
@@ -99,8 +99,8 @@ impl Backend for Gated {
     }
 }
 
-async fn gated(gate: Gate) -> Rig<Gated> {
-    let roomy = Limits {
+async fn gated(gate: Gate) -> TestServer<Gated> {
+    let roomy = ConnectionLimits {
         memory_budget: 1 << 20,
         ..limits()
     };
@@ -125,7 +125,7 @@ enum Hangup {
 }
 
 /// Delivers, and hangs up once the work has come to the gate.
-async fn deliver_and_hang_up(rig: &Rig<Gated>, how: Hangup) {
+async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
     let mut stream = TcpStream::connect(rig.address).await.unwrap();
     let reached = &rig.gateway.backend.reached;
     if let Hangup::RstStream = how {

@@ -16,12 +16,12 @@ use super::*;
 const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Returns the limits as they are by default, for senders from one address.
-fn patient() -> Limits {
-    Limits {
+fn patient() -> ConnectionLimits {
+    ConnectionLimits {
         body_timeout: Duration::from_secs(60),
         body_grace: Duration::from_secs(60),
         max_connections_per_address: 0,
-        ..Limits::default()
+        ..ConnectionLimits::default()
     }
 }
 
@@ -43,7 +43,7 @@ impl Body for Slowly {
 
 /// Returns what sends HTTP/2 requests on one connection, and what resolves once that is closed.
 async fn http2_to(
-    rig: &Rig,
+    rig: &TestServer,
 ) -> (
     hyper::client::conn::http2::SendRequest<Slowly>,
     tokio::task::JoinHandle<()>,
@@ -69,7 +69,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 /// Returns how many requests have come so far that their bodies are read.
-fn heads(rig: &Rig) -> usize {
+fn heads(rig: &TestServer) -> usize {
     rig.gateway.pressure.load().bytes()
 }
 
@@ -123,7 +123,7 @@ async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_ano
 async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_part() {
     const SENDERS: usize = 40;
     const SENT: usize = 3000;
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         max_body: 4096,
         memory_budget: 256 << 10,
         ..patient()
@@ -164,7 +164,7 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
 
 #[tokio::test]
 async fn requests_in_flight_are_bounded_whatever_they_hold() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         max_requests: 8,
         ..patient()
     })
@@ -185,7 +185,7 @@ async fn requests_in_flight_are_bounded_whatever_they_hold() {
 
 #[tokio::test]
 async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         body_grace: Duration::from_millis(200),
         min_body_rate: 1000,
         ..patient()
@@ -216,7 +216,7 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
 
 #[tokio::test]
 async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_stream_is_not() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
         // Also the interval at which a connection with a stream is checked for having become idle.
         header_timeout: Duration::from_secs(3),
@@ -262,7 +262,7 @@ async fn ask(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_head_is_not() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         header_timeout: Duration::from_millis(200),
         ..patient()
     })
@@ -281,7 +281,7 @@ async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_h
 
 #[tokio::test]
 async fn a_connection_on_which_nothing_is_asked_is_closed_in_the_end() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
         ..patient()
     })
@@ -296,7 +296,7 @@ async fn a_connection_on_which_nothing_is_asked_is_closed_in_the_end() {
 
 #[tokio::test]
 async fn where_connections_run_out_the_longest_idle_goes_first() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         max_connections: 3,
         ..patient()
     })
@@ -322,7 +322,7 @@ async fn where_connections_run_out_the_longest_idle_goes_first() {
 
 #[tokio::test]
 async fn an_address_with_as_many_connections_as_it_may_have_gets_no_more() {
-    let rig = rig(Limits {
+    let rig = rig(ConnectionLimits {
         max_connections_per_address: 2,
         ..patient()
     })

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::*;
-use crate::delivery::Secret;
+use crate::delivery::CarriedSecret;
 
 fn delivery(body: &str) -> Delivery {
     Delivery {
@@ -17,7 +17,7 @@ fn delivery(body: &str) -> Delivery {
 }
 
 fn of(delivery: &Delivery, rules: &IdentityRules) -> Fingerprint {
-    content(delivery, &Event::default(), &Verified::default(), rules).0
+    content(delivery, &Event::default(), &Verification::default(), rules).0
 }
 
 fn extra(pairs: &[(&str, &str)]) -> Event {
@@ -35,7 +35,8 @@ fn extra(pairs: &[(&str, &str)]) -> Event {
 fn a_plain_deliverys_content_is_what_release_0_1_0_made_of_it() {
     let rules = IdentityRules::default();
     let hex = |event: &Event| {
-        let (fingerprint, content) = content(&delivery("{}"), event, &Verified::default(), &rules);
+        let (fingerprint, content) =
+            content(&delivery("{}"), event, &Verification::default(), &rules);
         assert_eq!(content.digest, fingerprint.hex());
         (fingerprint.hex(), content.in_version(1).to_owned())
     };
@@ -72,7 +73,13 @@ fn everything_that_was_authenticated_is_content() {
     assert_eq!(of(&with("x-other"), &rules), of(&plain, &rules));
     let named = with("x-number");
     let all = [&plain, &get, &query, &path, &named, &delivery("{ }")].map(|of_| of(of_, &rules));
-    let more = content(&plain, &extra(&[("a", "1")]), &Verified::default(), &rules).0;
+    let more = content(
+        &plain,
+        &extra(&[("a", "1")]),
+        &Verification::default(),
+        &rules,
+    )
+    .0;
     let all: std::collections::HashSet<_> = all.into_iter().chain([more]).collect();
     assert_eq!(all.len(), 7);
 }
@@ -84,7 +91,12 @@ fn a_record_of_version_one_says_nothing_of_what_is_beside_the_body() {
         ..IdentityRules::default()
     };
     let in_version_1 = |delivery: &Delivery| {
-        let (_, content) = content(delivery, &Event::default(), &Verified::default(), &rules);
+        let (_, content) = content(
+            delivery,
+            &Event::default(),
+            &Verification::default(),
+            &rules,
+        );
         content.in_version(1).to_owned()
     };
     let mut asked = delivery("{}");
@@ -124,9 +136,9 @@ fn what_changes_from_attempt_to_attempt_is_no_content() {
 #[test]
 fn verified_content_takes_the_requests_place() {
     let of = |body: &str, target: &str, verified: u8| {
-        let verified = Verified {
+        let verified = Verification {
             content: Some([verified; 32]),
-            ..Verified::default()
+            ..Verification::default()
         };
         let mut delivery = delivery(body);
         delivery.target = target.into();
@@ -142,9 +154,9 @@ fn tokens_and_signatures_in_a_query_make_no_other_event() {
     let with = |token: &str, signature: &str| {
         let mut delivery = delivery("{}");
         delivery.target = format!("/in/t/s?secret={token}&signature={signature}");
-        let verified = Verified {
-            tokens: vec![Secret(token.as_bytes().to_vec().into())],
-            ..Verified::default()
+        let verified = Verification {
+            tokens: vec![CarriedSecret(token.as_bytes().to_vec().into())],
+            ..Verification::default()
         };
         let rules = IdentityRules {
             hidden_parameters: vec!["signature".into()],

@@ -3,7 +3,7 @@
 use super::*;
 use crate::delivery::Event;
 
-impl<B: Backend> Rig<B> {
+impl<B: Backend> TestGateway<B> {
     async fn named(&self, id: &str, body: &'static str) -> Outcome {
         self.says(Ok(Verdict::Accept(event(id))));
         self.deliver(body).await
@@ -58,7 +58,7 @@ macro_rules! on_both {
     };
 }
 
-async fn another_content<B: Backend>(rig: Rig<B>) {
+async fn another_content<B: Backend>(rig: TestGateway<B>) {
     let told = [
         ("e1", "a"),
         ("e1", "b"),
@@ -85,7 +85,7 @@ on_both!(
     another_content
 );
 
-async fn every_effect_once<B: Backend>(mut rig: Rig<B>) {
+async fn every_effect_once<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.policy.redelivery_after = Some(Duration::from_secs(100));
     for _ in 0..2 {
@@ -113,8 +113,8 @@ on_both!(
     every_effect_once
 );
 
-async fn id_and_content<B: Backend>(mut rig: Rig<B>) {
-    rig.policy.same_id = SameId::Distinct;
+async fn id_and_content<B: Backend>(mut rig: TestGateway<B>) {
+    rig.policy.same_id = SameIdPolicy::Distinct;
     for (body, new) in [("a", true), ("a", false), ("b", true), ("b", false)] {
         assert_eq!(is_new(&rig.named("e1", body).await), new, "{body}");
     }
@@ -126,8 +126,8 @@ on_both!(
     id_and_content
 );
 
-async fn unsigned_ids<B: Backend>(mut rig: Rig<B>) {
-    rig.identity.unsigned = vec![Label::Id];
+async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
+    rig.identity.unsigned = vec![EventPart::Id];
     let told = [("d1", "a"), ("d2", "a"), ("d1", "a"), ("d2", "b")];
     let mut new = Vec::new();
     for (id, body) in told {
@@ -145,7 +145,7 @@ on_both!(
     unsigned_ids
 );
 
-async fn attempts_ids<B: Backend>(mut rig: Rig<B>) {
+async fn attempts_ids<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.identity.id_per_attempt = true;
     assert!(is_new(&rig.named("attempt-1", "a").await));
@@ -154,8 +154,8 @@ async fn attempts_ids<B: Backend>(mut rig: Rig<B>) {
 }
 on_both!(an_id_of_each_attempt_is_no_events, attempts_ids);
 
-async fn thin_pings<B: Backend>(mut rig: Rig<B>) {
-    rig.policy.repeat = Repeat::Deliver;
+async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
+    rig.policy.repeat = RepeatPolicy::Deliver;
     rig.says(Ok(Verdict::Accept(Event::default())));
     let both = tokio::join!(rig.deliver("changed"), rig.deliver("changed"));
     assert!(is_new(&both.0) && is_new(&both.1));
@@ -167,7 +167,7 @@ async fn thin_pings<B: Backend>(mut rig: Rig<B>) {
 }
 on_both!(a_thin_ping_is_always_another_event, thin_pings);
 
-async fn contents_at_once<B: Backend>(rig: Rig<B>) {
+async fn contents_at_once<B: Backend>(rig: TestGateway<B>) {
     let rig = Arc::new(rig);
     let mut all = tokio::task::JoinSet::new();
     for n in 0..16 {
@@ -226,7 +226,7 @@ async fn a_lapsed_claim_of_another_event_is_left_to_that_one() {
     assert_eq!(rig.messages().len(), 2);
 }
 
-async fn each_its_own_answer<B: Backend>(rig: Rig<B>) {
+async fn each_its_own_answer<B: Backend>(rig: TestGateway<B>) {
     let first = rig.named("e1", "a").await;
     let second = rig.named("e1", "b").await;
     assert_ne!(body(&first), body(&second));

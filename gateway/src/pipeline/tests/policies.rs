@@ -4,8 +4,8 @@ use std::sync::atomic::AtomicBool;
 
 use super::*;
 use crate::plugin::Manifest;
-use crate::pressure::Limits;
-use crate::queue::Depth;
+use crate::pressure::PressureLimits;
+use crate::queue::QueueDepth;
 
 /// The reference pair, whose store can be out of reach and whose queue can throttle.
 struct Weak {
@@ -34,28 +34,28 @@ impl Weak {
 }
 
 impl ClaimStore for Weak {
-    async fn claim(&self, request: &ClaimRequest) -> Result<Claimed, StoreError> {
+    async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         self.claims.fetch_add(1, Ordering::SeqCst);
         self.up()?.claim(request).await
     }
 
-    async fn settle(&self, settlement: &Settlement) -> Result<Kept, StoreError> {
+    async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         if self.settles_fail.load(Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("no answer".into()));
         }
         let kept = self.up()?.settle(settlement).await?;
         Ok(if self.replicas_miss.load(Ordering::SeqCst) {
-            Kept::ByTooFew
+            Replication::ByTooFew
         } else {
             kept
         })
     }
 
-    async fn release(&self, key: &str, token: Token, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
         self.up()?.release(key, token, how).await
     }
 
-    async fn forget(&self, key: &str, asked: &Reopening) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
         let forgotten = self.up()?.forget(key, asked).await;
         if self.forgets_lost.swap(false, Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("the answer was lost".into()));
@@ -69,7 +69,7 @@ impl ClaimStore for Weak {
 }
 
 impl EventQueue for Weak {
-    async fn send(&self, message: &Message, lease: &Span) -> Result<Sent, QueueError> {
+    async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
         let left = self.throttles.load(Ordering::SeqCst);
         if left > 0 {
             self.throttles.store(left - 1, Ordering::SeqCst);
@@ -82,8 +82,8 @@ impl EventQueue for Weak {
         &self,
         queue: &str,
         message: &Message,
-        lease: &Span,
-    ) -> Result<Sent, QueueError> {
+        lease: &Deadline,
+    ) -> Result<SendResult, QueueError> {
         self.sent_to.lock().unwrap().push(queue.to_owned());
         if queue != self.name() && !self.before_is_there.load(Ordering::SeqCst) {
             return Err(QueueError::Gone("QueueDoesNotExist".into()));
@@ -114,8 +114,8 @@ impl Backend for Weak {
     }
 }
 
-fn weak() -> Rig<Weak> {
-    let mut rig = Rig::new(|clock| Weak {
+fn weak() -> TestGateway<Weak> {
+    let mut rig = TestGateway::new(|clock| Weak {
         pair: MemoryPair::new(clock, Duration::from_secs(300)),
         is_down: AtomicBool::new(false),
         throttles: AtomicUsize::new(0),
@@ -131,28 +131,28 @@ fn weak() -> Rig<Weak> {
 }
 
 /// Returns the same under pressure: marks of 60 and 100 messages.
-fn pressed(depth: u64) -> Rig<Weak> {
+fn pressed(depth: u64) -> TestGateway<Weak> {
     let mut rig = weak();
     let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
-    let limits = Limits {
+    let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
-        ..Limits::default()
+        ..PressureLimits::default()
     };
     gateway.pressure.limit(limits);
     deepen(&rig, depth);
     rig
 }
 
-fn deepen(rig: &Rig<Weak>, visible: u64) {
-    let depth = Depth {
+fn deepen(rig: &TestGateway<Weak>, visible: u64) {
+    let depth = QueueDepth {
         visible,
-        ..Depth::default()
+        ..QueueDepth::default()
     };
     rig.gateway.pressure.poll(Some(Ok(depth)));
 }
 
-impl Rig<Weak> {
+impl TestGateway<Weak> {
     fn down(&self, is_down: bool) {
         self.gateway
             .backend
@@ -174,7 +174,7 @@ impl Rig<Weak> {
     async fn settled(&self, key: &str) -> Claim {
         for _ in 0..10_000 {
             if let Ok(Some(claim)) = self.gateway.backend.pair.store.look(key).await
-                && claim.state == State::Accepted
+                && claim.state == ClaimState::Accepted
             {
                 return claim;
             }
@@ -228,7 +228,7 @@ async fn a_lapsed_claim_within_the_window_goes_on_under_pressure_and_an_older_on
     let rig = pressed(0);
     let claim = |key: &str| ClaimRequest {
         key: key.into(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: Duration::from_secs(4),
         group: "e".into(),
         queue: "q".into(),
@@ -289,7 +289,7 @@ async fn while_the_store_is_out_of_reach_one_event_a_second_waits_for_it() {
         .settles_fail
         .store(true, Ordering::SeqCst);
     rig.down(true);
-    let claims = |rig: &Rig<Weak>| rig.gateway.backend.claims.load(Ordering::SeqCst);
+    let claims = |rig: &TestGateway<Weak>| rig.gateway.backend.claims.load(Ordering::SeqCst);
     for second in 0..3 {
         let mut before = claims(&rig);
         for event in 0..5 {
@@ -478,7 +478,7 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
         Arc::get_mut(&mut rig.gateway).unwrap().timing.skew = Duration::from_secs(skew);
         let mine = ClaimRequest {
             key: "t.s.e1".into(),
-            token: Token::new(),
+            token: ClaimToken::new(),
             lease: Duration::from_secs(4),
             group: "e".into(),
             queue: "memory".into(),
@@ -496,10 +496,10 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
 }
 
 /// A claim of the event `e1` that an owner under an earlier configuration left, its lease over.
-async fn claimed_before(rig: &Rig<Weak>) {
+async fn claimed_before(rig: &TestGateway<Weak>) {
     let before = ClaimRequest {
         key: "t.s.e1".into(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: Duration::from_secs(4),
         group: "e".into(),
         queue: "before".into(),
@@ -511,7 +511,7 @@ async fn claimed_before(rig: &Rig<Weak>) {
     rig.gateway.backend.pair.store.claim(&before).await.unwrap();
 }
 
-impl Rig<Weak> {
+impl TestGateway<Weak> {
     fn sent_to(&self) -> Vec<String> {
         self.gateway.backend.sent_to.lock().unwrap().clone()
     }
@@ -587,15 +587,15 @@ async fn one_database_asks_too_whether_too_much_waits() {
     let mut rig = embedded();
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
-    let limits = Limits {
+    let limits = PressureLimits {
         high_water: 100,
         low_water: 60,
-        ..Limits::default()
+        ..PressureLimits::default()
     };
     gateway.pressure.limit(limits);
-    gateway.pressure.poll(Some(Ok(Depth {
+    gateway.pressure.poll(Some(Ok(QueueDepth {
         visible: 100,
-        ..Depth::default()
+        ..QueueDepth::default()
     })));
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
     rig.says(Ok(Verdict::Accept(event("new"))));
@@ -707,14 +707,14 @@ async fn what_too_few_replicas_hold_is_settled_and_counted() {
 #[tokio::test]
 async fn thin_pings_need_no_claim_store_and_are_refused_under_pressure() {
     let mut rig = weak();
-    rig.policy.repeat = Repeat::Deliver;
+    rig.policy.repeat = RepeatPolicy::Deliver;
     rig.down(true);
     for _ in 0..2 {
         assert!(matches!(rig.deliver("ping").await, Outcome::Accepted(_)));
     }
     assert_eq!(rig.messages().len(), 2);
     let mut rig = pressed(100);
-    rig.policy.repeat = Repeat::Deliver;
+    rig.policy.repeat = RepeatPolicy::Deliver;
     let outcome = rig.deliver("ping").await;
     assert!(matches!(outcome, Outcome::Overloaded { .. }), "{outcome:?}");
 }
@@ -743,7 +743,7 @@ async fn one_refused_message_leaves_takeovers_to_all_others() {
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let elsewhere = ClaimRequest {
         key: "t.s.e1".into(),
-        token: Token::new(),
+        token: ClaimToken::new(),
         lease: Duration::from_secs(30),
         group: "t.s.e1".into(),
         queue: "scripted".into(),

@@ -17,7 +17,7 @@ const RATIO_FROM: usize = 64 << 10;
 
 /// Why a coded body is not read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(in crate::plugin) enum Undecodable {
+pub(in crate::plugin) enum DecodeError {
     /// It stands for more than may be read.
     #[error(
         "its content coding stands for more than {limit} bytes; at most `server.max_body` is read, and {MAX_RATIO} times what was sent"
@@ -42,7 +42,7 @@ pub(in crate::plugin) fn decoded(
     headers: &HeaderMap,
     body: &Bytes,
     most: usize,
-) -> Option<Result<Bytes, Undecodable>> {
+) -> Option<Result<Bytes, DecodeError>> {
     let mut named = headers.get_all(CONTENT_ENCODING).iter();
     let named_once = named.next()?;
     // An empty body is coded as nothing, whatever its headers say.
@@ -51,7 +51,7 @@ pub(in crate::plugin) fn decoded(
     }
     let coding = named_once.to_str().unwrap_or("?").trim();
     if named.next().is_some() {
-        return Some(Err(Undecodable::Unknown));
+        return Some(Err(DecodeError::Unknown));
     }
     let limit = most.min((body.len().saturating_mul(MAX_RATIO)).max(RATIO_FROM));
     let is = |name: &str| coding.eq_ignore_ascii_case(name);
@@ -61,9 +61,9 @@ pub(in crate::plugin) fn decoded(
         "" => None,
         _ if is("identity") => None,
         _ if is("gzip") || is("x-gzip") => read("gzip", &mut MultiGzDecoder::new(coded)),
-        _ if is("deflate") => read("deflate", &mut Whole(ZlibDecoder::new(coded))),
+        _ if is("deflate") => read("deflate", &mut ExactZlibStream(ZlibDecoder::new(coded))),
         _ if is("br") => Some(brotli(coded, limit)),
-        _ => Some(Err(Undecodable::Unknown)),
+        _ => Some(Err(DecodeError::Unknown)),
     }
 }
 
@@ -72,8 +72,8 @@ pub(in crate::plugin) fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> 
     read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
 }
 
-fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, Undecodable> {
-    let malformed = || Undecodable::Malformed { coding: "br" };
+fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
+    let malformed = || DecodeError::Malformed { coding: "br" };
     let (first, rest) = coded.split_first().ok_or_else(malformed)?;
     let first = [narrowed(*first, limit).ok_or_else(malformed)?];
     let mut reader = brotli_decompressor::Decompressor::new(first.chain(rest), 4096);
@@ -98,23 +98,23 @@ fn read_within(
     coding: &'static str,
     reader: &mut dyn Read,
     limit: usize,
-) -> Result<Bytes, Undecodable> {
+) -> Result<Bytes, DecodeError> {
     let mut decoded = Vec::new();
     let most = limit as u64 + 1;
     let read = Read::take(reader, most).read_to_end(&mut decoded);
     if decoded.len() > limit {
-        return Err(Undecodable::TooLarge { limit });
+        return Err(DecodeError::TooLarge { limit });
     }
     match read {
         Ok(_) => Ok(decoded.into()),
-        Err(_) => Err(Undecodable::Malformed { coding }),
+        Err(_) => Err(DecodeError::Malformed { coding }),
     }
 }
 
 /// A zlib stream with nothing after it: what follows would be in the body and in nobody's reading of it.
-struct Whole<'b>(ZlibDecoder<&'b [u8]>);
+struct ExactZlibStream<'b>(ZlibDecoder<&'b [u8]>);
 
-impl Read for Whole<'_> {
+impl Read for ExactZlibStream<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let read = self.0.read(buffer)?;
         if read == 0 && !buffer.is_empty() && !self.0.get_ref().is_empty() {
@@ -152,7 +152,7 @@ mod tests {
         encoder.finish().unwrap().into()
     }
 
-    fn read(coding: &str, body: &Bytes) -> Option<Result<Bytes, Undecodable>> {
+    fn read(coding: &str, body: &Bytes) -> Option<Result<Bytes, DecodeError>> {
         decoded(&coded(coding), body, 1 << 20)
     }
 
@@ -199,13 +199,13 @@ mod tests {
             ("br", Bytes::from_static(&BROTLI[..8])),
         ] {
             let read = read(coding, &body);
-            let is_malformed = matches!(read, Some(Err(Undecodable::Malformed { .. })));
+            let is_malformed = matches!(read, Some(Err(DecodeError::Malformed { .. })));
             assert!(is_malformed, "{coding} {body:?}: {read:?}");
         }
         for coding in ["zstd", "gzip, br", "gzip, identity", "gzip;q=1"] {
             assert_eq!(
                 read(coding, &gzip(TEXT)),
-                Some(Err(Undecodable::Unknown)),
+                Some(Err(DecodeError::Unknown)),
                 "{coding}"
             );
         }
@@ -213,7 +213,7 @@ mod tests {
         twice.append(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
         assert_eq!(
             decoded(&twice, &gzip(TEXT), 100),
-            Some(Err(Undecodable::Unknown))
+            Some(Err(DecodeError::Unknown))
         );
     }
 
@@ -224,7 +224,7 @@ mod tests {
             let read = read("gzip", &body);
             let bounded = match &read {
                 Some(Ok(decoded)) => decoded.len() <= body.len() * MAX_RATIO,
-                Some(Err(Undecodable::TooLarge { limit })) => *limit <= 1 << 20,
+                Some(Err(DecodeError::TooLarge { limit })) => *limit <= 1 << 20,
                 _ => false,
             };
             assert!(bounded, "{read:?}");
@@ -237,7 +237,7 @@ mod tests {
                 .len(),
             64 << 10
         );
-        let beyond = Undecodable::TooLarge { limit: 65_535 };
+        let beyond = DecodeError::TooLarge { limit: 65_535 };
         assert_eq!(decoded(&coded("gzip"), &exact, 65_535), Some(Err(beyond)));
     }
 

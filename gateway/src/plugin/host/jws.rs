@@ -6,11 +6,19 @@ use std::sync::Arc;
 use wasmtime::component::LinkerInstance;
 
 use super::bindings::hookgate::provider::verification as wit_jws;
-use super::verify::{Part, Public, Shared, covered, key_length, remember, signed_token, whole};
-use super::{Asked, Call, Context, HostResult, ITEM, SIGNATURE, charge, refused, wit};
-use crate::crypto::certificate::{CertificateError, Pins};
+use super::verify::{
+    NamedPublicKey, ResolvedSegment, SegmentInputs, covered, key_length, remember, signed_token,
+    whole,
+};
+use super::{
+    CallContext, CallState, HostResult, ITEM, SIGNATURE, VerifyRequest, charge, refused, wit,
+};
+use crate::crypto::certificate::{CertificateError, ChainRequirements};
 use crate::crypto::jws::{Jws, JwsAlgorithm};
-use crate::plugin::{Fault, Setup};
+use crate::plugin::{PluginFault, SourceSetup};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::plugin::host::jws";
 
 /// The certificates that a header may have: more lead nowhere.
 const CERTIFICATES: usize = 8;
@@ -18,25 +26,25 @@ const CERTIFICATES: usize = 8;
 /// What a signature of P-521 takes beyond its price: milliseconds, by which its source runs apart from others.
 const P521: u64 = 2_000_000;
 
-type Request = (
+type JwsArguments = (
     Vec<String>,
     wit_jws::JwsKey,
     Vec<u8>,
     Option<Vec<wit::Segment>>,
 );
 
-pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
+pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     to.func_wrap(
         "verify-jws",
-        |mut cx: Context<'_>, request: Request| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: JwsArguments| -> HostResult<_> {
             Ok((verify(&mut cx, request)?,))
         },
     )
 }
 
 fn verify(
-    context: &mut Context<'_>,
-    (algorithms, key, token, detached): Request,
+    context: &mut CallContext<'_>,
+    (algorithms, key, token, detached): JwsArguments,
 ) -> wasmtime::Result<Option<Vec<u8>>> {
     let algorithms = named(&algorithms)?;
     let message = detached.unwrap_or_default();
@@ -46,12 +54,12 @@ fn verify(
     }
     // Taken apart, written anew where it is detached, and hashed for each key.
     charge(context, 4 * token.len() + SIGNATURE)?;
-    let call = Shared::of(context, &message);
+    let call = SegmentInputs::of(context, &message);
     let parts = call.parts(context, &message, None)?;
-    let length: usize = parts.iter().map(Part::length).sum();
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     charge(context, 4 * length)?;
     // Also where the token is none: a sample's is none before it is signed.
-    let asked = |name: &str| Asked::PublicKey(name.to_owned(), Vec::new());
+    let asked = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
     match &key {
         wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| asked("x5c")),
         wit_jws::JwsKey::Known(wit::Key::Named(name)) => context.data_mut().note(|| asked(name)),
@@ -77,7 +85,7 @@ fn verify(
                 .sum();
             let count = jws.certificates();
             charge(context, asked + count * (SIGNATURE + ITEM))?;
-            let pins = Pins {
+            let pins = ChainRequirements {
                 roots: chain.roots,
                 extensions: chain.extensions,
             };
@@ -94,7 +102,7 @@ fn verify(
         }
         wit_jws::JwsKey::Known(key) => {
             charge(context, key_length(&key))?;
-            let Some(public) = Public::find(&setup, key, &token, now)? else {
+            let Some(public) = NamedPublicKey::find(&setup, key, &token, now)? else {
                 return Ok(None);
             };
             charge(context, public.keys().len() * SIGNATURE)?;
@@ -114,7 +122,7 @@ fn verify(
     Ok(payload)
 }
 
-fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, Fault> {
+fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
     let one = |name: &String| {
         JwsAlgorithm::named(name).ok_or_else(|| {
             refused(format!(
@@ -126,9 +134,9 @@ fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, Fault> {
 }
 
 /// Tells the operator why a chain does not count: a root that its issuer has changed, say.
-fn tell(setup: &Setup, error: &CertificateError) {
+fn tell(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.line() {
         let (source, left_out) = (&setup.label, line.left_out);
-        tracing::info!(source, %error, left_out, "certificates of a signature refused");
+        tracing::info!(target: LOG_TARGET, source, %error, left_out, "certificates of a signature refused");
     }
 }

@@ -1,13 +1,16 @@
 //! A plugin's verdict, read within what the protocol allows.
 
-use super::{Call, LOG_BYTES, refused, verify, wit};
-use crate::crypto::{self, Mac, Piece};
+use super::{CallState, LOG_BYTES, refused, verify, wit};
+use crate::crypto::{self, Mac, MessagePart};
 use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::encoding::Encoding;
-use crate::plugin::{Fault, Setup};
+use crate::plugin::{PluginFault, SourceSetup};
 
 /// Reads a verdict, within what the protocol allows.
-pub(in crate::plugin) fn verdict(verdict: wit::Verdict, call: &Call) -> Result<Verdict, Fault> {
+pub(in crate::plugin) fn verdict(
+    verdict: wit::Verdict,
+    call: &CallState,
+) -> Result<Verdict, PluginFault> {
     let setup = &*call.setup;
     match verdict {
         wit::Verdict::Accept(_) if call.confirm.is_some() => Err(refused(
@@ -45,7 +48,7 @@ fn shorten(reason: &str) -> String {
 
 /// Checks that an accepted event is answered with a 2xx: it is in the queue, and any other status, which duplicates would
 /// get too, would have the provider send it again and again.
-fn event_of(event: wit::Event, setup: &Setup) -> Result<Event, Fault> {
+fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
     let answer = event.response.as_ref();
     if answer.is_some_and(|answer| macs(answer).next().is_some()) {
         return Err(refused(
@@ -81,7 +84,7 @@ fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
 }
 
 /// Returns why the handshake is not answered: who asks chooses what is signed, so it must be of no other use.
-fn forbidden(response: &wit::Response, setup: &Setup) -> Option<String> {
+fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
     let mut macs = macs(response).peekable();
     macs.peek()?;
     let Some(challenge) = &setup.challenge else {
@@ -126,7 +129,7 @@ fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
 }
 
 /// Returns the MAC under the secret's first active value, as text.
-fn mac(request: &wit::MacRequest, setup: &Setup) -> Result<Vec<u8>, Fault> {
+fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
     let name = &request.secret;
     let mac = Mac::from(request.algorithm);
     let url = before_secret_and_url(request).and(setup.public_url.as_ref());
@@ -138,9 +141,9 @@ fn mac(request: &wit::MacRequest, setup: &Setup) -> Result<Vec<u8>, Fault> {
     let key = verify::keys(setup, name)?.first();
     let key = key.ok_or_else(|| refused(format!("the secret {name:?} has no value")))?;
     let pieces = request.message.iter().filter_map(|segment| match segment {
-        wit::Segment::Literal(literal) => Some(Piece::Bytes(literal)),
-        wit::Segment::Secret(_) => Some(Piece::ThisKey),
-        wit::Segment::ExternalUrl => url.map(|url| Piece::Bytes(url.as_bytes())),
+        wit::Segment::Literal(literal) => Some(MessagePart::Bytes(literal)),
+        wit::Segment::Secret(_) => Some(MessagePart::ThisKey),
+        wit::Segment::ExternalUrl => url.map(|url| MessagePart::Bytes(url.as_bytes())),
         _ => None,
     });
     let mac = crypto::sign(mac, key, &pieces.collect::<Vec<_>>());
@@ -148,7 +151,7 @@ fn mac(request: &wit::MacRequest, setup: &Setup) -> Result<Vec<u8>, Fault> {
 }
 
 /// Returns what a response may be: small enough to be kept with a claim, and nothing that changes the connection.
-fn response(response: wit::Response, setup: &Setup) -> Result<Response, Fault> {
+fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
     const MAX: usize = 4096;
     if !(200..=599).contains(&response.status) {
         return Err(refused(format!(
@@ -183,7 +186,7 @@ fn response(response: wit::Response, setup: &Setup) -> Result<Response, Fault> {
     }
 }
 
-fn check_header(name: &str, value: &str) -> Result<(), Fault> {
+fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
     let is_framing = [
         "content-length",
         "transfer-encoding",
@@ -241,14 +244,14 @@ mod tests {
         }])
     }
 
-    fn verdict(verdict: wit::Verdict) -> Result<Verdict, Fault> {
+    fn verdict(verdict: wit::Verdict) -> Result<Verdict, PluginFault> {
         let delivery = Arc::new(super::super::no_delivery());
-        let limits = crate::plugin::Limits::default();
-        let call = Call::new(delivery, Arc::default(), &limits);
+        let limits = crate::plugin::SandboxLimits::default();
+        let call = CallState::new(delivery, Arc::default(), &limits);
         super::verdict(verdict, &call)
     }
 
-    fn challenged(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, Fault> {
+    fn challenged(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, PluginFault> {
         challenged_by(wit::MacAlgorithm::HmacSha256, message, signs)
     }
 
@@ -256,14 +259,14 @@ mod tests {
         algorithm: wit::MacAlgorithm,
         message: Vec<wit::Segment>,
         signs: bool,
-    ) -> Result<Verdict, Fault> {
-        let mut setup = Setup {
+    ) -> Result<Verdict, PluginFault> {
+        let mut setup = SourceSetup {
             public_url: Some("https://a.test/".into()),
             challenge: signs.then(|| ChallengeSpec {
                 length: (1, MAX_CHALLENGE),
                 characters: "A-Za-z0-9+/=_-".into(),
             }),
-            ..Setup::default()
+            ..SourceSetup::default()
         };
         let key = crypto::Key::decode(crypto::KeyForm::Raw, b"secretValueTest", true).unwrap();
         setup.keys.add("secret", key);
@@ -279,8 +282,8 @@ mod tests {
             body: vec![wit::Part::Bytes(b"<".into()), wit::Part::Mac(request)],
         };
         let delivery = Arc::new(super::super::no_delivery());
-        let limits = crate::plugin::Limits::default();
-        let call = Call::new(delivery, Arc::new(setup), &limits);
+        let limits = crate::plugin::SandboxLimits::default();
+        let call = CallState::new(delivery, Arc::new(setup), &limits);
         super::verdict(wit::Verdict::Respond(answer), &call)
     }
 
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn what_a_delivery_could_consist_of_is_never_signed() {
-        let reason = |answered: Result<Verdict, Fault>| match answered {
+        let reason = |answered: Result<Verdict, PluginFault>| match answered {
             Ok(Verdict::Reject(rejection)) => rejection.reason,
             other => panic!("{other:?}"),
         };

@@ -8,19 +8,22 @@ use bytes::Bytes;
 use wasmtime::component::LinkerInstance;
 
 use super::{
-    Asked, Call, Context, HostResult, ITEM, SET_UP, SIGNATURE, Said, charge, external_url, refused,
-    wit,
+    CallContext, CallState, HostResult, ITEM, SET_UP, SIGNATURE, SignedSegment, VerifyRequest,
+    charge, external_url, refused, wit,
 };
 use crate::crypto::jws::Jws;
 use crate::crypto::jwt::{JwtAlgorithm, JwtKeys};
-use crate::crypto::{self, Hash, Key, Mac, Piece, PublicKey, Scheme, Sha256};
-use crate::delivery::{Delivery, Secret};
+use crate::crypto::{self, Hash, Key, Mac, MessagePart, PublicKey, Scheme, Sha256};
+use crate::delivery::{CarriedSecret, Delivery};
 use crate::encoding::Encoding;
-use crate::keys::{KeyRef, NoKey, Remote};
+use crate::keys::{KeyLookupError, KeyRef, RemoteKeys};
 use crate::plugin::manifest::MAX_CHALLENGE;
-use crate::plugin::{Fault, Setup};
+use crate::plugin::{PluginFault, SourceSetup};
 
-pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::plugin::host::verify";
+
+pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type DigestRequest = (wit::DigestAlgorithm, Vec<wit::Segment>);
     type MacRequest = (wit::MacAlgorithm, String, Vec<wit::Segment>, wit::Signature);
     type TokenRequest = (String, Vec<u8>);
@@ -34,13 +37,13 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> 
     add_by_name(to)?;
     to.func_wrap(
         "digest",
-        |mut cx: Context<'_>, (hash, message): DigestRequest| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (hash, message): DigestRequest| -> HostResult<_> {
             Ok((digest(&mut cx, hash.into(), &message)?,))
         },
     )?;
     to.func_wrap(
         "verify-mac",
-        |mut cx: Context<'_>, request: MacRequest| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
             let (algorithm, secret, message, signature) = request;
             let fits = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
             Ok((covered(&mut cx, fits, message),))
@@ -48,14 +51,14 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> 
     )?;
     to.func_wrap(
         "verify-token",
-        |mut cx: Context<'_>, request: TokenRequest| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: TokenRequest| -> HostResult<_> {
             let (secret, value) = request;
             Ok((verify_token(&mut cx, secret, value)?,))
         },
     )?;
     to.func_wrap(
         "verify-signature",
-        |mut cx: Context<'_>, request: SignatureRequest| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
             let (scheme, key, message, signature) = request;
             let fits = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
             Ok((covered(&mut cx, fits, message),))
@@ -63,7 +66,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> 
     )?;
     to.func_wrap(
         "verify-jwt",
-        |mut cx: Context<'_>, request: JwtRequest| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: JwtRequest| -> HostResult<_> {
             let (algorithms, key, token) = request;
             let claims = verify_jwt(&mut cx, &algorithms, key, &token)?;
             if let Some(claims) = &claims {
@@ -75,7 +78,7 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> 
     )?;
     to.func_wrap(
         "crc32",
-        |mut cx: Context<'_>, (message,): (Vec<wit::Segment>,)| -> HostResult<_> {
+        |mut cx: CallContext<'_>, (message,): (Vec<wit::Segment>,)| -> HostResult<_> {
             let mut hasher = crc32fast::Hasher::new();
             public_pieces(&mut cx, &message, |piece| hasher.update(piece))?;
             Ok((hasher.finalize(),))
@@ -83,14 +86,14 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> 
     )?;
     to.func_wrap(
         "content",
-        |mut cx: Context<'_>, (message,): (Vec<wit::Segment>,)| -> wasmtime::Result<()> {
+        |mut cx: CallContext<'_>, (message,): (Vec<wit::Segment>,)| -> wasmtime::Result<()> {
             content(&mut cx, &message)
         },
     )
 }
 
 /// Adds the functions for algorithms that the interface's enums, which cannot grow, have not.
-fn add_by_name(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
+fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
     fn unknown(name: &str) -> wasmtime::Error {
         let name = &name[..name.floor_char_boundary(64)];
@@ -101,7 +104,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
     }
     to.func_wrap(
         "verify-mac-by-name",
-        |mut cx: Context<'_>, request: Request<String>| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: Request<String>| -> HostResult<_> {
             let (name, secret, message, signature) = request;
             let mac = match name.as_str() {
                 "hmac-md5" => Mac::HmacMd5,
@@ -113,7 +116,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
     )?;
     to.func_wrap(
         "verify-signature-by-name",
-        |mut cx: Context<'_>, request: Request<wit::Key>| -> HostResult<_> {
+        |mut cx: CallContext<'_>, request: Request<wit::Key>| -> HostResult<_> {
             let (name, key, message, signature) = request;
             let scheme = match name.as_str() {
                 "ecdsa-p256-sha1-der" => Scheme::EcdsaP256Sha1Der,
@@ -126,21 +129,21 @@ fn add_by_name(to: &mut LinkerInstance<'_, Call>) -> wasmtime::Result<()> {
 }
 
 fn verify_token(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     secret: String,
     value: Vec<u8>,
 ) -> wasmtime::Result<bool> {
     let setup = Arc::clone(&context.data().setup);
     let keys = keys(&setup, &secret)?;
     charge(context, secret.len() + keys.len() * (value.len() + SET_UP))?;
-    context.data_mut().note(|| Asked::Token {
+    context.data_mut().note(|| VerifyRequest::Token {
         secret: secret.clone(),
         fitting: keys.first().map(crypto::show_token),
     });
     let place = crypto::verify_token(keys, &value);
     let fits = remember(context, secret, place);
     if fits {
-        context.data_mut().tokens.push(Secret(value.into()));
+        context.data_mut().tokens.push(CarriedSecret(value.into()));
     }
     Ok(fits)
 }
@@ -150,7 +153,11 @@ fn is_body(segment: &wit::Segment) -> bool {
 }
 
 /// Keeps what a verification that fitted covered.
-pub(super) fn covered(context: &mut Context<'_>, fits: bool, message: Vec<wit::Segment>) -> bool {
+pub(super) fn covered(
+    context: &mut CallContext<'_>,
+    fits: bool,
+    message: Vec<wit::Segment>,
+) -> bool {
     if fits {
         let call = context.data_mut();
         call.holds_body |= message.iter().any(is_body);
@@ -160,7 +167,11 @@ pub(super) fn covered(context: &mut Context<'_>, fits: bool, message: Vec<wit::S
 }
 
 /// Keeps what a token that fitted covered: the body too, where that is the token or what it claims.
-pub(super) fn signed_token(context: &mut Context<'_>, token: &[u8], message: Vec<wit::Segment>) {
+pub(super) fn signed_token(
+    context: &mut CallContext<'_>,
+    token: &[u8],
+    message: Vec<wit::Segment>,
+) {
     let call = context.data_mut();
     let body = call.signed_body().trim_ascii();
     let is_body = |segment: &wit::Segment| matches!(segment, wit::Segment::Literal(text) if text.trim_ascii() == body);
@@ -169,10 +180,10 @@ pub(super) fn signed_token(context: &mut Context<'_>, token: &[u8], message: Vec
 }
 
 /// Takes what a plugin names into the delivery's content, if all of it was verified.
-fn content(context: &mut Context<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
-    let call = Shared::of(context, message);
+fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
+    let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
-    let named: usize = parts.iter().map(Part::length).sum();
+    let named: usize = parts.iter().map(ResolvedSegment::length).sum();
     let literal = |segment: &wit::Segment| match segment {
         wit::Segment::Literal(bytes) => bytes.len(),
         _ => 0,
@@ -200,7 +211,7 @@ fn content(context: &mut Context<'_>, message: &[wit::Segment]) -> wasmtime::Res
     }
     let digest = state.content.get_or_insert_with(Sha256::new);
     for part in &parts {
-        if let Part::Bytes(bytes) = part {
+        if let ResolvedSegment::Bytes(bytes) = part {
             digest.update(&(bytes.len() as u64).to_be_bytes());
             digest.update(bytes);
         }
@@ -209,12 +220,12 @@ fn content(context: &mut Context<'_>, message: &[wit::Segment]) -> wasmtime::Res
 }
 
 /// Returns whether this could have been signed as a challenge, whose sender chose it: it proves nothing then.
-fn is_challenge(setup: &Setup, mac: Mac, parts: &[Part<'_>]) -> bool {
+fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) -> bool {
     let Some(challenge) = &setup.challenge else {
         return false;
     };
-    let fits = |parts: &[Part<'_>]| {
-        let length: usize = parts.iter().map(Part::length).sum();
+    let fits = |parts: &[ResolvedSegment<'_>]| {
+        let length: usize = parts.iter().map(ResolvedSegment::length).sum();
         length <= MAX_CHALLENGE && challenge.fits(&whole(parts))
     };
     let could_be = match mac {
@@ -223,7 +234,7 @@ fn is_challenge(setup: &Setup, mac: Mac, parts: &[Part<'_>]) -> bool {
         Mac::Plain(_) => {
             let key = parts
                 .iter()
-                .position(|part| !matches!(part, Part::Bytes(_)));
+                .position(|part| !matches!(part, ResolvedSegment::Bytes(_)));
             key.zip(setup.public_url.as_ref()).is_some_and(|(at, url)| {
                 fits(&parts[..at]) && whole(&parts[at..]).starts_with(url.as_bytes())
             })
@@ -234,7 +245,8 @@ fn is_challenge(setup: &Setup, mac: Mac, parts: &[Part<'_>]) -> bool {
     }
     if let Some(line) = setup.line() {
         tracing::info!(
-            source = setup.label,
+            target: LOG_TARGET,
+             source = setup.label,
             left_out = line.left_out,
             "refused: what is signed could have been signed as a challenge"
         );
@@ -242,7 +254,7 @@ fn is_challenge(setup: &Setup, mac: Mac, parts: &[Part<'_>]) -> bool {
     true
 }
 
-pub(super) fn keys<'a>(setup: &'a Setup, secret: &str) -> Result<&'a [Key], Fault> {
+pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
     let unknown = || {
         refused(format!(
             "it names the secret {secret:?}, which the source does not have"
@@ -251,7 +263,11 @@ pub(super) fn keys<'a>(setup: &'a Setup, secret: &str) -> Result<&'a [Key], Faul
     setup.keys.get(secret).ok_or_else(unknown)
 }
 
-pub(super) fn remember(context: &mut Context<'_>, secret: String, place: Option<usize>) -> bool {
+pub(super) fn remember(
+    context: &mut CallContext<'_>,
+    secret: String,
+    place: Option<usize>,
+) -> bool {
     if let Some(place) = place {
         let call = context.data_mut();
         call.matched = Some((secret, place));
@@ -261,7 +277,7 @@ pub(super) fn remember(context: &mut Context<'_>, secret: String, place: Option<
 }
 
 fn verify_mac(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     mac: Mac,
     secret: String,
     message: &[wit::Segment],
@@ -272,15 +288,15 @@ fn verify_mac(
         let what = "plain digests hash a secret, and only they do";
         return Err(refused(what.to_owned()).into());
     }
-    let call = Shared::of(context, message);
+    let call = SegmentInputs::of(context, message);
     let keys = keys(&call.setup, &secret)?;
     let parts = call.parts(context, message, Some(&secret))?;
-    let length: usize = parts.iter().map(Part::length).sum();
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     let arguments = secret.len() + signature.text.len();
     charge(context, keys.len() * (length + SET_UP) + arguments)?;
-    let pieces: Vec<_> = parts.iter().map(Part::piece).collect();
+    let pieces: Vec<_> = parts.iter().map(ResolvedSegment::piece).collect();
     let encoding = Encoding::from(signature.encoding);
-    context.data_mut().note(|| Asked::Mac {
+    context.data_mut().note(|| VerifyRequest::Mac {
         secret: secret.clone(),
         mac,
         message: said(message, &parts),
@@ -296,18 +312,18 @@ fn verify_mac(
 }
 
 /// Returns a message as it was said and filled in.
-fn said(message: &[wit::Segment], parts: &[Part<'_>]) -> Vec<Said> {
+fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
     let pairs = message.iter().zip(parts);
     pairs
         .map(|(segment, part)| match (segment, part) {
-            (wit::Segment::Body, _) => Said::Body,
-            (_, Part::Bytes(bytes)) => Said::Bytes(bytes.to_vec()),
-            (_, Part::ThisKey | Part::Key(_)) => Said::Secret,
+            (wit::Segment::Body, _) => SignedSegment::Body,
+            (_, ResolvedSegment::Bytes(bytes)) => SignedSegment::Bytes(bytes.to_vec()),
+            (_, ResolvedSegment::ThisKey | ResolvedSegment::Key(_)) => SignedSegment::Secret,
         })
         .collect()
 }
 
-fn public_keys<'a>(setup: &'a Setup, name: &str) -> Result<&'a [PublicKey], Fault> {
+fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
     let unknown = || {
         refused(format!(
             "it names the public key {name:?}, which the source does not have"
@@ -317,29 +333,31 @@ fn public_keys<'a>(setup: &'a Setup, name: &str) -> Result<&'a [PublicKey], Faul
 }
 
 /// A public key, or several, as a plugin names them.
-pub(super) enum Public<'a> {
+pub(super) enum NamedPublicKey<'a> {
     Named(&'a [PublicKey], String),
     Remote(KeyRef),
 }
 
-impl<'a> Public<'a> {
+impl<'a> NamedPublicKey<'a> {
     /// Returns the keys that are meant; `None` where what claims to be signed with them cannot be authentic.
     pub(super) fn find(
-        setup: &'a Setup,
+        setup: &'a SourceSetup,
         key: wit::Key,
         token: &[u8],
         now: u64,
-    ) -> Result<Option<Self>, Fault> {
-        let remote = |look: &dyn Fn(&Remote) -> Result<KeyRef, NoKey>| {
-            let none = NoKey::Refused("the source has no `key_hosts`".into());
+    ) -> Result<Option<Self>, PluginFault> {
+        let remote = |look: &dyn Fn(&RemoteKeys) -> Result<KeyRef, KeyLookupError>| {
+            let none = KeyLookupError::Refused("the source has no `key_hosts`".into());
             match setup.remote.as_ref().map_or(Err(none), look) {
                 Ok(key) => Ok(Some(Self::Remote(key))),
-                Err(NoKey::Needed(wanted)) => Err(Fault::KeyNeeded(wanted)),
-                Err(NoKey::Unavailable(reason)) => Err(Fault::KeyUnavailable { reason }),
-                Err(NoKey::Refused(reason)) => {
+                Err(KeyLookupError::Needed(wanted)) => Err(PluginFault::KeyNeeded(wanted)),
+                Err(KeyLookupError::Unavailable(reason)) => {
+                    Err(PluginFault::KeyUnavailable { reason })
+                }
+                Err(KeyLookupError::Refused(reason)) => {
                     if let Some(line) = setup.line() {
                         let (source, left_out) = (&setup.label, line.left_out);
-                        tracing::info!(source, reason, left_out, "key by URL refused");
+                        tracing::info!(target: LOG_TARGET, source, reason, left_out, "key by URL refused");
                     }
                     Ok(None)
                 }
@@ -381,7 +399,7 @@ impl<'a> Public<'a> {
 }
 
 fn verify_signature(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     scheme: Scheme,
     key: wit::Key,
     message: &[wit::Segment],
@@ -390,21 +408,22 @@ fn verify_signature(
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
         return Err(refused("what a public key signs holds no secret".into()).into());
     }
-    let call = Shared::of(context, message);
+    let call = SegmentInputs::of(context, message);
     charge(context, key_length(&key))?;
-    let Some(public) = Public::find(&call.setup, key, &[], call.delivery.received_at)? else {
+    let Some(public) = NamedPublicKey::find(&call.setup, key, &[], call.delivery.received_at)?
+    else {
         return Ok(false);
     };
     let keys = public.keys();
     let parts = call.parts(context, message, None)?;
-    let length: usize = parts.iter().map(Part::length).sum();
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     // Once to put the pieces together, and once for every key.
     let each = length + SIGNATURE;
     charge(context, length + keys.len() * each + signature.text.len())?;
-    if let Public::Named(_, name) = &public {
+    if let NamedPublicKey::Named(_, name) = &public {
         context
             .data_mut()
-            .note(|| Asked::PublicKey(name.clone(), vec![scheme.algorithm()]));
+            .note(|| VerifyRequest::PublicKey(name.clone(), vec![scheme.algorithm()]));
     }
     let message = whole(&parts);
     let signature = Encoding::from(signature.encoding).decode(&signature.text);
@@ -422,7 +441,7 @@ pub(super) fn key_length(key: &wit::Key) -> usize {
 }
 
 fn verify_jwt(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     algorithms: &[wit::JwtAlgorithm],
     key: wit::Key,
     token: &[u8],
@@ -442,19 +461,19 @@ fn verify_jwt(
         }
         wit::Key::Named(name) if symmetric > 0 => {
             let keys = keys(&setup, &name)?;
-            context.data_mut().note(|| Asked::Jwt(name.clone()));
+            context.data_mut().note(|| VerifyRequest::Jwt(name.clone()));
             let keys = JwtKeys::Secret(keys);
             (name, crypto::jwt::verify_jwt(&algorithms, keys, token, now))
         }
         key => {
-            let Some(public) = Public::find(&setup, key, token, now)? else {
+            let Some(public) = NamedPublicKey::find(&setup, key, token, now)? else {
                 return Ok(None);
             };
-            if let Public::Named(_, name) = &public {
+            if let NamedPublicKey::Named(_, name) = &public {
                 let kinds = algorithms.iter().filter_map(|algorithm| algorithm.public());
                 context
                     .data_mut()
-                    .note(|| Asked::PublicKey(name.clone(), kinds.collect()));
+                    .note(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
             }
             let keys = JwtKeys::Public(public.keys());
             let fitting = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
@@ -467,10 +486,10 @@ fn verify_jwt(
     Ok(claims)
 }
 
-pub(super) fn whole<'a>(parts: &'a [Part<'_>]) -> Cow<'a, [u8]> {
-    let bytes = |part: &'a Part<'_>| match part {
-        Part::Bytes(bytes) => &**bytes,
-        Part::ThisKey | Part::Key(_) => &[],
+pub(super) fn whole<'a>(parts: &'a [ResolvedSegment<'_>]) -> Cow<'a, [u8]> {
+    let bytes = |part: &'a ResolvedSegment<'_>| match part {
+        ResolvedSegment::Bytes(bytes) => &**bytes,
+        ResolvedSegment::ThisKey | ResolvedSegment::Key(_) => &[],
     };
     match parts {
         [one] => bytes(one).into(),
@@ -479,7 +498,7 @@ pub(super) fn whole<'a>(parts: &'a [Part<'_>]) -> Cow<'a, [u8]> {
 }
 
 fn digest(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     hash: Hash,
     message: &[wit::Segment],
 ) -> wasmtime::Result<Vec<u8>> {
@@ -492,18 +511,18 @@ fn digest(
 
 /// Takes a message without secrets, piece by piece.
 fn public_pieces(
-    context: &mut Context<'_>,
+    context: &mut CallContext<'_>,
     message: &[wit::Segment],
     mut take: impl FnMut(&[u8]),
 ) -> wasmtime::Result<()> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
         return Err(refused("a public digest holds no secret".into()).into());
     }
-    let call = Shared::of(context, message);
+    let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
-    charge(context, parts.iter().map(Part::length).sum())?;
+    charge(context, parts.iter().map(ResolvedSegment::length).sum())?;
     for part in &parts {
-        if let Part::Bytes(bytes) = part {
+        if let ResolvedSegment::Bytes(bytes) = part {
             take(bytes);
         }
     }
@@ -511,16 +530,16 @@ fn public_pieces(
 }
 
 /// What segments are filled in from, shared with the store that is charged meanwhile.
-pub(super) struct Shared {
+pub(super) struct SegmentInputs {
     delivery: Arc<Delivery>,
     body: Bytes,
-    setup: Arc<Setup>,
+    setup: Arc<SourceSetup>,
     url: Option<String>,
 }
 
-impl Shared {
+impl SegmentInputs {
     /// Puts the URL together only for a message that holds it.
-    pub(super) fn of(context: &Context<'_>, message: &[wit::Segment]) -> Self {
+    pub(super) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
         let call = context.data();
         let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
         let url = message.iter().any(is_url).then(|| external_url(call));
@@ -535,10 +554,10 @@ impl Shared {
     /// Returns the message's parts; they, and digests of the body, are charged before they are made.
     pub(super) fn parts<'a>(
         &'a self,
-        context: &mut Context<'_>,
+        context: &mut CallContext<'_>,
         message: &'a [wit::Segment],
         secret: Option<&str>,
-    ) -> wasmtime::Result<Vec<Part<'a>>> {
+    ) -> wasmtime::Result<Vec<ResolvedSegment<'a>>> {
         let digested = message
             .iter()
             .filter(|s| matches!(s, wit::Segment::BodyDigest(_)))
@@ -546,22 +565,22 @@ impl Shared {
         let bytes = digested.saturating_mul(self.body.len());
         charge(context, bytes.saturating_add(message.len() * ITEM))?;
         let parts = message.iter().map(|segment| self.part(segment, secret));
-        Ok(parts.collect::<Result<_, Fault>>()?)
+        Ok(parts.collect::<Result<_, PluginFault>>()?)
     }
 
     fn part<'a>(
         &'a self,
         segment: &'a wit::Segment,
         secret: Option<&str>,
-    ) -> Result<Part<'a>, Fault> {
-        let bytes = |bytes: &'a [u8]| Ok(Part::Bytes(bytes.into()));
+    ) -> Result<ResolvedSegment<'a>, PluginFault> {
+        let bytes = |bytes: &'a [u8]| Ok(ResolvedSegment::Bytes(bytes.into()));
         match segment {
             wit::Segment::Literal(literal) => bytes(literal),
             wit::Segment::Body => bytes(&self.body),
             wit::Segment::BodyDigest(digest) => {
                 let encoding = Encoding::from(digest.encoding);
                 let digest = Hash::from(digest.algorithm).of_pieces([&*self.body]);
-                Ok(Part::Bytes(encoding.encode(&digest).into()))
+                Ok(ResolvedSegment::Bytes(encoding.encode(&digest).into()))
             }
             wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
             wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
@@ -574,23 +593,25 @@ impl Shared {
                         .as_bytes(),
                 )
             }
-            wit::Segment::Secret(name) if Some(name.as_str()) == secret => Ok(Part::ThisKey),
+            wit::Segment::Secret(name) if Some(name.as_str()) == secret => {
+                Ok(ResolvedSegment::ThisKey)
+            }
             wit::Segment::Secret(name) => keys(&self.setup, name)?
                 .first()
-                .map(Part::Key)
+                .map(ResolvedSegment::Key)
                 .ok_or_else(|| refused(format!("the secret {name:?} has no value"))),
         }
     }
 }
 
 /// A segment, filled in.
-pub(super) enum Part<'a> {
+pub(super) enum ResolvedSegment<'a> {
     Bytes(Cow<'a, [u8]>),
     ThisKey,
     Key(&'a Key),
 }
 
-impl Part<'_> {
+impl ResolvedSegment<'_> {
     pub(super) fn length(&self) -> usize {
         match self {
             Self::Bytes(bytes) => bytes.len(),
@@ -598,11 +619,11 @@ impl Part<'_> {
         }
     }
 
-    fn piece(&self) -> Piece<'_> {
+    fn piece(&self) -> MessagePart<'_> {
         match self {
-            Self::Bytes(bytes) => Piece::Bytes(bytes),
-            Self::ThisKey => Piece::ThisKey,
-            Self::Key(key) => Piece::Key(key),
+            Self::Bytes(bytes) => MessagePart::Bytes(bytes),
+            Self::ThisKey => MessagePart::ThisKey,
+            Self::Key(key) => MessagePart::Key(key),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::{Manifest, ManifestError, OptionSpec};
-use crate::delivery::Label;
+use crate::delivery::EventPart;
 use crate::plugin::grammar::places;
 use crate::plugin::json;
 
@@ -106,11 +106,11 @@ pub const MAX_CHALLENGE: usize = 256;
 
 impl Manifest {
     /// Returns what the signature does not cover of an event's id, type and ordering key, under these options.
-    pub fn unsigned(&self, options: &BTreeMap<String, String>) -> BTreeSet<Label> {
+    pub fn unsigned(&self, options: &BTreeMap<String, String>) -> BTreeSet<EventPart> {
         let labels = [
-            (Label::Id, "id"),
-            (Label::Type, "type"),
-            (Label::Ordering, "ordering_key"),
+            (EventPart::Id, "id"),
+            (EventPart::Type, "type"),
+            (EventPart::Ordering, "ordering_key"),
         ];
         let located = labels.into_iter().filter_map(|(label, option)| {
             let is_known = self.options.iter().any(|known| known.name == option);
@@ -120,8 +120,8 @@ impl Manifest {
         located
             .chain(self.unsigned.iter().copied())
             // Of a generic plugin the options tell.
-            .chain((self.id_signed == Some(false) && !self.says_how()).then_some(Label::Id))
-            .chain((!self.covers(options, "json:/")).then_some(Label::Body))
+            .chain((self.id_signed == Some(false) && !self.says_how()).then_some(EventPart::Id))
+            .chain((!self.covers(options, "json:/")).then_some(EventPart::Body))
             .collect()
     }
 
@@ -147,7 +147,7 @@ impl Manifest {
         let defaults =
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
         let unsigned = self.unsigned(&defaults.collect());
-        unsigned.into_iter().map(Label::name).collect()
+        unsigned.into_iter().map(EventPart::name).collect()
     }
 
     /// Returns both in one text.
@@ -249,7 +249,7 @@ mod tests {
         );
         let old = old.unwrap();
         assert!(old.id_stable && old.body_stable && old.unknown.is_empty());
-        assert_eq!(old.unsigned(&BTreeMap::new()), [Label::Id].into());
+        assert_eq!(old.unsigned(&BTreeMap::new()), [EventPart::Id].into());
         assert_eq!(old.challenge, Some(ChallengeSpec::widest()));
     }
 
@@ -293,43 +293,43 @@ mod tests {
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
             hmac.unsigned(&pairs.collect())
         };
-        let all = |labels: &[Label]| labels.iter().copied().collect::<BTreeSet<_>>();
+        let all = |labels: &[EventPart]| labels.iter().copied().collect::<BTreeSet<_>>();
         assert_eq!(
             with(&[("id", "json:/id"), ("type", "json:/type")]),
             all(&[])
         );
         assert_eq!(
             with(&[("id", "header:X-Id"), ("type", "json:/type")]),
-            all(&[Label::Id])
+            all(&[EventPart::Id])
         );
         let in_template = [
             ("signed", "{id}.{body}"),
             ("id", "header:X-Id"),
             ("type", "header:X-Type"),
         ];
-        assert_eq!(with(&in_template), all(&[Label::Type]));
+        assert_eq!(with(&in_template), all(&[EventPart::Type]));
         assert_eq!(
             with(&[("signed", "{url}{body}"), ("ordering_key", "query:k")]),
             all(&[])
         );
         assert_eq!(
             with(&[("ordering_key", "query:k")]),
-            all(&[Label::Ordering])
+            all(&[EventPart::Ordering])
         );
         assert_eq!(
             with(&[("id", "json:/id+header:X-State")]),
-            all(&[Label::Id])
+            all(&[EventPart::Id])
         );
         assert_eq!(
             with(&[("id", "json:/id|header:X-Id"), ("type", "json:/t|json:/u")]),
-            all(&[Label::Id])
+            all(&[EventPart::Id])
         );
         let token = manifest(
             &format!(r#","options":[{options},{{"name":"token"}}]"#)
                 .replace(r#"{"name":"signed"},"#, ""),
         );
         let options = [("id".to_owned(), "json:/id".to_owned())].into();
-        let all = all(&[Label::Id, Label::Body]);
+        let all = all(&[EventPart::Id, EventPart::Body]);
         assert_eq!(token.unwrap().unsigned(&options), all);
     }
 }

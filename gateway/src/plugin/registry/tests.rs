@@ -2,13 +2,13 @@ use std::fs;
 use std::sync::LazyLock;
 
 use super::*;
-use crate::plugin::Limits;
+use crate::plugin::SandboxLimits;
 use crate::plugin::guests::{ACCEPT, Guest};
 
 static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
-    let limits = Limits {
+    let limits = SandboxLimits {
         concurrent_calls: 1,
-        ..Limits::default()
+        ..SandboxLimits::default()
     };
     Sandbox::new(limits).unwrap()
 });
@@ -17,13 +17,13 @@ static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
 static BEFORE: LazyLock<Registry> = LazyLock::new(|| {
     let loader = Loader {
         sandbox: &SANDBOX,
-        pins: &Pins::new(),
+        pins: &PinnedDigests::new(),
         before: &Registry::default(),
     };
     Registry::load(loader, None, ["meta"]).unwrap()
 });
 
-fn pinned(files: &[(&str, &[u8])], pins: &Pins, wanted: &[&str]) -> Registry {
+fn pinned(files: &[(&str, &[u8])], pins: &PinnedDigests, wanted: &[&str]) -> Registry {
     let at = tempfile::tempdir().unwrap();
     for (name, bytes) in files {
         fs::write(at.path().join(name), bytes).unwrap();
@@ -37,7 +37,7 @@ fn pinned(files: &[(&str, &[u8])], pins: &Pins, wanted: &[&str]) -> Registry {
 }
 
 fn load(files: &[(&str, &[u8])], wanted: &[&str]) -> Registry {
-    pinned(files, &Pins::new(), wanted)
+    pinned(files, &PinnedDigests::new(), wanted)
 }
 
 fn plugin(name: &str) -> Vec<u8> {
@@ -140,9 +140,11 @@ fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
         let registry = load(&[(file, bytes)], &["meta", "whatsapp"]);
         assert_eq!(registry.names().count(), 0, "{file}");
         let why = registry.withheld("meta");
-        assert!(matches!(why, Some(Withheld::File(refused)) if refused.path.ends_with(file)));
+        assert!(
+            matches!(why, Some(UnavailableReason::File(refused)) if refused.path.ends_with(file))
+        );
         let why = registry.withheld("whatsapp");
-        let Some(Withheld::Unusable(RefusedReason::Beneath(path))) = why else {
+        let Some(UnavailableReason::Unusable(LoadError::Beneath(path))) = why else {
             panic!("{file}: {why:?}");
         };
         assert!(path.ends_with(file));
@@ -154,17 +156,20 @@ fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
 fn a_pin_holds_for_a_shipped_provider_as_for_a_file() {
     let shipped = crypto::sha256(shipped::find("meta").unwrap().bytes());
     let own = plugin("meta");
-    let pin = |digest| Pins::from([("meta".to_owned(), digest)]);
+    let pin = |digest| PinnedDigests::from([("meta".to_owned(), digest)]);
     let names = |registry: Registry| registry.names().count();
     assert_eq!(names(pinned(&[], &pin(shipped), &["whatsapp"])), 2);
     // The pinned file is gone.
     let registry = pinned(&[], &pin(crypto::sha256(&own)), &["meta", "whatsapp"]);
     assert!(matches!(
         registry.withheld("meta"),
-        Some(Withheld::Unusable(RefusedReason::Pinned { .. }))
+        Some(UnavailableReason::Unusable(LoadError::Pinned { .. }))
     ));
     assert_eq!(names(registry), 0);
     let registry = pinned(&[("a.wasm", &own)], &pin(shipped), &["meta"]);
-    assert!(matches!(registry.withheld("meta"), Some(Withheld::File(_))));
+    assert!(matches!(
+        registry.withheld("meta"),
+        Some(UnavailableReason::File(_))
+    ));
     assert_eq!(names(registry), 0);
 }

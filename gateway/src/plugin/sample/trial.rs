@@ -4,27 +4,30 @@ use std::sync::Arc;
 
 use http::{HeaderMap, Method};
 
-use super::{Draft, Dummy, Filling, Request, SampleError, UNSIGNED, named_headers, sign};
+use super::{
+    PlaceholderSignature, SampleBuilder, SampleError, SampleRequest, SampleValues, UNSIGNED,
+    named_headers, sign,
+};
 use crate::crypto::Keyring;
 use crate::delivery::Verdict;
 use crate::plugin::{
-    HANDSHAKE_OPTIONS, Plugin, Setup, TriedOut, WasmPlugin, grammar, misconfigured,
+    HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, WasmPlugin, grammar, misconfigured,
 };
 
 /// When a source is tried out, in ms since 1970: the sample is signed for that moment and verified in it.
 const TRIED_AT: u64 = 1_700_000_000_000;
 
 /// Tries a source out: with an empty delivery, which shows options that fit nothing, and with the sample.
-pub(in crate::plugin) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> TriedOut {
+pub(in crate::plugin) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialResult {
     let path = format!("/in{}", setup.label);
-    let mut draft = Draft {
+    let mut draft = SampleValues {
         path: path.clone(),
         id: "a-sample".into(),
         now_ms: TRIED_AT,
         headers: Vec::new(),
         body: None,
     };
-    let empty = Request {
+    let empty = SampleRequest {
         method: Method::POST,
         target: path,
         headers: HeaderMap::new(),
@@ -35,7 +38,7 @@ pub(in crate::plugin) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> Tri
     if let Ok(Verdict::Reject(rejection)) = handled.map(|handled| handled.verdict)
         && let Some(wrong) = misconfigured(&rejection.reason)
     {
-        return TriedOut::Misconfigured(wrong.to_owned());
+        return TrialResult::Misconfigured(wrong.to_owned());
     }
     let manifest = plugin.manifest();
     draft.headers = named_headers(manifest, setup);
@@ -46,24 +49,25 @@ pub(in crate::plugin) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> Tri
     let signed = sign(plugin, setup, &draft);
     let handshake = mistaken_for_handshake(plugin, setup, &draft, signed.as_ref().ok());
     let tried = match signed {
-        Ok(_) => TriedOut::Fits,
+        Ok(_) => TrialResult::Fits,
         Err(SampleError::Refused { what, reason }) => match misconfigured(&reason) {
-            Some(wrong) => TriedOut::Misconfigured(wrong.to_owned()),
+            Some(wrong) => TrialResult::Misconfigured(wrong.to_owned()),
             // It asked for nothing that could be signed: its keys are elsewhere.
-            None if what == UNSIGNED => TriedOut::Unknown,
+            None if what == UNSIGNED => TrialResult::Unknown,
             // What a generic plugin's options ask for beyond headers, its sample has not.
-            None if manifest.is_generic() => TriedOut::Unknown,
-            None => TriedOut::Refused(reason),
+            None if manifest.is_generic() => TrialResult::Unknown,
+            None => TrialResult::Refused(reason),
         },
-        Err(SampleError::Fault(fault)) if !fault.is_temporary() => TriedOut::Failed(fault),
+        Err(SampleError::Fault(fault)) if !fault.is_temporary() => TrialResult::Failed(fault),
         // Where options name no algorithm, another delivery may be verified with another key.
         Err(obstacle) if manifest.says_how() && names_algorithm => {
-            lacks_key(&obstacle, &setup.keys).map_or(TriedOut::Unknown, TriedOut::Misconfigured)
+            lacks_key(&obstacle, &setup.keys)
+                .map_or(TrialResult::Unknown, TrialResult::Misconfigured)
         }
-        Err(_) => TriedOut::Unknown,
+        Err(_) => TrialResult::Unknown,
     };
     match (tried, handshake) {
-        (TriedOut::Fits | TriedOut::Unknown, Some(option)) => TriedOut::Handshake(option),
+        (TrialResult::Fits | TrialResult::Unknown, Some(option)) => TrialResult::Handshake(option),
         (tried, _) => tried,
     }
 }
@@ -71,9 +75,9 @@ pub(in crate::plugin) fn try_out(plugin: &WasmPlugin, setup: &Arc<Setup>) -> Tri
 /// Returns the option by which the sample is a handshake: as it is, or after a proxy has dropped its signature.
 fn mistaken_for_handshake(
     plugin: &WasmPlugin,
-    setup: &Arc<Setup>,
-    draft: &Draft,
-    signed: Option<&Request>,
+    setup: &Arc<SourceSetup>,
+    draft: &SampleValues,
+    signed: Option<&SampleRequest>,
 ) -> Option<&'static str> {
     let given = |name: &str| setup.options.get(name).map_or("", String::as_str);
     let mut options = HANDSHAKE_OPTIONS.into_iter();
@@ -90,14 +94,14 @@ fn mistaken_for_handshake(
     if manifest.is_generic() && !lacked.all(is_proof) {
         return None;
     }
-    let mut bare = Filling::of(manifest, setup, draft)
+    let mut bare = SampleBuilder::of(manifest, setup, draft)
         .ok()?
-        .request(&Dummy)
+        .request(&PlaceholderSignature)
         .ok()?;
     for header in manifest.signature_headers(&setup.options) {
         bare.headers.remove(header);
     }
-    let is_handshake = |request: &Request| {
+    let is_handshake = |request: &SampleRequest| {
         let handled = plugin.handle(&request.delivery(draft), setup);
         handled.is_ok_and(|handled| matches!(handled.verdict, Verdict::Respond(_)))
     };

@@ -17,11 +17,11 @@ use crate::plugin::guests::{
 
 mod host_functions;
 
-fn limits() -> Limits {
-    Limits {
+fn limits() -> SandboxLimits {
+    SandboxLimits {
         wall_clock: Duration::from_mins(10),
         concurrent_calls: 4,
-        ..Limits::default()
+        ..SandboxLimits::default()
     }
 }
 
@@ -41,12 +41,12 @@ fn delivery(id: &str, body: Vec<u8>) -> Arc<Delivery> {
     Arc::new(delivery)
 }
 
-fn verdict(plugin: &WasmPlugin) -> Result<Verdict, Fault> {
+fn verdict(plugin: &WasmPlugin) -> Result<Verdict, PluginFault> {
     let handled = plugin.handle(&delivery("none", Vec::new()), &Arc::default());
     handled.map(|handled| handled.verdict)
 }
 
-fn fault(guest: Guest) -> Fault {
+fn fault(guest: Guest) -> PluginFault {
     verdict(&load(&sandbox(), guest)).unwrap_err()
 }
 
@@ -61,7 +61,7 @@ fn assert_accepts(plugin: &WasmPlugin, id: &str) {
 #[test]
 fn endless_computation_uses_up_the_fuel() {
     let fault = fault(Guest::new(SPIN));
-    assert_eq!(fault, Fault::OutOfFuel { limit: 20_000_000 });
+    assert_eq!(fault, PluginFault::OutOfFuel { limit: 20_000_000 });
     assert_eq!(
         fault.to_string(),
         "the plugin used up its fuel of 20000000 units"
@@ -132,7 +132,7 @@ fn computed() -> Duration {
 #[test]
 fn endless_calls_of_the_host_use_up_the_fuel_before_they_cost_seconds() {
     let sandbox = sandbox();
-    let mut setup = Setup::default();
+    let mut setup = SourceSetup::default();
     for value in ["an active key of 24 bytes", "another one, just as long"] {
         let key = Key::decode(KeyForm::Raw, value.as_bytes(), false).unwrap();
         setup.keys.add("secret", key);
@@ -150,7 +150,7 @@ fn endless_calls_of_the_host_use_up_the_fuel_before_they_cost_seconds() {
         let taken = computed().saturating_sub(before);
         println!("{name}: {taken:?}");
         assert!(
-            matches!(result, Err(Fault::OutOfFuel { .. })),
+            matches!(result, Err(PluginFault::OutOfFuel { .. })),
             "{name}: {result:?}"
         );
         assert!(taken < Duration::from_secs(5), "{name}: {taken:?}");
@@ -163,7 +163,7 @@ fn a_form_of_very_many_fields_is_refused_as_its_senders_fault() {
     let plugin = load(&sandbox(), Guest::new(SCAN).mark("CALL", call));
     let body = b"a&".repeat(400_000);
     let result = plugin.handle(&delivery("none", body), &Arc::default());
-    let Err(fault @ Fault::TooCostly { .. }) = result else {
+    let Err(fault @ PluginFault::TooCostly { .. }) = result else {
         panic!("{result:?}")
     };
     assert_eq!(
@@ -175,7 +175,7 @@ fn a_form_of_very_many_fields_is_refused_as_its_senders_fault() {
 #[test]
 fn memory_beyond_the_limit_is_refused_and_told_from_the_trap_that_follows() {
     let fault = fault(Guest::new(HOG).mark("THEN", "(unreachable)"));
-    let Fault::OutOfMemory { what, asked, limit } = fault else {
+    let PluginFault::OutOfMemory { what, asked, limit } = fault else {
         panic!("{fault}");
     };
     assert_eq!((what, limit), ("bytes of memory", 16 << 20));
@@ -269,7 +269,10 @@ fn every_lie_is_refused_with_a_reason() {
     let mut messages = String::new();
     for (name, guest) in lies() {
         let fault = verdict(&load(&sandbox, guest)).unwrap_err();
-        assert!(matches!(fault, Fault::Refused { .. }), "{name}: {fault:?}");
+        assert!(
+            matches!(fault, PluginFault::Refused { .. }),
+            "{name}: {fault:?}"
+        );
         writeln!(messages, "{name}: {fault}").unwrap();
     }
     insta::assert_snapshot!(messages);
@@ -329,7 +332,7 @@ fn what_one_plugin_does_leaves_deliveries_at_the_same_time_alone() {
 
 #[test]
 fn the_wall_clock_ends_what_fuel_does_not() {
-    let limits = Limits {
+    let limits = SandboxLimits {
         fuel: u64::MAX,
         wall_clock: Duration::from_millis(50),
         ..limits()
@@ -351,7 +354,7 @@ fn a_large_body_that_uses_up_its_fuel_is_no_plugins_fault_and_one_that_takes_too
     };
     let fault_of_size = fault(limits());
     assert!(
-        matches!(fault_of_size, Fault::Exhausted { .. }),
+        matches!(fault_of_size, PluginFault::Exhausted { .. }),
         "{fault_of_size}"
     );
     assert!(
@@ -359,7 +362,7 @@ fn a_large_body_that_uses_up_its_fuel_is_no_plugins_fault_and_one_that_takes_too
             .to_string()
             .ends_with("with a body of 100000 bytes")
     );
-    let slow = fault(Limits {
+    let slow = fault(SandboxLimits {
         fuel: u64::MAX,
         wall_clock: Duration::from_millis(50),
         ..limits()
@@ -369,7 +372,7 @@ fn a_large_body_that_uses_up_its_fuel_is_no_plugins_fault_and_one_that_takes_too
 
 #[test]
 fn a_wall_clock_without_end_is_no_end() {
-    let limits = Limits {
+    let limits = SandboxLimits {
         wall_clock: Duration::MAX,
         ..limits()
     };
@@ -395,7 +398,7 @@ fn plugins_load_while_every_slot_is_in_use() {
     let plugin = load(&sandbox, Guest::new(ACCEPT));
     let busy: Vec<_> = (0..4)
         .map(|_| {
-            let call = Call::new(
+            let call = CallState::new(
                 delivery("none", Vec::new()),
                 Arc::default(),
                 &sandbox.limits,
@@ -412,7 +415,7 @@ fn plugins_load_while_every_slot_is_in_use() {
 #[test]
 fn more_sandboxes_than_the_machine_has_room_for_are_one_clear_error() {
     for concurrent_calls in [1_000_000, u32::MAX] {
-        let limits = Limits {
+        let limits = SandboxLimits {
             concurrent_calls,
             ..limits()
         };
@@ -575,7 +578,9 @@ fn a_compiled_plugin_is_found_again_and_a_damaged_one_is_compiled_anew() {
 fn a_cache_that_is_no_directory_is_told_with_a_hint() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let cache = Some(file.path().to_owned());
-    let refused = Sandbox::new(Limits { cache, ..limits() }).err().unwrap();
+    let refused = Sandbox::new(SandboxLimits { cache, ..limits() })
+        .err()
+        .unwrap();
     let text = refused.to_string();
     assert!(
         text.starts_with("cannot use ") && text.contains("hint: `plugins.cache`"),

@@ -14,10 +14,10 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::MAX_ENTRIES;
-use super::record::Entry;
-use crate::aws::{self, Failure};
-use crate::clock::Span;
-use crate::queue::{QueueError, Sent};
+use super::record::SendEntry;
+use crate::aws::{self, CallFailure};
+use crate::clock::Deadline;
+use crate::queue::{QueueError, SendResult};
 
 /// Refusals of a whole request for what may be one entry's fault: each entry is then tried alone, once.
 const OF_ONE_ENTRY: [&str; 6] = [
@@ -30,13 +30,13 @@ const OF_ONE_ENTRY: [&str; 6] = [
 ];
 
 /// A message that waits for its batch.
-pub(super) struct Waiting {
-    pub(super) entry: Entry,
-    pub(super) lease: Span,
-    pub(super) result: oneshot::Sender<Result<Sent, QueueError>>,
+pub(super) struct PendingMessage {
+    pub(super) entry: SendEntry,
+    pub(super) lease: Deadline,
+    pub(super) result: oneshot::Sender<Result<SendResult, QueueError>>,
 }
 
-pub(super) struct Sender {
+pub(super) struct BatchSender {
     pub(super) client: Client,
     pub(super) url: String,
     pub(super) timeout: Duration,
@@ -47,9 +47,9 @@ pub(super) struct Sender {
     pub(super) batches: usize,
 }
 
-impl Sender {
+impl BatchSender {
     /// Sends what waits, until nobody can send any more.
-    pub(super) async fn run(self: Arc<Self>, mut waiting: mpsc::Receiver<Waiting>) {
+    pub(super) async fn run(self: Arc<Self>, mut waiting: mpsc::Receiver<PendingMessage>) {
         let mut next = None;
         loop {
             // Not before there is room: whoever comes meanwhile fills the batch.
@@ -76,9 +76,9 @@ impl Sender {
     /// Returns a batch that begins with this message, and the message that no longer fitted.
     async fn fill(
         &self,
-        first: Waiting,
-        waiting: &mut mpsc::Receiver<Waiting>,
-    ) -> (Vec<Waiting>, Option<Waiting>) {
+        first: PendingMessage,
+        waiting: &mut mpsc::Receiver<PendingMessage>,
+    ) -> (Vec<PendingMessage>, Option<PendingMessage>) {
         let is_alone = self.flights.available_permits() + 1 >= self.batches;
         let closes = Instant::now() + self.linger;
         let mut size = first.entry.size;
@@ -100,14 +100,14 @@ impl Sender {
         (batch, None)
     }
 
-    async fn send(&self, batch: Vec<Waiting>) {
+    async fn send(&self, batch: Vec<PendingMessage>) {
         let batch = still_wanted(batch);
         let Some(refusal) = self.attempt(batch).await else {
             return;
         };
         let is_one = refusal.batch.len() == 1;
         if is_one || !OF_ONE_ENTRY.contains(&refusal.code.as_str()) {
-            let Refusal { batch, text, .. } = refusal;
+            let BatchFailure { batch, text, .. } = refusal;
             return answer_all(batch, || QueueError::Refused(text.clone()));
         }
         tracing::warn!(
@@ -116,16 +116,16 @@ impl Sender {
         );
         for alone in refusal.batch {
             let alone = still_wanted(vec![alone]);
-            if let Some(Refusal { batch, text, .. }) = self.attempt(alone).await {
+            if let Some(BatchFailure { batch, text, .. }) = self.attempt(alone).await {
                 answer_all(batch, || QueueError::Refused(text.clone()));
             }
         }
     }
 
     /// Sends one request. Everybody is answered, unless all of it was refused.
-    async fn attempt(&self, batch: Vec<Waiting>) -> Option<Refusal> {
+    async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
         let leases = batch.iter().map(|waiting| &waiting.lease);
-        let fence = Fence(leases.min_by_key(|lease| lease.left())?.clone());
+        let fence = LeaseFence(leases.min_by_key(|lease| lease.left())?.clone());
         let entries = batch.iter().enumerate();
         let entries = entries.filter_map(|(place, waiting)| waiting.entry.request(place));
         let request = self
@@ -148,34 +148,36 @@ impl Sender {
         };
         match aws::failure(&error) {
             // Nobody's fault but the lease's that ended: the others may go on.
-            Failure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
+            CallFailure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
                 let others = still_wanted(batch);
                 answer_all(others, || {
                     QueueError::Busy("the batch was not signed in time".into())
                 });
             }
-            Failure::Refused(text) => {
+            CallFailure::Refused(text) => {
                 use aws_sdk_sqs::error::ProvideErrorMetadata as _;
                 let code = error.code().unwrap_or_default();
                 let code = code.rsplit(['#', '.']).next().unwrap_or(code).to_owned();
-                return Some(Refusal { batch, code, text });
+                return Some(BatchFailure { batch, code, text });
             }
-            Failure::Busy(text) => answer_all(batch, || QueueError::Busy(text.clone())),
-            Failure::Ambiguous(text) => answer_all(batch, || QueueError::Ambiguous(text.clone())),
+            CallFailure::Busy(text) => answer_all(batch, || QueueError::Busy(text.clone())),
+            CallFailure::Ambiguous(text) => {
+                answer_all(batch, || QueueError::Ambiguous(text.clone()))
+            }
         }
         None
     }
 }
 
 /// All of a request was refused.
-struct Refusal {
-    batch: Vec<Waiting>,
+struct BatchFailure {
+    batch: Vec<PendingMessage>,
     code: String,
     text: String,
 }
 
 /// Returns those whose delivery still waits and whose lease still runs; the others are told.
-fn still_wanted(batch: Vec<Waiting>) -> Vec<Waiting> {
+fn still_wanted(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
     let (running, ended): (Vec<_>, Vec<_>) = batch
         .into_iter()
         .filter(|waiting| !waiting.result.is_closed())
@@ -184,19 +186,19 @@ fn still_wanted(batch: Vec<Waiting>) -> Vec<Waiting> {
     running
 }
 
-fn answer_all(batch: Vec<Waiting>, error: impl Fn() -> QueueError) {
+fn answer_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
     for waiting in batch {
         let _ = waiting.result.send(Err(error()));
     }
 }
 
-fn answer_each(batch: Vec<Waiting>, output: &SendMessageBatchOutput) {
+fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
     for (place, waiting) in batch.into_iter().enumerate() {
         let id = place.to_string();
         let held = output.successful().iter().find(|entry| entry.id() == id);
         let failed = output.failed().iter().find(|entry| entry.id() == id);
         let sent = match (held, failed) {
-            (Some(held), _) if waiting.entry.is_understood(held) => Ok(Sent::Held),
+            (Some(held), _) if waiting.entry.is_understood(held) => Ok(SendResult::Held),
             (Some(_), _) => {
                 tracing::error!("SQS holds another message than was sent: its digest differs");
                 Err(QueueError::Ambiguous(
@@ -230,15 +232,15 @@ fn of_entry(failed: &BatchResultErrorEntry) -> QueueError {
 
 /// Holds a signed request back if a lease in it ended while credentials were fetched.
 #[derive(Clone)]
-struct Fence(Span);
+struct LeaseFence(Deadline);
 
-impl fmt::Debug for Fence {
+impl fmt::Debug for LeaseFence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Fence")
     }
 }
 
-impl Intercept for Fence {
+impl Intercept for LeaseFence {
     fn name(&self) -> &'static str {
         "Fence"
     }

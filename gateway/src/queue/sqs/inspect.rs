@@ -11,9 +11,9 @@ use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use serde::Deserialize;
 
 use super::{SqsQueue, is_missing};
-use crate::aws::{self, Failure};
+use crate::aws::{self, CallFailure};
 use crate::inspect::{Finding, Inspect, Inspection, QueueFacts, Retention};
-use crate::queue::{Depth, QueueError};
+use crate::queue::{QueueDepth, QueueError};
 
 type Attributes = HashMap<QueueAttributeName, String>;
 
@@ -72,12 +72,12 @@ impl Inspect for SqsQueue {
 
 impl SqsQueue {
     /// Returns how many messages it holds: visible, in flight and delayed.
-    pub async fn depth(&self) -> Result<Depth, QueueError> {
+    pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
         let attributes = self.attributes(&self.url).await;
         let attributes = attributes.map_err(|error| match aws::failure(&error) {
-            Failure::Refused(text) => QueueError::Refused(text),
-            Failure::Busy(text) => QueueError::Busy(text),
-            Failure::Ambiguous(text) => QueueError::Ambiguous(text),
+            CallFailure::Refused(text) => QueueError::Refused(text),
+            CallFailure::Busy(text) => QueueError::Busy(text),
+            CallFailure::Ambiguous(text) => QueueError::Ambiguous(text),
         })?;
         Ok(depth(&attributes))
     }
@@ -155,10 +155,11 @@ impl SqsQueue {
         let Some(policy) = attributes.get(&QueueAttributeName::RedrivePolicy) else {
             return Ok(None);
         };
-        let unread =
-            |failure: &Failure| aws::unusable("read the dead-letter queue's attributes", failure);
+        let unread = |failure: &CallFailure| {
+            aws::unusable("read the dead-letter queue's attributes", failure)
+        };
         let arn = serde_json::from_str::<Redrive>(policy).map(|policy| policy.dead_letters);
-        let arn = arn.map_err(|error| unread(&Failure::Refused(error.to_string())))?;
+        let arn = arn.map_err(|error| unread(&CallFailure::Refused(error.to_string())))?;
         // arn:aws:sqs:REGION:ACCOUNT:NAME
         let mut parts = arn.rsplit(':');
         let (name, account) = (
@@ -191,7 +192,7 @@ impl SqsQueue {
             .send()
             .await;
         let failure = aws::failure(&sent.err()?);
-        let is_contents = matches!(&failure, Failure::Refused(text)
+        let is_contents = matches!(&failure, CallFailure::Refused(text)
             if text.contains("InvalidMessageContents") || text.contains("InvalidParameterValue"));
         (!is_contents)
             .then(|| aws::unusable(&format!("call sqs:SendMessage on {}", self.url), &failure))
@@ -240,9 +241,9 @@ fn retention(attributes: &Attributes) -> Option<Duration> {
     number(attributes, &QueueAttributeName::MessageRetentionPeriod).map(Duration::from_secs)
 }
 
-fn depth(attributes: &Attributes) -> Depth {
+fn depth(attributes: &Attributes) -> QueueDepth {
     let of = |name| number(attributes, &name).unwrap_or(0);
-    Depth {
+    QueueDepth {
         visible: of(QueueAttributeName::ApproximateNumberOfMessages),
         in_flight: of(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
         delayed: of(QueueAttributeName::ApproximateNumberOfMessagesDelayed),

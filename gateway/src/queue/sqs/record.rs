@@ -16,7 +16,7 @@ const STRING: &str = "String";
 const STRING_TRANSPORT: u8 = 1;
 
 /// An entry that has no id in its batch yet.
-pub(super) struct Entry {
+pub(super) struct SendEntry {
     request: SendMessageBatchRequestEntryBuilder,
     /// As SQS counts them, in bytes.
     pub(super) size: usize,
@@ -25,7 +25,7 @@ pub(super) struct Entry {
 }
 
 /// Returns the entry of a checked message.
-pub(super) fn of(message: &Message) -> Entry {
+pub(super) fn of(message: &Message) -> SendEntry {
     let body = String::from_utf8_lossy(&message.body).into_owned();
     let mut request = SendMessageBatchRequestEntry::builder()
         .message_deduplication_id(&message.deduplication_id)
@@ -38,7 +38,7 @@ pub(super) fn of(message: &Message) -> Entry {
             request = request.message_attributes(name.as_ref(), value);
         }
     }
-    Entry {
+    SendEntry {
         size: message.size(),
         body_md5: HEXLOWER.encode(&Md5::digest(&message.body)),
         attributes_md5: attributes_md5(message),
@@ -46,7 +46,7 @@ pub(super) fn of(message: &Message) -> Entry {
     }
 }
 
-impl Entry {
+impl SendEntry {
     /// Returns the request for it at this place of a batch.
     pub(super) fn request(&self, place: usize) -> Option<SendMessageBatchRequestEntry> {
         self.request.clone().id(place.to_string()).build().ok()

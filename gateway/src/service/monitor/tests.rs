@@ -1,8 +1,8 @@
 use super::*;
-use crate::clock::skew::Skew;
+use crate::clock::skew::ClockSkew;
 use crate::clock::{ManualClock, SharedClock};
 use crate::config;
-use crate::config::secret::Process;
+use crate::config::secret::ProcessEnvironment;
 use crate::inspect::{QueueFacts, Retention};
 use crate::pipeline::Timing;
 use crate::plugin::registry::Registry;
@@ -10,37 +10,37 @@ use crate::telemetry::Telemetry;
 
 const DAY: Duration = Duration::from_hours(24);
 
-struct Rig {
-    live: Arc<ArcSwap<Live>>,
+struct TestMonitor {
+    live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
-    skew: Arc<Skew>,
+    skew: Arc<ClockSkew>,
 }
 
 /// Returns a gateway in memory, beside a backend whose clock is compared.
-async fn rig(text: &str) -> Rig {
+async fn rig(text: &str) -> TestMonitor {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("hookgate.toml");
     let head = "[store]\nkind = \"memory\"\n[queue]\nkind = \"memory\"\n";
     std::fs::write(&file, format!("{head}{text}")).unwrap();
-    let loaded = config::load(&file, &Process).unwrap();
+    let loaded = config::load(&file, &ProcessEnvironment).unwrap();
     let clock: SharedClock = ManualClock::at(0);
     let timing = Timing::default();
     let backend = &loaded.settings.backend;
-    let mut backends = Backends::open(backend, &Process, &clock, &timing)
+    let mut backends = Backends::open(backend, &ProcessEnvironment, &clock, &timing)
         .await
         .unwrap();
-    let skew = Arc::new(Skew::of("sqs"));
+    let skew = Arc::new(ClockSkew::of("sqs"));
     backends.skews.push(Arc::clone(&skew));
     let gateway = Gateway::new(backends, clock, Arc::new(Telemetry::default()), timing);
     let readiness = Arc::new(Readiness::default());
     readiness.set(true);
-    let live = Live {
+    let live = ActiveConfig {
         loaded,
         registry: Registry::default(),
         keys: None,
     };
-    Rig {
+    TestMonitor {
         live: Arc::new(ArcSwap::from_pointee(live)),
         gateway: Arc::new(gateway),
         readiness,
@@ -48,7 +48,7 @@ async fn rig(text: &str) -> Rig {
     }
 }
 
-impl Rig {
+impl TestMonitor {
     fn monitor(&self) -> Monitor {
         Monitor::new(
             Arc::clone(&self.live),
@@ -63,15 +63,15 @@ impl Rig {
     }
 }
 
-fn fine() -> Look {
-    Look {
+fn fine() -> BackendFindings {
+    BackendFindings {
         findings: Vec::new(),
         queue: None,
     }
 }
 
-fn failing() -> Look {
-    Look {
+fn failing() -> BackendFindings {
+    BackendFindings {
         findings: vec![("store", Finding::error("no answer").passing())],
         queue: None,
     }
@@ -125,7 +125,7 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
 async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
     let rig = rig("").await;
     let monitor = rig.monitor();
-    let takes = |max_message| Look {
+    let takes = |max_message| BackendFindings {
         findings: Vec::new(),
         queue: Some(QueueFacts {
             retention: Retention {
@@ -150,7 +150,7 @@ async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
 async fn a_ttl_found_too_short_later_is_told_and_the_gateway_stays_ready() {
     let rig = rig("[tenants.a.sources.s]\nplugin = \"github\"\nclaim_ttl = \"10days\"\n").await;
     let monitor = rig.monitor();
-    let kept = |queue: u32, dead: u32| Look {
+    let kept = |queue: u32, dead: u32| BackendFindings {
         findings: Vec::new(),
         queue: Some(QueueFacts {
             retention: Retention {

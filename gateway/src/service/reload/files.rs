@@ -12,11 +12,11 @@ use crate::config::Settings;
 use crate::config::secret::SecretRef;
 use crate::crypto;
 use crate::plugin::file;
-use crate::plugin::registry::Digest;
+use crate::plugin::registry::FileDigest;
 
 /// A file's place on its disk, size and times: what changes with its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     device: u64,
     inode: u64,
     size: u64,
@@ -24,7 +24,7 @@ struct Stamp {
     changed: (i64, i64),
 }
 
-impl Stamp {
+impl FileStamp {
     /// Makes one of what the path leads to, through links.
     fn of(path: &Path) -> Option<Self> {
         let of = std::fs::metadata(path).ok()?;
@@ -39,28 +39,29 @@ impl Stamp {
 }
 
 #[derive(Debug, Clone)]
-struct Content {
-    stamp: Option<Stamp>,
+struct FileSnapshot {
+    stamp: Option<FileStamp>,
     /// None where it cannot be read.
-    digest: Option<Digest>,
+    digest: Option<FileDigest>,
 }
 
 /// Files, and what was in them when they were looked at.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Files(BTreeMap<PathBuf, Content>);
+pub(super) struct WatchedFiles(BTreeMap<PathBuf, FileSnapshot>);
 
 /// Equal where all contents are.
-impl PartialEq for Files {
+impl PartialEq for WatchedFiles {
     fn eq(&self, other: &Self) -> bool {
         let both = self.0.iter().zip(&other.0);
-        let same = |((path, content), (other_path, other)): ((_, &Content), (_, &Content))| {
-            path == other_path && content.digest == other.digest
-        };
+        let same =
+            |((path, content), (other_path, other)): ((_, &FileSnapshot), (_, &FileSnapshot))| {
+                path == other_path && content.digest == other.digest
+            };
         self.0.len() == other.0.len() && both.into_iter().all(same)
     }
 }
 
-impl Files {
+impl WatchedFiles {
     /// Looks at the configuration, the plugins and the files of secrets, and reads what is new since `before`.
     pub(super) fn look(config: &Path, settings: &Settings, before: &Self) -> Self {
         let secrets = settings.source_secrets().chain(settings.access_keys());
@@ -73,7 +74,7 @@ impl Files {
         let plugins = plugin_files(&settings.plugin_directory.path);
         let all: BTreeSet<_> = own.into_iter().chain(plugins).chain(secrets).collect();
         let content = |path: PathBuf| {
-            let stamp = Stamp::of(&path);
+            let stamp = FileStamp::of(&path);
             let known = before
                 .0
                 .get(&path)
@@ -82,7 +83,7 @@ impl Files {
                 Some(known) => known.digest,
                 None => digest(&path),
             };
-            (path, Content { stamp, digest })
+            (path, FileSnapshot { stamp, digest })
         };
         Self(all.into_iter().map(content).collect())
     }
@@ -97,7 +98,7 @@ impl Files {
 }
 
 /// Returns the digest of a regular file's content. Anything else, a pipe above all, could be waited for without end.
-fn digest(path: &Path) -> Option<Digest> {
+fn digest(path: &Path) -> Option<FileDigest> {
     if is_plugin(path) {
         return file::read(path).ok().map(|bytes| crypto::sha256(&bytes));
     }
@@ -123,7 +124,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
-    use crate::config::{self, secret::Process};
+    use crate::config::{self, secret::ProcessEnvironment};
 
     /// Returns a directory with a configuration, a plugin and a secret.
     fn directory() -> tempfile::TempDir {
@@ -137,17 +138,17 @@ mod tests {
         at
     }
 
-    fn look(at: &tempfile::TempDir, before: &Files) -> Files {
+    fn look(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
         let file = at.path().join("hookgate.toml");
-        let loaded = config::load(&file, &Process).unwrap();
-        Files::look(&file, &loaded.settings, before)
+        let loaded = config::load(&file, &ProcessEnvironment).unwrap();
+        WatchedFiles::look(&file, &loaded.settings, before)
     }
 
     #[test]
     fn new_changed_replaced_and_removed_files_are_seen_and_touched_ones_are_not() {
         let at = directory();
         let path = |name: &str| at.path().join(name);
-        let mut last = look(&at, &Files::default());
+        let mut last = look(&at, &WatchedFiles::default());
         assert_eq!(last.0.len(), 3, "{last:?}");
         let mut is_seen = |what: &str, expected: bool| {
             let now = look(&at, &last);
@@ -185,7 +186,7 @@ mod tests {
         }
         symlink("../v1", path("plugins/..data")).unwrap();
         symlink("..data/c.wasm", path("plugins/c.wasm")).unwrap();
-        let before = look(&at, &Files::default());
+        let before = look(&at, &WatchedFiles::default());
         assert_eq!(before.0.len(), 4, "{before:?}");
         symlink("../v2", path("plugins/..new")).unwrap();
         fs::rename(path("plugins/..new"), path("plugins/..data")).unwrap();

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::Reload;
-use crate::config::fetched::Fetched;
-use crate::config::object::LastGood;
+use super::Reloader;
+use crate::config::aws_environment::AwsEnvironment;
+use crate::config::s3_cache::LastGoodCopy;
 use crate::config::secret::SecretRef;
-use crate::readiness::Troubles;
-use crate::service::Live;
-use crate::service::consumers::Consumers;
+use crate::readiness::HealthProblems;
+use crate::service::ActiveConfig;
+use crate::service::consumers::ConsumerListenerConfig;
 use crate::telemetry::target;
 use crate::tenants::{Source, Tenants};
 
@@ -21,8 +21,8 @@ use crate::tenants::{Source, Tenants};
 const MAX_TOLD: usize = 20;
 
 /// What was fetched, and what is wrong with it.
-pub(super) struct Remote {
-    pub fetched: Fetched,
+pub(super) struct AwsRefresher {
+    pub fetched: AwsEnvironment,
     /// Why new values are not in force, by who would use them.
     unusable: BTreeMap<String, String>,
     /// The last good text while its copy is not written, and why.
@@ -31,9 +31,9 @@ pub(super) struct Remote {
     is_starting: bool,
 }
 
-impl Remote {
+impl AwsRefresher {
     /// Makes one of what a gateway was started on.
-    pub(super) fn new(fetched: Fetched, file: &Path) -> Self {
+    pub(super) fn new(fetched: AwsEnvironment, file: &Path) -> Self {
         let mut remote = Self {
             fetched,
             unusable: BTreeMap::new(),
@@ -46,7 +46,7 @@ impl Remote {
     }
 
     /// Notes that all that was fetched is in force, and keeps a copy of a configuration from S3.
-    pub(super) fn taken(&mut self, to: &Reload) {
+    pub(super) fn taken(&mut self, to: &Reloader) {
         self.unusable.clear();
         // They are in force already; this tells who has new ones.
         self.rotate(to);
@@ -54,7 +54,7 @@ impl Remote {
     }
 
     fn save(&mut self, file: &Path, text: Option<Vec<u8>>) {
-        self.unsaved = LastGood::of(file).zip(text).and_then(|(copy, text)| {
+        self.unsaved = LastGoodCopy::of(file).zip(text).and_then(|(copy, text)| {
             let why = copy.write(&text).err()?;
             Some((text, why))
         });
@@ -68,7 +68,7 @@ impl Remote {
     }
 
     /// Puts the secrets in force that were fetched with another value, and returns whether there were any.
-    pub(super) fn rotate(&mut self, to: &Reload) -> bool {
+    pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
         let (changed, live) = (self.fetched.take_changed(), to.live.load_full());
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live.loaded.settings;
@@ -77,7 +77,7 @@ impl Remote {
         let users = users.map(|source| (source.tenant.as_str(), source.name.as_str()));
         self.renew_sources(&users.collect(), &live, to);
         if settings.access_keys().any(is_changed) {
-            let (consumers, found) = Consumers::read(&live.loaded, &self.fetched);
+            let (consumers, found) = ConsumerListenerConfig::read(&live.loaded, &self.fetched);
             if self.takes(
                 "[queue.listen]".into(),
                 found.has_errors().then(|| found.to_string()),
@@ -91,7 +91,12 @@ impl Remote {
         !changed.is_empty()
     }
 
-    fn renew_sources(&mut self, users: &BTreeSet<(&str, &str)>, live: &Live, to: &Reload) {
+    fn renew_sources(
+        &mut self,
+        users: &BTreeSet<(&str, &str)>,
+        live: &ActiveConfig,
+        to: &Reloader,
+    ) {
         if users.is_empty() {
             return;
         }
@@ -123,7 +128,7 @@ impl Remote {
     }
 
     /// Tells what is wrong: at `/readyz` and in the metrics while it lasts, in the log when it begins and ends.
-    pub(super) fn tell(&mut self, to: &Reload) {
+    pub(super) fn tell(&mut self, to: &Reloader) {
         let unsaved = self.unsaved.iter().map(|(_, why)| why);
         let own = unsaved.chain(self.unusable.values()).cloned();
         let mut all: Vec<_> = own.chain(self.fetched.troubles(&to.file)).collect();
@@ -143,6 +148,7 @@ impl Remote {
         }
         self.is_starting &= self.fetched.is_cut_off();
         let is_grave = self.is_starting;
-        to.readiness.refresh_trouble(Troubles { all, is_grave });
+        to.readiness
+            .refresh_trouble(HealthProblems { all, is_grave });
     }
 }

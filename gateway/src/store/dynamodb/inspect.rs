@@ -10,7 +10,7 @@ use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
 use super::DynamoStore;
 use super::record::text;
-use crate::aws::{self, Failure};
+use crate::aws::{self, CallFailure};
 use crate::inspect::{Finding, Inspect, Inspection};
 
 /// A key that no event has: names never begin with `~`, and hashed ones are longer.
@@ -166,7 +166,7 @@ impl DynamoStore {
     }
 }
 
-fn refused<E>(error: &SdkError<E, HttpResponse>) -> Option<Failure>
+fn refused<E>(error: &SdkError<E, HttpResponse>) -> Option<CallFailure>
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
 {

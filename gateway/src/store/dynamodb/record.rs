@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use crate::store::{Claim, State, StoreError, Token};
+use crate::store::{Claim, ClaimState, ClaimToken, StoreError};
 
 pub(super) type Item = HashMap<String, AttributeValue>;
 
@@ -19,15 +19,15 @@ pub(super) fn number(number: impl Into<u64>) -> AttributeValue {
     AttributeValue::N(number.into().to_string())
 }
 
-pub(super) fn token(token: Token) -> AttributeValue {
+pub(super) fn token(token: ClaimToken) -> AttributeValue {
     AttributeValue::S(format!("{token:?}"))
 }
 
 /// Returns the item that holds a claim.
 pub(super) fn of(key: &str, claim: &Claim) -> Item {
     let state = match claim.state {
-        State::Processing => PROCESSING,
-        State::Accepted => ACCEPTED,
+        ClaimState::Processing => PROCESSING,
+        ClaimState::Accepted => ACCEPTED,
     };
     let response = claim.response.as_ref();
     let response = response.and_then(|response| serde_json::to_string(response).ok());
@@ -66,11 +66,11 @@ fn read(item: &Item) -> Option<Claim> {
     Some(Claim {
         version: integer(item, "version")?,
         state: match text("state")?.as_str() {
-            PROCESSING => State::Processing,
-            ACCEPTED => State::Accepted,
+            PROCESSING => ClaimState::Processing,
+            ACCEPTED => ClaimState::Accepted,
             _ => return None,
         },
-        token: Token::parse(text("token")?)?,
+        token: ClaimToken::parse(text("token")?)?,
         lease_until: integer(item, "lease_until")?,
         first_at: integer(item, "first_at")?,
         accepted_at: integer(item, "accepted_at"),

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use redis::Value;
 
-use super::dial::{Address, Dial, Target};
-use super::fault::{Fault, Kind};
-use super::line::{Reply, Request};
+use super::connect::{ConnectOptions, ServerAddress, ServerTarget};
+use super::connection::{RedisReply, RedisRequest};
+use super::error::{CallError, CallErrorKind};
 use super::node::Node;
 
 const SLOTS: u16 = 16384;
@@ -24,11 +24,11 @@ const REDIRECTIONS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Cluster {
-    dial: Arc<Dial>,
+    dial: Arc<ConnectOptions>,
     /// How much longer a call may take that waits for replicas.
     extra: Duration,
     seeds: Vec<(String, u16)>,
-    map: ArcSwap<Map>,
+    map: ArcSwap<SlotMap>,
     nodes: Mutex<HashMap<(String, u16), Arc<Node>>>,
     looked: tokio::sync::Mutex<Option<Instant>>,
     this: Weak<Self>,
@@ -36,11 +36,11 @@ pub(super) struct Cluster {
 
 /// The primaries, and the slots that each owns.
 #[derive(Default)]
-struct Map {
+struct SlotMap {
     ranges: Vec<(u16, u16, Arc<Node>)>,
 }
 
-impl Map {
+impl SlotMap {
     fn owner(&self, slot: u16) -> Option<Arc<Node>> {
         let mut ranges = self.ranges.iter();
         let range = ranges.find(|(first, last, _)| (*first..=*last).contains(&slot))?;
@@ -58,7 +58,7 @@ impl Map {
 }
 
 impl Cluster {
-    pub fn new(dial: &Arc<Dial>, seeds: &[Address], extra: Duration) -> Arc<Self> {
+    pub fn new(dial: &Arc<ConnectOptions>, seeds: &[ServerAddress], extra: Duration) -> Arc<Self> {
         let seeds = seeds.iter().map(|seed| (seed.host.clone(), seed.port));
         Arc::new_cyclic(|this| Self {
             dial: Arc::clone(dial),
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     /// Asks the server that owns the key.
-    pub async fn call(&self, key: &str, request: &Request) -> Result<Reply, Fault> {
+    pub async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
         let slot = slot(key.as_bytes());
         let (mut node, mut asking) = (self.owner(slot).await?, false);
         for _ in 0..REDIRECTIONS {
@@ -81,10 +81,10 @@ impl Cluster {
                 Err(fault) => fault,
             };
             let (to, ask) = match &fault.kind {
-                Kind::Moved(to) => (to, false),
-                Kind::Ask(to) => (to, true),
-                Kind::NoScript => return Err(fault),
-                Kind::Busy | Kind::Refused | Kind::Ambiguous => {
+                CallErrorKind::Moved(to) => (to, false),
+                CallErrorKind::Ask(to) => (to, true),
+                CallErrorKind::NoScript => return Err(fault),
+                CallErrorKind::Busy | CallErrorKind::Refused | CallErrorKind::Ambiguous => {
                     self.look_again();
                     return Err(fault);
                 }
@@ -105,11 +105,11 @@ impl Cluster {
             (node, asking) = (to, ask);
         }
         let text = format!("slot {slot} is on the move: {REDIRECTIONS} redirections");
-        Err(Fault::new(Kind::Busy, node.name(), &text))
+        Err(CallError::new(CallErrorKind::Busy, node.name(), &text))
     }
 
     /// Returns all primaries, as the cluster names them now.
-    pub async fn primaries(&self) -> Result<Vec<Arc<Node>>, Fault> {
+    pub async fn primaries(&self) -> Result<Vec<Arc<Node>>, CallError> {
         self.look(Duration::ZERO).await?;
         let map = self.map.load();
         let mut primaries: Vec<Arc<Node>> = Vec::new();
@@ -121,21 +121,21 @@ impl Cluster {
         Ok(primaries)
     }
 
-    async fn owner(&self, slot: u16) -> Result<Arc<Node>, Fault> {
+    async fn owner(&self, slot: u16) -> Result<Arc<Node>, CallError> {
         if let Some(node) = self.map.load().owner(slot) {
             return Ok(node);
         }
         self.look(PAUSE).await?;
         self.map.load().owner(slot).ok_or_else(|| {
             let text = format!("nobody serves slot {slot}");
-            Fault::new(Kind::Busy, "the redis cluster", &text)
+            CallError::new(CallErrorKind::Busy, "the redis cluster", &text)
         })
     }
 
     fn node(&self, host: &str, port: u16) -> Arc<Node> {
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let node = nodes.entry((host.to_owned(), port)).or_insert_with(|| {
-            let target = |extra| Target::at(&self.dial, host, port, extra);
+            let target = |extra| ServerTarget::at(&self.dial, host, port, extra);
             Arc::new(Node::new(target(Duration::ZERO), target(self.extra)))
         });
         Arc::clone(node)
@@ -152,7 +152,7 @@ impl Cluster {
     }
 
     /// Asks one server after the other for the map, unless somebody has within `fresh`.
-    async fn look(&self, fresh: Duration) -> Result<(), Fault> {
+    async fn look(&self, fresh: Duration) -> Result<(), CallError> {
         let asked = Instant::now();
         let mut looked = self.looked.lock().await;
         if looked.is_some_and(|at| at >= asked || at.elapsed() < fresh) {
@@ -164,8 +164,8 @@ impl Cluster {
         Ok(())
     }
 
-    async fn find_map(&self) -> Result<Vec<Range>, Fault> {
-        let request = Request {
+    async fn find_map(&self) -> Result<Vec<SlotRange>, CallError> {
+        let request = RedisRequest {
             command: slots_command(),
             wait: None,
         };
@@ -174,22 +174,28 @@ impl Cluster {
             match node.call(&request, false).await {
                 Ok(reply) => match ranges(&reply.value, node.name()) {
                     Some(ranges) if !ranges.is_empty() => return Ok(ranges),
-                    _ => last = Some(Fault::new(Kind::Busy, node.name(), "knows no slots")),
+                    _ => {
+                        last = Some(CallError::new(
+                            CallErrorKind::Busy,
+                            node.name(),
+                            "knows no slots",
+                        ))
+                    }
                 },
                 // Asking for the map changes nothing.
-                Err(Fault {
-                    kind: Kind::Ambiguous,
+                Err(CallError {
+                    kind: CallErrorKind::Ambiguous,
                     text,
                 }) => {
-                    last = Some(Fault {
-                        kind: Kind::Busy,
+                    last = Some(CallError {
+                        kind: CallErrorKind::Busy,
                         text,
                     });
                 }
                 Err(fault) => last = Some(fault),
             }
         }
-        Err(last.unwrap_or_else(|| Fault::new(Kind::Refused, "redis", "no address")))
+        Err(last.unwrap_or_else(|| CallError::new(CallErrorKind::Refused, "redis", "no address")))
     }
 
     /// Returns those in the map, then those that the operator named.
@@ -206,13 +212,13 @@ impl Cluster {
         known
     }
 
-    fn take(&self, found: Vec<Range>) {
+    fn take(&self, found: Vec<SlotRange>) {
         let ranges = found.into_iter().map(|range| {
             let node = self.node(&range.host, range.port);
             (range.first, range.last, node)
         });
         let ranges: Vec<_> = ranges.collect();
-        self.map.store(Arc::new(Map { ranges }));
+        self.map.store(Arc::new(SlotMap { ranges }));
         let map = self.map.load();
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         nodes.retain(|_, node| {
@@ -223,7 +229,7 @@ impl Cluster {
     }
 }
 
-struct Range {
+struct SlotRange {
     first: u16,
     last: u16,
     host: String,
@@ -238,7 +244,7 @@ fn slots_command() -> redis::Cmd {
 
 /// Returns the primaries of `CLUSTER SLOTS`. A server without a host is the one that was asked. Where one is known by
 /// nothing at all, its slots have no owner: their calls are told to come again.
-fn ranges(answer: &Value, asked: &str) -> Option<Vec<Range>> {
+fn ranges(answer: &Value, asked: &str) -> Option<Vec<SlotRange>> {
     let Value::Array(answer) = answer else {
         return None;
     };
@@ -246,7 +252,7 @@ fn ranges(answer: &Value, asked: &str) -> Option<Vec<Range>> {
     for range in answer {
         let (first, last, server) = self::range(range)?;
         if let Some((host, port)) = address(&server, asked) {
-            ranges.push(Range {
+            ranges.push(SlotRange {
                 first,
                 last,
                 host,

@@ -6,15 +6,15 @@
 use std::collections::HashMap;
 
 use super::RedisSettings;
-use crate::inspect::{Finding, Gravity};
+use crate::inspect::{Finding, FindingSeverity};
 
 /// The oldest server whose scripts may read the time and write.
 const OLDEST: u32 = 5;
 
 /// What `INFO` told of one server.
-pub(super) struct Info(HashMap<String, String>);
+pub(super) struct ServerInfo(HashMap<String, String>);
 
-impl Info {
+impl ServerInfo {
     pub fn parse(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let pairs = lines.filter_map(|line| line.split_once(':'));
@@ -39,8 +39,8 @@ impl Info {
 }
 
 /// Judges one server.
-pub(super) fn judge(server: &str, info: &Info, settings: &RedisSettings) -> Vec<Finding> {
-    let mut judge = Judge {
+pub(super) fn judge(server: &str, info: &ServerInfo, settings: &RedisSettings) -> Vec<Finding> {
+    let mut judge = ServerCheck {
         server,
         info,
         settings,
@@ -57,15 +57,15 @@ pub(super) fn judge(server: &str, info: &Info, settings: &RedisSettings) -> Vec<
     judge.found
 }
 
-struct Judge<'a> {
+struct ServerCheck<'a> {
     server: &'a str,
-    info: &'a Info,
+    info: &'a ServerInfo,
     settings: &'a RedisSettings,
     found: Vec<Finding>,
 }
 
-impl Judge<'_> {
-    fn say(&mut self, gravity: Gravity, what: &str, hint: &str) {
+impl ServerCheck<'_> {
+    fn say(&mut self, gravity: FindingSeverity, what: &str, hint: &str) {
         let what = format!("{} {what}", self.server);
         self.found.push(Finding::new(gravity, what).hint(hint));
     }
@@ -82,18 +82,18 @@ impl Judge<'_> {
         let what =
             format!("is of version {version:?}, whose scripts cannot read the time and then write");
         let hint = format!("Redis {OLDEST}.0 or newer, or Valkey");
-        self.say(Gravity::Error, &what, &hint);
+        self.say(FindingSeverity::Error, &what, &hint);
     }
 
     fn mode(&mut self) {
         match (self.info.is("cluster_enabled"), self.settings.cluster) {
             (true, false) => self.say(
-                Gravity::Error,
+                FindingSeverity::Error,
                 "is part of a cluster, but is configured as a single server",
                 "set cluster = true",
             ),
             (false, true) => self.say(
-                Gravity::Error,
+                FindingSeverity::Error,
                 "is a single server, but is configured as a cluster",
                 "set cluster = false",
             ),
@@ -111,8 +111,8 @@ impl Judge<'_> {
              a delivery of an event whose claim was evicted is queued again"
         );
         let severity = match self.settings.allow_eviction {
-            true => Gravity::Warning,
-            false => Gravity::Error,
+            true => FindingSeverity::Warning,
+            false => FindingSeverity::Error,
         };
         self.say(
             severity,
@@ -129,7 +129,7 @@ impl Judge<'_> {
         }
         let what = format!("has evicted {evicted} keys since it started");
         self.say(
-            Gravity::Warning,
+            FindingSeverity::Warning,
             &what,
             "give it more memory, or set maxmemory-policy to noeviction",
         );
@@ -138,15 +138,15 @@ impl Judge<'_> {
     fn persistence(&mut self) {
         if self.info.is("aof_enabled") {
             return self.say(
-                Gravity::Note,
+                FindingSeverity::Note,
                 "logs its writes (AOF): a crash loses the claims that were not synced yet, with appendfsync \
                  everysec those of the last second",
                 "",
             );
         }
         let severity = match self.settings.require_persistence {
-            true => Gravity::Error,
-            false => Gravity::Warning,
+            true => FindingSeverity::Error,
+            false => FindingSeverity::Warning,
         };
         self.say(
             severity,
@@ -163,7 +163,7 @@ impl Judge<'_> {
             return;
         }
         self.say(
-            Gravity::Warning,
+            FindingSeverity::Warning,
             "could not write its log or snapshot the last time, and may refuse claims",
             "look at the server's disk and log",
         );
@@ -173,14 +173,14 @@ impl Judge<'_> {
         let replicas = self.info.number("connected_slaves");
         if self.info.text("role") == "slave" {
             return self.say(
-                Gravity::Error,
+                FindingSeverity::Error,
                 "is a replica, which refuses claims",
                 "name the primary, or its sentinels",
             );
         }
         if replicas == 0 {
             return self.say(
-                Gravity::Note,
+                FindingSeverity::Note,
                 "has no replica: while it is down nothing can be claimed, and each source's outage policy holds",
                 "",
             );
@@ -192,7 +192,7 @@ impl Judge<'_> {
                 _ => "replicas",
             }
         );
-        self.say(Gravity::Note, &what, "");
+        self.say(FindingSeverity::Note, &what, "");
     }
 
     fn waiting(&mut self) {
@@ -206,7 +206,7 @@ impl Judge<'_> {
              failover may forget the newest claims"
         );
         self.say(
-            Gravity::Warning,
+            FindingSeverity::Warning,
             &what,
             "add replicas, or lower wait_replicas",
         );
@@ -221,7 +221,7 @@ mod tests {
         aof_enabled:1\r\nrole:master\r\nconnected_slaves:0\r\ncluster_enabled:0\r\nevicted_keys:0\r\n";
 
     fn judged(change: (&str, &str), settings: &RedisSettings) -> Vec<Finding> {
-        let info = Info::parse(&FIT.replace(change.0, change.1));
+        let info = ServerInfo::parse(&FIT.replace(change.0, change.1));
         judge("redis a:1", &info, settings)
     }
 
@@ -233,7 +233,11 @@ mod tests {
     #[test]
     fn a_fit_server_is_only_described() {
         let found = judged(("", ""), &RedisSettings::default());
-        assert!(found.iter().all(|finding| finding.gravity == Gravity::Note));
+        assert!(
+            found
+                .iter()
+                .all(|finding| finding.gravity == FindingSeverity::Note)
+        );
         assert_eq!(found.len(), 2, "{found:?}");
     }
 
@@ -259,7 +263,7 @@ mod tests {
         ] {
             assert_eq!(
                 worst(change, &settings).gravity,
-                Gravity::Error,
+                FindingSeverity::Error,
                 "{change:?}"
             );
         }
@@ -279,7 +283,7 @@ mod tests {
         ] {
             assert_eq!(
                 worst(change, &lenient).gravity,
-                Gravity::Warning,
+                FindingSeverity::Warning,
                 "{change:?}"
             );
         }
@@ -292,19 +296,23 @@ mod tests {
             ..RedisSettings::default()
         };
         let told = worst(("connected_slaves:0", "connected_slaves:1"), &waiting);
-        assert_eq!(told.gravity, Gravity::Warning, "{}", told.what);
+        assert_eq!(told.gravity, FindingSeverity::Warning, "{}", told.what);
         assert!(told.what.contains("1 of the 2 replicas"), "{}", told.what);
         let enough = judged(("connected_slaves:0", "connected_slaves:2"), &waiting);
         assert!(
             enough
                 .iter()
-                .all(|finding| finding.gravity == Gravity::Note)
+                .all(|finding| finding.gravity == FindingSeverity::Note)
         );
     }
 
     #[test]
     fn a_newer_server_is_fit() {
         let found = judged(("7.0.15", "10.2.1"), &RedisSettings::default());
-        assert!(found.iter().all(|finding| finding.gravity == Gravity::Note));
+        assert!(
+            found
+                .iter()
+                .all(|finding| finding.gravity == FindingSeverity::Note)
+        );
     }
 }

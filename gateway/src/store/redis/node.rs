@@ -8,18 +8,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use super::dial::Target;
-use super::fault::Fault;
-use super::line::{Line, Reply, Request, Wait};
+use super::connect::ServerTarget;
+use super::connection::{RedisReply, RedisRequest, ReplicaWait, SharedConnection};
+use super::error::CallError;
 use crate::clock::Rest;
 
 /// Settlements that may wait for replicas at once, per server.
 pub(super) const WAITING_LINES: usize = 8;
 
 pub(super) struct Node {
-    target: Arc<Target>,
-    line: Line,
-    waiting: Vec<Line>,
+    target: Arc<ServerTarget>,
+    line: SharedConnection,
+    waiting: Vec<SharedConnection>,
     turn: AtomicUsize,
     /// Whether settlements wait for replicas.
     waits: bool,
@@ -30,12 +30,12 @@ pub(super) struct Node {
 
 impl Node {
     /// Connects when it is first asked. `waiting` reaches the same server with more patience.
-    pub fn new(target: Target, waiting: Target) -> Self {
+    pub fn new(target: ServerTarget, waiting: ServerTarget) -> Self {
         let (target, waiting) = (Arc::new(target), Arc::new(waiting));
         let waits = waiting.patience() > target.patience();
-        let lines = (0..WAITING_LINES).map(|_| Line::new(Arc::clone(&waiting)));
+        let lines = (0..WAITING_LINES).map(|_| SharedConnection::new(Arc::clone(&waiting)));
         Self {
-            line: Line::new(Arc::clone(&target)),
+            line: SharedConnection::new(Arc::clone(&target)),
             waiting: lines.collect(),
             turn: AtomicUsize::default(),
             waits,
@@ -49,17 +49,21 @@ impl Node {
         self.target.name()
     }
 
-    pub async fn call(&self, request: &Request, asking: bool) -> Result<Reply, Fault> {
+    pub async fn call(
+        &self,
+        request: &RedisRequest,
+        asking: bool,
+    ) -> Result<RedisReply, CallError> {
         // Where settlements wait for replicas, their connections are made with the first: after an outage the server
         // is looked for once, and not again when the first event has to be settled.
         if self.waits && self.line.is_closed() {
-            self.waiting.iter().for_each(Line::prepare);
+            self.waiting.iter().for_each(SharedConnection::prepare);
         }
         match request.wait {
             None => self.line.call(request, asking).await,
             Some(_) if self.replicas.lasts(self.since.elapsed()) => {
                 let command = request.command.clone();
-                let unheard = Request {
+                let unheard = RedisRequest {
                     command,
                     wait: None,
                 };
@@ -70,7 +74,12 @@ impl Node {
     }
 
     /// Asks, and waits until replicas have heard of it.
-    async fn wait(&self, request: &Request, wait: Wait, asking: bool) -> Result<Reply, Fault> {
+    async fn wait(
+        &self,
+        request: &RedisRequest,
+        wait: ReplicaWait,
+        asking: bool,
+    ) -> Result<RedisReply, CallError> {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let reply = self.waiting[turn % WAITING_LINES]
             .call(request, asking)

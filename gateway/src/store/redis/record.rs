@@ -8,7 +8,7 @@ use std::time::Duration;
 use redis::Value;
 use serde_json::Value as Json;
 
-use crate::store::{Claim, Claimed, Grant, Token};
+use crate::store::{Claim, ClaimResult, ClaimToken, Grant};
 
 /// Fields that are numbers; all others but the response are text.
 const NUMBERS: &[&str] = &[
@@ -22,24 +22,24 @@ const NUMBERS: &[&str] = &[
 
 /// An answer that is none of ours.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Foreign(pub String);
+pub(super) struct UnexpectedReply(pub String);
 
-impl Foreign {
+impl UnexpectedReply {
     pub fn of(what: &impl std::fmt::Debug) -> Self {
         Self(format!("an unknown record or answer: {what:.300?}"))
     }
 }
 
 /// Returns a token as records hold it.
-pub(super) fn token_text(token: Token) -> String {
+pub(super) fn token_text(token: ClaimToken) -> String {
     match serde_json::to_value(token) {
         Ok(Json::String(text)) => text,
         other => unreachable!("a token is text, not {other:?}"),
     }
 }
 
-fn token(text: &str) -> Result<Token, Foreign> {
-    serde_json::from_value(Json::from(text)).map_err(|_| Foreign::of(&text))
+fn token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
+    serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::of(&text))
 }
 
 /// Returns the record as fields and values.
@@ -83,8 +83,8 @@ pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
 }
 
 /// Returns the record of a hash as `HGETALL` gives it.
-pub(super) fn claim(hash: &Value) -> Result<Claim, Foreign> {
-    let foreign = || Foreign::of(hash);
+pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
+    let foreign = || UnexpectedReply::of(hash);
     let Value::Array(flat) = hash else {
         return Err(foreign());
     };
@@ -104,20 +104,22 @@ pub(super) fn claim(hash: &Value) -> Result<Claim, Foreign> {
 }
 
 /// Returns what the claim script answers after the time.
-pub(super) fn claimed(answer: &[Value]) -> Result<Claimed, Foreign> {
-    let foreign = || Foreign::of(&answer);
+pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
+    let foreign = || UnexpectedReply::of(&answer);
     let (outcome, rest) = answer.split_first().ok_or_else(foreign)?;
     match (text(outcome)?, rest) {
-        ("owner", [generation, group, queue, first_at, taken_over]) => Ok(Claimed::Owner(Grant {
-            generation: number(generation)?,
-            group: text(group)?.to_owned(),
-            queue: text(queue)?.to_owned(),
-            first_at: number(first_at)?,
-            taken_over: text(taken_over)? == "1",
-        })),
-        ("duplicate", [hash]) => Ok(Claimed::Duplicate(Box::new(claim(hash)?))),
-        ("other event", []) => Ok(Claimed::OtherEvent),
-        ("in flight", [left, owner]) => Ok(Claimed::InFlight {
+        ("owner", [generation, group, queue, first_at, taken_over]) => {
+            Ok(ClaimResult::Owner(Grant {
+                generation: number(generation)?,
+                group: text(group)?.to_owned(),
+                queue: text(queue)?.to_owned(),
+                first_at: number(first_at)?,
+                taken_over: text(taken_over)? == "1",
+            }))
+        }
+        ("duplicate", [hash]) => Ok(ClaimResult::Duplicate(Box::new(claim(hash)?))),
+        ("other event", []) => Ok(ClaimResult::OtherEvent),
+        ("in flight", [left, owner]) => Ok(ClaimResult::InFlight {
             lease_left: Duration::from_millis(number(left)?),
             owner: token(text(owner)?)?,
         }),
@@ -126,39 +128,41 @@ pub(super) fn claimed(answer: &[Value]) -> Result<Claimed, Foreign> {
 }
 
 /// Returns the server's time in ms since 1970, which every script's answer begins with, and what follows it.
-pub(super) fn timed(answer: &Value) -> Result<(u64, &[Value]), Foreign> {
+pub(super) fn timed(answer: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
     match answer {
         Value::Array(parts) => match parts.split_first() {
             Some((time, rest)) => Ok((number(time)?, rest)),
-            None => Err(Foreign::of(answer)),
+            None => Err(UnexpectedReply::of(answer)),
         },
-        _ => Err(Foreign::of(answer)),
+        _ => Err(UnexpectedReply::of(answer)),
     }
 }
 
-pub(super) fn text(value: &Value) -> Result<&str, Foreign> {
+pub(super) fn text(value: &Value) -> Result<&str, UnexpectedReply> {
     match value {
-        Value::BulkString(bytes) => std::str::from_utf8(bytes).map_err(|_| Foreign::of(value)),
+        Value::BulkString(bytes) => {
+            std::str::from_utf8(bytes).map_err(|_| UnexpectedReply::of(value))
+        }
         Value::SimpleString(text) => Ok(text),
-        _ => Err(Foreign::of(value)),
+        _ => Err(UnexpectedReply::of(value)),
     }
 }
 
-fn number<N: std::str::FromStr>(value: &Value) -> Result<N, Foreign> {
-    text(value)?.parse().map_err(|_| Foreign::of(value))
+fn number<N: std::str::FromStr>(value: &Value) -> Result<N, UnexpectedReply> {
+    text(value)?.parse().map_err(|_| UnexpectedReply::of(value))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::delivery::Response;
-    use crate::store::{RECORD_VERSION, State};
+    use crate::store::{ClaimState, RECORD_VERSION};
 
     fn full() -> Claim {
         Claim {
             version: RECORD_VERSION,
-            state: State::Accepted,
-            token: Token::new(),
+            state: ClaimState::Accepted,
+            token: ClaimToken::new(),
             lease_until: 1_700_000_000_200,
             first_at: 1_700_000_000_000,
             accepted_at: Some(1_700_000_000_100),
@@ -188,7 +192,7 @@ mod tests {
         let open = Claim {
             accepted_at: None,
             response: None,
-            state: State::Processing,
+            state: ClaimState::Processing,
             ..full()
         };
         for record in [full(), open] {
@@ -211,12 +215,12 @@ mod tests {
 
     #[test]
     fn the_owner_of_a_running_lease_is_told_with_what_is_left() {
-        let owner = Token::new();
+        let owner = ClaimToken::new();
         let answer = ["in flight", "150", &token_text(owner)];
         let answer = answer.map(|text| Value::BulkString(text.into()));
         assert_eq!(
             claimed(&answer),
-            Ok(Claimed::InFlight {
+            Ok(ClaimResult::InFlight {
                 lease_left: Duration::from_millis(150),
                 owner,
             })

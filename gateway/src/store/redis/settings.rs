@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use super::dial;
+use super::connect;
 use crate::inspect::Finding;
 
 /// A password, never shown. Its memory is overwritten before it is given back; the client library's copy is not.
@@ -99,7 +99,11 @@ impl Default for RedisSettings {
 
 impl fmt::Debug for RedisSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes: Vec<_> = self.nodes.iter().map(|url| dial::withhold(url)).collect();
+        let nodes: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|url| connect::withhold(url))
+            .collect();
         f.debug_struct("RedisSettings")
             .field("nodes", &nodes)
             .field("cluster", &self.cluster)
@@ -112,7 +116,7 @@ impl fmt::Debug for RedisSettings {
 
 /// Why there is no store.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum RedisOpenError {
     /// No server was named.
     #[error("no Redis is named\nhint: one address is enough: redis://host:6379")]
     NoNode,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use aws_config::SdkConfig;
 use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_sdk_sqs::types::{MessageSystemAttributeName, QueueAttributeName};
-use hookgate::aws::{self, AwsSettings, Compared};
-use hookgate::clock::skew::Skew;
+use hookgate::aws::{self, AwsSettings, SkewMonitor};
+use hookgate::clock::skew::ClockSkew;
 use hookgate::clock::{SharedClock, SystemClock};
 use hookgate::delivery::Message;
-use hookgate::queue::Sent;
+use hookgate::queue::SendResult;
 use hookgate::queue::sqs::{SqsQueue, SqsSettings};
 use hookgate::store::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_backends::aws::Aws;
@@ -22,8 +22,8 @@ use crate::contract::{QueueBench, StoreBench, Time};
 /// Generous: a busy machine must not fail a test.
 const CALL: Duration = Duration::from_secs(10);
 
-pub fn compared() -> Compared {
-    (Arc::new(Skew::of("aws")), Arc::new(SystemClock))
+pub fn compared() -> SkewMonitor {
+    (Arc::new(ClockSkew::of("aws")), Arc::new(SystemClock))
 }
 
 /// Makes a client like a gateway's, with the credentials of this account.
@@ -177,8 +177,8 @@ impl QueueBench for Fifo {
         &self.queue
     }
 
-    fn says(&self, _: Sent) -> Sent {
-        Sent::Held
+    fn says(&self, _: SendResult) -> SendResult {
+        SendResult::Held
     }
 
     async fn held(&self, groups: &[&str]) -> Vec<Message> {
@@ -268,7 +268,7 @@ impl QueueBench for Both {
         &self.fifo.queue
     }
 
-    fn says(&self, sent: Sent) -> Sent {
+    fn says(&self, sent: SendResult) -> SendResult {
         self.fifo.says(sent)
     }
 

@@ -7,7 +7,7 @@ use aws_sdk_dynamodb::types::{
 };
 use hookgate::inspect::{Finding, Inspect as _};
 use hookgate::store::dynamodb::DynamoStore;
-use hookgate::store::{ClaimStore as _, Claimed, Release, Settlement, StoreError};
+use hookgate::store::{ClaimResult, ClaimStore as _, Release, Settlement, StoreError};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use super::bench::{Dynamo, dynamodb, shared, store};
@@ -150,7 +150,7 @@ async fn throttles_are_busy_and_nothing_has_changed() {
         assert_eq!(broken.dynamo.look(&request.key).await, None);
         assert!(matches!(
             broken.store.claim(&request).await,
-            Ok(Claimed::Owner(_))
+            Ok(ClaimResult::Owner(_))
         ));
     }
 }
@@ -185,7 +185,7 @@ async fn a_claim_whose_answer_is_lost_is_ambiguous_and_owns_when_it_is_sent_agai
             1,
             "the client never sends again by itself"
         );
-        let Ok(Claimed::Owner(grant)) = broken.store.claim(&mine).await else {
+        let Ok(ClaimResult::Owner(grant)) = broken.store.claim(&mine).await else {
             panic!("not mine")
         };
         assert_eq!(
@@ -193,7 +193,7 @@ async fn a_claim_whose_answer_is_lost_is_ambiguous_and_owns_when_it_is_sent_agai
             "it may have met its own takeover"
         );
         let other = broken.store.claim(&request(&mine.key)).await;
-        assert!(matches!(other, Ok(Claimed::InFlight { owner, .. }) if owner == mine.token));
+        assert!(matches!(other, Ok(ClaimResult::InFlight { owner, .. }) if owner == mine.token));
     }
 }
 

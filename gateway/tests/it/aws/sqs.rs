@@ -4,11 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use aws_sdk_sqs::types::QueueAttributeName;
-use hookgate::clock::{SharedClock, Span, SystemClock};
+use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::inspect::{Finding, Inspect as _, Inspection, Retention};
 use hookgate::queue::sqs::SqsQueue;
-use hookgate::queue::{EventQueue as _, QueueError, Sent};
+use hookgate::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use super::bench::{FIFO, Fifo, queue, sqs, stand_in};
@@ -25,17 +25,17 @@ async fn broken(plan: Plan) -> (FaultProxy, Fifo) {
     (proxy, fifo)
 }
 
-fn lease() -> Span {
+fn lease() -> Deadline {
     let clock: SharedClock = std::sync::Arc::new(SystemClock);
-    Span::start(&clock, LEASE)
+    Deadline::start(&clock, LEASE)
 }
 
-async fn send(fifo: &Fifo, message: &Message) -> Result<Sent, QueueError> {
+async fn send(fifo: &Fifo, message: &Message) -> Result<SendResult, QueueError> {
     fifo.queue.send(message, &lease()).await
 }
 
 /// Sends all at once.
-async fn send_all(fifo: &Fifo, messages: &[Message]) -> Vec<Result<Sent, QueueError>> {
+async fn send_all(fifo: &Fifo, messages: &[Message]) -> Vec<Result<SendResult, QueueError>> {
     let leases: Vec<_> = messages.iter().map(|_| lease()).collect();
     let sends = messages.iter().zip(&leases);
     let sends = sends.map(|(message, lease)| Box::pin(fifo.queue.send(message, lease)));
@@ -208,7 +208,7 @@ async fn a_batch_that_is_refused_whole_is_sent_one_by_one() {
 #[tokio::test]
 async fn throttles_are_busy_refusals_definite_and_the_rest_is_not() {
     let (proxy, fifo) = broken(Plan::healthy()).await;
-    let kind = |sent: &Result<Sent, QueueError>| match sent {
+    let kind = |sent: &Result<SendResult, QueueError>| match sent {
         Ok(_) => "sent",
         Err(QueueError::Refused(_)) => "refused",
         Err(QueueError::Busy(_)) => "busy",
@@ -247,7 +247,7 @@ async fn a_message_whose_confirmation_is_lost_is_there_once_when_it_is_sent_agai
     for (message, sent) in messages.iter().zip(send_all(&fifo, &messages).await) {
         if sent.is_err() {
             lost += 1;
-            assert_eq!(send(&fifo, message).await.unwrap(), Sent::Held);
+            assert_eq!(send(&fifo, message).await.unwrap(), SendResult::Held);
         }
     }
     assert!(lost > 0 && !proxy.fired().is_empty());
@@ -258,10 +258,10 @@ async fn a_message_whose_confirmation_is_lost_is_there_once_when_it_is_sent_agai
 async fn an_owner_whose_lease_ends_while_its_batch_waits_does_not_send() {
     let fifo = sqs().await;
     let clock: SharedClock = hookgate::clock::ManualClock::at(1_000_000);
-    let ended = Span::start(&clock, Duration::ZERO);
+    let ended = Deadline::start(&clock, Duration::ZERO);
     let manual = hookgate::clock::ManualClock::at(1_000_000);
     let shared: SharedClock = std::sync::Arc::<hookgate::clock::ManualClock>::clone(&manual);
-    let late = Span::start(&shared, LEASE);
+    let late = Deadline::start(&shared, LEASE);
     manual.advance(LEASE + Duration::from_millis(1));
     let message = &messages(1, 10)[0];
     let refused = fifo.queue.send(message, &late).await;
@@ -343,7 +343,7 @@ async fn a_taker_sends_to_the_recorded_queue_while_that_exists() {
     let id = fresh("recorded");
     let copy = message(&id, &id, "body");
     let sent = fifo.queue.send_recorded(&before, &copy, &lease()).await;
-    assert_eq!(sent.unwrap(), Sent::Held);
+    assert_eq!(sent.unwrap(), SendResult::Held);
     assert!(fifo.receive_all().await.is_empty());
     let received = fifo
         .client

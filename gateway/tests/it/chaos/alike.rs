@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hookgate::delivery::Delivery;
 use hookgate::outcome::Outcome;
-use hookgate::queue::Held;
+use hookgate::queue::StoredMessage;
 use hookgate::tenants::Source;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep, timeout};
@@ -74,7 +74,7 @@ impl Alike {
     }
 
     /// Returns whether a message is this event's. A ping's is one that was sent since it began.
-    fn is_in(&self, held: &Held) -> bool {
+    fn is_in(&self, held: &StoredMessage) -> bool {
         let context = held.message.attribute("hookgate").unwrap();
         let of = held.message.attribute("ce-source").unwrap();
         match self.kind {
@@ -171,7 +171,7 @@ fn schedule(seed: u64) {
 
 /// Checks that what may be a copy says so: of equal contents one message at most is without a flag. And the exact retry of an
 /// event that has an id adds no message inside the window.
-fn check(seed: u64, held: &[Held]) {
+fn check(seed: u64, held: &[StoredMessage]) {
     let mut plain = HashSet::new();
     let mut copies: HashMap<String, u64> = HashMap::new();
     for held in held {

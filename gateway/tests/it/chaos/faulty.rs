@@ -10,12 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hookgate::backend::{Backend, MemoryPair};
-use hookgate::clock::{SharedClock, Span};
+use hookgate::clock::{Deadline, SharedClock};
 use hookgate::delivery::Message;
-use hookgate::queue::{Browse, EventQueue, QueueError, Sent};
+use hookgate::queue::{Browse, EventQueue, QueueError, SendResult};
 use hookgate::store::memory::MemoryStore;
 use hookgate::store::{
-    ClaimRequest, ClaimStore, Claimed, Kept, Release, Reopening, Settlement, StoreError, Token,
+    ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
+    Settlement, StoreError,
 };
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -154,7 +155,7 @@ impl Faulty {
     async fn call<T: Send + 'static>(
         &self,
         longest: Duration,
-        lease: Option<&Span>,
+        lease: Option<&Deadline>,
         applied: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
         self.life.running().await;
@@ -226,7 +227,7 @@ impl ClaimStore for Faulty {
     fn claim(
         &self,
         request: &ClaimRequest,
-    ) -> impl Future<Output = Result<Claimed, StoreError>> + Send {
+    ) -> impl Future<Output = Result<ClaimResult, StoreError>> + Send {
         self.count();
         let (store, request) = (Arc::clone(&self.store), request.clone());
         async move {
@@ -238,7 +239,7 @@ impl ClaimStore for Faulty {
     fn settle(
         &self,
         settlement: &Settlement,
-    ) -> impl Future<Output = Result<Kept, StoreError>> + Send {
+    ) -> impl Future<Output = Result<Replication, StoreError>> + Send {
         self.count();
         let (store, settlement) = (Arc::clone(&self.store), settlement.clone());
         async move {
@@ -250,7 +251,7 @@ impl ClaimStore for Faulty {
     fn release(
         &self,
         key: &str,
-        token: Token,
+        token: ClaimToken,
         how: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send {
         self.count();
@@ -264,7 +265,7 @@ impl ClaimStore for Faulty {
     fn forget(
         &self,
         key: &str,
-        asked: &Reopening,
+        asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send {
         self.count();
         let (store, key, asked) = (Arc::clone(&self.store), key.to_owned(), asked.clone());
@@ -287,12 +288,12 @@ impl EventQueue for Faulty {
     fn send(
         &self,
         message: &Message,
-        lease: &Span,
-    ) -> impl Future<Output = Result<Sent, QueueError>> + Send {
+        lease: &Deadline,
+    ) -> impl Future<Output = Result<SendResult, QueueError>> + Send {
         self.count();
         let (pair, message, lease) = (Arc::clone(&self.pair), message.clone(), lease.clone());
         // The queue knows no leases: what was signed in time may arrive after it.
-        let always = Span::start(&self.clock, Duration::from_secs(3600));
+        let always = Deadline::start(&self.clock, Duration::from_secs(3600));
         async move {
             let send = async move { pair.queue.send(&message, &always).await };
             self.call(CALL_TIMEOUT, Some(&lease), send).await?

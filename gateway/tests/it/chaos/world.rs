@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use hookgate::backend::MemoryPair;
 use hookgate::clock::{Clock, SharedClock};
-use hookgate::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verified};
+use hookgate::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verification};
 use hookgate::pipeline::{Gateway, Timing};
-use hookgate::plugin::{Fault, Handled, Manifest, Plugin, Setup};
-use hookgate::queue::Held;
+use hookgate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
+use hookgate::queue::StoredMessage;
 use hookgate::telemetry::Telemetry;
 use hookgate::tenants::{
-    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, Policy, Ready, Repeat, SameId, Source,
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,
+    Source, SourcePolicy,
 };
 use tokio::time::{Instant, sleep};
 
@@ -261,7 +262,7 @@ impl World {
         let telemetry = Arc::new(Telemetry::default());
         let by_name = |name| source(&telemetry, name, self.in_flight);
         let (source, mut thin) = (by_name("s"), by_name("thin"));
-        Arc::get_mut(&mut thin).unwrap().policy.repeat = Repeat::Deliver;
+        Arc::get_mut(&mut thin).unwrap().policy.repeat = RepeatPolicy::Deliver;
         let gateway = Arc::new(Gateway::new(backend, clock, telemetry, timing));
         Instance {
             gateway,
@@ -310,7 +311,7 @@ impl World {
         self.calls.load(Ordering::SeqCst)
     }
 
-    pub fn held(&self) -> Vec<Held> {
+    pub fn held(&self) -> Vec<StoredMessage> {
         self.pair.queue.messages()
     }
 
@@ -326,7 +327,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,
-        state: Ok(Ready {
+        state: Ok(ReadySource {
             plugin: Arc::new(ByHeaders(manifest)),
             setup: Arc::default(),
             signature_headers: Vec::new(),
@@ -334,13 +335,13 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
             unguarded: Vec::new(),
             long_until: AtomicU64::default(),
         }),
-        policy: Policy {
+        policy: SourcePolicy {
             ordering: Order::Key,
             max_age: Duration::from_secs(300),
             max_future: Duration::from_secs(300),
             no_event_id: NoEventId::Hash,
-            same_id: SameId::Compared,
-            repeat: Repeat::Duplicate,
+            same_id: SameIdPolicy::Compared,
+            repeat: RepeatPolicy::Duplicate,
             claim_ttl: Duration::from_secs(86_400),
             content_ttl: Duration::from_secs(86_400),
             lease: LEASE,
@@ -361,20 +362,24 @@ impl Plugin for ByHeaders {
         &self.0
     }
 
-    fn handle(&self, delivery: &Arc<Delivery>, _: &Arc<Setup>) -> Result<Handled, Fault> {
+    fn handle(
+        &self,
+        delivery: &Arc<Delivery>,
+        _: &Arc<SourceSetup>,
+    ) -> Result<CallResult, PluginFault> {
         let header = |name| {
             let value = delivery.headers.get(name)?;
             value.to_str().ok().map(str::to_owned)
         };
-        Ok(Handled {
+        Ok(CallResult {
             verdict: Verdict::Accept(Event {
                 id: header("id"),
                 ordering_key: header("key"),
                 ..Event::default()
             }),
-            verified: Verified {
+            verified: Verification {
                 holds_body: true,
-                ..Verified::default()
+                ..Verification::default()
             },
             key: None,
             confirm: None,

@@ -3,9 +3,9 @@
 //!
 //! The fused cases mix acceptances with the split calls: a database may have been used either way before.
 
-use hookgate::backend::{Accept, Acceptance, Accepted};
-use hookgate::queue::{EventQueue as _, Sent};
-use hookgate::store::{Claim, ClaimStore as _, Claimed, Release, State, Token};
+use hookgate::backend::{AcceptRequest, AcceptResult, AtomicAccept};
+use hookgate::queue::{EventQueue as _, SendResult};
+use hookgate::store::{Claim, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Release};
 
 use super::{LEASE, QueueBench, StoreBench, accepted, answer_of, fresh, message, open, request};
 
@@ -17,11 +17,11 @@ async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
     let grant = bench.own(&mine).await;
     let sent = message(&mine.key, &grant.group, "body");
     let confirmed = bench.queue().send(&sent, &lease).await.unwrap();
-    assert_eq!(confirmed, bench.says(Sent::New));
+    assert_eq!(confirmed, bench.says(SendResult::New));
     bench
         .settle(&mine.key, &accepted(bench.now(), mine.token, 0, "first"))
         .await;
-    let Claimed::Duplicate(claim) = bench.claim(&request(&mine.key)).await else {
+    let ClaimResult::Duplicate(claim) = bench.claim(&request(&mine.key)).await else {
         panic!("not a duplicate")
     };
     assert_eq!(answer_of(&claim), b"first");
@@ -42,27 +42,27 @@ async fn a_taker_that_sends_inside_the_window_adds_nothing(bench: impl StoreBenc
     let copy = message(&dead.key, &grant.group, "taker's");
     assert_eq!(
         bench.queue().send(&copy, &lease).await.unwrap(),
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::Deduplicated)
     );
     assert_eq!(bench.held(&[&grant.group, &taker.group]).await, [sent]);
 }
 
 /// A pair that accepts in one transaction.
 trait FusedBench: StoreBench + QueueBench {
-    type Fused: Accept;
+    type Fused: AtomicAccept;
 
     fn fused(&self) -> &Self::Fused;
 
-    async fn accept(&self, acceptance: &Acceptance) -> Accepted {
+    async fn accept(&self, acceptance: &AcceptRequest) -> AcceptResult {
         self.fused().accept(acceptance.clone()).await.unwrap()
     }
 
-    fn acceptance(&self, key: &str, answer: &str) -> Acceptance {
-        Acceptance {
+    fn acceptance(&self, key: &str, answer: &str) -> AcceptRequest {
+        AcceptRequest {
             key: key.to_owned(),
             claim: Claim {
                 group: key.to_owned(),
-                ..accepted(self.now(), Token::new(), 0, answer)
+                ..accepted(self.now(), ClaimToken::new(), 0, answer)
             },
             message: message(key, key, answer),
             closes: None,
@@ -80,14 +80,14 @@ impl FusedBench for super::bench::Bench<hookgate::embedded::Embedded> {
 
 async fn an_acceptance_is_a_claim_and_a_message_at_once(bench: impl FusedBench) {
     let acceptance = bench.acceptance(&fresh("both"), "first");
-    assert_eq!(bench.accept(&acceptance).await, Accepted::New);
+    assert_eq!(bench.accept(&acceptance).await, AcceptResult::New);
     assert_eq!(
         bench.look(&acceptance.key).await,
         Some(acceptance.claim.clone())
     );
     assert_eq!(bench.held(&[&acceptance.key]).await, [acceptance.message]);
     let claimed = bench.claim(&request(&acceptance.key)).await;
-    assert_eq!(claimed, Claimed::Duplicate(Box::new(acceptance.claim)));
+    assert_eq!(claimed, ClaimResult::Duplicate(Box::new(acceptance.claim)));
 }
 
 async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl FusedBench) {
@@ -98,8 +98,8 @@ async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl F
     );
     let both = tokio::join!(bench.accept(&first), bench.accept(&second));
     let (new, duplicate) = match both {
-        (Accepted::New, Accepted::Duplicate(claim)) => (first, claim),
-        (Accepted::Duplicate(claim), Accepted::New) => (second, claim),
+        (AcceptResult::New, AcceptResult::Duplicate(claim)) => (first, claim),
+        (AcceptResult::Duplicate(claim), AcceptResult::New) => (second, claim),
         other => panic!("{other:?}"),
     };
     assert_eq!(*duplicate, new.claim);
@@ -108,21 +108,21 @@ async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl F
 
 async fn an_open_record_is_closed_by_its_token_with_its_generation(bench: impl FusedBench) {
     let key = fresh("open");
-    let (token, mut closing) = (Token::new(), bench.acceptance(&key, "again"));
+    let (token, mut closing) = (ClaimToken::new(), bench.acceptance(&key, "again"));
     let left = open(bench.now(), token, 1);
     bench.plant(&key, left.clone()).await;
-    for closes in [None, Some(Token::new())] {
+    for closes in [None, Some(ClaimToken::new())] {
         closing.closes = closes;
         assert_eq!(
             bench.accept(&closing).await,
-            Accepted::Open(Box::new(left.clone()))
+            AcceptResult::Open(Box::new(left.clone()))
         );
     }
     assert!(bench.held(&[&key]).await.is_empty());
     closing.closes = Some(token);
     closing.claim.generation = 1;
     closing.message.deduplication_id = format!("{key}~1");
-    assert_eq!(bench.accept(&closing).await, Accepted::New);
+    assert_eq!(bench.accept(&closing).await, AcceptResult::New);
     assert_eq!(bench.look(&key).await, Some(closing.claim));
     assert_eq!(bench.held(&[&key]).await, [closing.message]);
 }
@@ -133,14 +133,14 @@ async fn a_claim_at_work_is_an_open_record_to_an_acceptance(bench: impl FusedBen
     bench.own(&owner).await;
     let mut taking = bench.acceptance(&owner.key, "taker");
     let found = bench.accept(&taking).await;
-    assert!(matches!(found, Accepted::Open(claim) if claim.token == owner.token));
+    assert!(matches!(found, AcceptResult::Open(claim) if claim.token == owner.token));
     taking.closes = Some(owner.token);
-    assert_eq!(bench.accept(&taking).await, Accepted::New);
+    assert_eq!(bench.accept(&taking).await, AcceptResult::New);
     // The owner goes on and does no harm.
     let copy = message(&owner.key, &owner.key, "owner's");
     assert_eq!(
         bench.queue().send(&copy, &lease).await.unwrap(),
-        Sent::Deduplicated
+        SendResult::Deduplicated
     );
     bench
         .store()
@@ -162,8 +162,11 @@ async fn an_acceptance_of_what_was_sent_before_adds_no_message(bench: impl Fused
     bench.queue().send(&sent, &lease).await.unwrap();
     let mut taking = bench.acceptance(&dead.key, "taker");
     taking.closes = Some(dead.token);
-    assert_eq!(bench.accept(&taking).await, Accepted::New);
-    assert_eq!(bench.look(&dead.key).await.unwrap().state, State::Accepted);
+    assert_eq!(bench.accept(&taking).await, AcceptResult::New);
+    assert_eq!(
+        bench.look(&dead.key).await.unwrap().state,
+        ClaimState::Accepted
+    );
     assert_eq!(bench.held(&[&dead.key]).await, [sent]);
 }
 
@@ -185,9 +188,9 @@ async fn what_an_acceptance_sent_is_remembered_for_the_window(bench: impl FusedB
                 .unwrap()
         };
         bench.pass(bench.window().saturating_sub(LEASE)).await;
-        assert_eq!(send().await, Sent::Deduplicated);
+        assert_eq!(send().await, SendResult::Deduplicated);
         bench.pass(LEASE).await;
-        assert_eq!(send().await, Sent::New);
+        assert_eq!(send().await, SendResult::New);
     }
 }
 

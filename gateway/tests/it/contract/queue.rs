@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use hookgate::queue::{QueueError, Sent};
+use hookgate::queue::{QueueError, SendResult};
 
 use super::{LEASE, QueueBench, fresh, message};
 
 const SHORT: Duration = Duration::from_millis(1);
 
-async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> Sent {
+async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> SendResult {
     use hookgate::queue::EventQueue as _;
     let lease = bench.lease(LEASE);
     let sent = bench.queue().send(&message(id, group, body), &lease).await;
@@ -31,7 +31,7 @@ async fn messages_of_a_group_keep_their_order_and_all_they_carry(bench: impl Que
     for n in 0..10 {
         for group in [&a, &b] {
             let sent = send(&bench, &format!("{group}-{n}"), group, &format!("b{n}")).await;
-            assert_eq!(sent, bench.says(Sent::New));
+            assert_eq!(sent, bench.says(SendResult::New));
         }
     }
     let expected: Vec<_> = (0..10)
@@ -43,11 +43,14 @@ async fn messages_of_a_group_keep_their_order_and_all_they_carry(bench: impl Que
 
 async fn a_copy_inside_the_window_is_not_kept(bench: impl QueueBench) {
     let id = fresh("copy");
-    assert_eq!(send(&bench, &id, &id, "first").await, bench.says(Sent::New));
+    assert_eq!(
+        send(&bench, &id, &id, "first").await,
+        bench.says(SendResult::New)
+    );
     bench.pass(bench.window().saturating_sub(LEASE)).await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::Deduplicated)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["first"]);
 }
@@ -58,30 +61,39 @@ async fn the_window_counts_from_the_copy_that_was_kept(bench: impl QueueBench) {
     bench.pass(bench.window().saturating_sub(SHORT)).await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::Deduplicated)
     );
     bench.pass(SHORT).await;
-    assert_eq!(send(&bench, &id, &id, "third").await, bench.says(Sent::New));
+    assert_eq!(
+        send(&bench, &id, &id, "third").await,
+        bench.says(SendResult::New)
+    );
     assert_eq!(bodies(&bench, &[&id]).await, ["first", "third"]);
     bench.pass(bench.window().saturating_sub(LEASE)).await;
     assert_eq!(
         send(&bench, &id, &id, "fourth").await,
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::Deduplicated)
     );
 }
 
 async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
     let id = fresh("generation");
     let later = format!("{id}~1");
-    assert_eq!(send(&bench, &id, &id, "g0").await, bench.says(Sent::New));
-    assert_eq!(send(&bench, &later, &id, "g1").await, bench.says(Sent::New));
     assert_eq!(
         send(&bench, &id, &id, "g0").await,
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::New)
     );
     assert_eq!(
         send(&bench, &later, &id, "g1").await,
-        bench.says(Sent::Deduplicated)
+        bench.says(SendResult::New)
+    );
+    assert_eq!(
+        send(&bench, &id, &id, "g0").await,
+        bench.says(SendResult::Deduplicated)
+    );
+    assert_eq!(
+        send(&bench, &later, &id, "g1").await,
+        bench.says(SendResult::Deduplicated)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["g0", "g1"]);
 }
@@ -98,7 +110,10 @@ async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
     );
     assert!(bench.held(&[&id]).await.is_empty());
     // Nothing remembers it either.
-    assert_eq!(send(&bench, &id, &id, "next").await, bench.says(Sent::New));
+    assert_eq!(
+        send(&bench, &id, &id, "next").await,
+        bench.says(SendResult::New)
+    );
 }
 
 async fn of_concurrent_copies_one_is_kept(bench: impl QueueBench) {
@@ -109,8 +124,12 @@ async fn of_concurrent_copies_one_is_kept(bench: impl QueueBench) {
         send(&bench, &id, &id, "c"),
     );
     let mut copies = [copies.0, copies.1, copies.2];
-    copies.sort_by_key(|sent| *sent != Sent::New);
-    let one = [Sent::New, Sent::Deduplicated, Sent::Deduplicated];
+    copies.sort_by_key(|sent| *sent != SendResult::New);
+    let one = [
+        SendResult::New,
+        SendResult::Deduplicated,
+        SendResult::Deduplicated,
+    ];
     assert_eq!(copies, one.map(|sent| bench.says(sent)));
     assert_eq!(bench.held(&[&id]).await.len(), 1);
 }

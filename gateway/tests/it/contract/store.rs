@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use hookgate::store::{
-    Claim, ClaimRequest, ClaimStore as _, Claimed, Content, Release, Reopening, State, Token,
+    Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, ContentDigests,
+    Release, ReopenRequest,
 };
 
 use super::{LEASE, StoreBench, accepted, answer_of, asked, fresh, lasting, open, request};
@@ -27,7 +28,7 @@ async fn a_new_event_is_claimed_as_asked(bench: impl StoreBench) {
     let claim = bench.look(&request.key).await.unwrap();
     assert_eq!(
         (claim.state, claim.token),
-        (State::Processing, request.token)
+        (ClaimState::Processing, request.token)
     );
     assert_eq!(claim.lease_until, claim.first_at + 200);
     assert!(
@@ -45,14 +46,14 @@ async fn another_owner_is_in_flight_until_its_lease_has_lapsed(bench: impl Store
     let granted = bench.own(&first).await;
     bench.pass(LEASE / 4).await;
     let taken = match bench.claim(&second).await {
-        Claimed::InFlight { lease_left, owner } => {
+        ClaimResult::InFlight { lease_left, owner } => {
             assert!(lease_left <= LEASE * 3 / 4, "{lease_left:?}");
             assert_eq!(owner, first.token);
             bench.pass(LEASE * 3 / 4).await;
             bench.own(&second).await
         }
         // The machine was busy for longer than the lease.
-        Claimed::Owner(grant) if bench.now() >= granted.first_at + 200 => grant,
+        ClaimResult::Owner(grant) if bench.now() >= granted.first_at + 200 => grant,
         other => panic!("{other:?}"),
     };
     assert!(taken.taken_over);
@@ -91,22 +92,22 @@ async fn a_claim_that_is_sent_again_meets_its_own_write(bench: impl StoreBench) 
         (first.first_at, first.group, 0)
     );
     let other = bench.claim(&request(&mine.key)).await;
-    assert!(matches!(other, Claimed::InFlight { owner, .. } if owner == mine.token));
+    assert!(matches!(other, ClaimResult::InFlight { owner, .. } if owner == mine.token));
 }
 
 async fn a_forced_takeover_needs_the_token_that_was_seen(bench: impl StoreBench) {
     let first = lasting(&fresh("forced"));
     bench.own(&first).await;
     let mut taker = lasting(&first.key);
-    taker.take_over = Some(Token::new());
+    taker.take_over = Some(ClaimToken::new());
     let refused = bench.claim(&taker).await;
-    assert!(matches!(refused, Claimed::InFlight { owner, .. } if owner == first.token));
+    assert!(matches!(refused, ClaimResult::InFlight { owner, .. } if owner == first.token));
     taker.take_over = Some(first.token);
     assert!(bench.own(&taker).await.taken_over);
     let mut late = request(&first.key);
     late.take_over = Some(first.token);
     let refused = bench.claim(&late).await;
-    assert!(matches!(refused, Claimed::InFlight { owner, .. } if owner == taker.token));
+    assert!(matches!(refused, ClaimResult::InFlight { owner, .. } if owner == taker.token));
 }
 
 async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl StoreBench) {
@@ -117,7 +118,10 @@ async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl Store
         .await;
     let mut taker = request(&first.key);
     taker.take_over = Some(first.token);
-    assert!(matches!(bench.claim(&taker).await, Claimed::Duplicate(_)));
+    assert!(matches!(
+        bench.claim(&taker).await,
+        ClaimResult::Duplicate(_)
+    ));
 }
 
 async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
@@ -129,7 +133,7 @@ async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
         .await;
     assert!(matches!(
         bench.claim(&request(&short.key)).await,
-        Claimed::Duplicate(_)
+        ClaimResult::Duplicate(_)
     ));
     bench.pass(Duration::from_secs(2)).await;
     assert_eq!(bench.look(&short.key).await, None);
@@ -137,7 +141,7 @@ async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
     assert!(!grant.taken_over && grant.first_at >= bench.now() - 1000);
 }
 
-fn short_lived(bench: &impl StoreBench, token: &Token) -> Claim {
+fn short_lived(bench: &impl StoreBench, token: &ClaimToken) -> Claim {
     let now = bench.now();
     Claim {
         expires_at: now.div_ceil(1000) + 1,
@@ -166,9 +170,9 @@ async fn of_concurrent_claims_one_owns(bench: impl StoreBench) {
     let mut owners = 0;
     for claimed in join_all(claims).await {
         match claimed.unwrap() {
-            Claimed::Owner(_) => owners += 1,
-            Claimed::InFlight { .. } => {}
-            other @ (Claimed::Duplicate(_) | Claimed::OtherEvent) => panic!("{other:?}"),
+            ClaimResult::Owner(_) => owners += 1,
+            ClaimResult::InFlight { .. } => {}
+            other @ (ClaimResult::Duplicate(_) | ClaimResult::OtherEvent) => panic!("{other:?}"),
         }
     }
     assert_eq!(owners, 1);
@@ -207,14 +211,14 @@ async fn a_settled_event_is_a_duplicate_with_its_whole_record(bench: impl StoreB
     bench.pass(LEASE * 3).await;
     assert_eq!(
         bench.claim(&request(&mine.key)).await,
-        Claimed::Duplicate(Box::new(claim))
+        ClaimResult::Duplicate(Box::new(claim))
     );
 }
 
 async fn a_settlement_over_an_absent_record_is_accepted(bench: impl StoreBench) {
     let key = fresh("absent");
     bench
-        .settle(&key, &accepted(bench.now(), Token::new(), 0, "mine"))
+        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
         .await;
     assert_eq!(answer_of(&bench.look(&key).await.unwrap()), b"mine");
 }
@@ -222,11 +226,11 @@ async fn a_settlement_over_an_absent_record_is_accepted(bench: impl StoreBench) 
 async fn a_settlement_over_an_expired_record_is_accepted(bench: impl StoreBench) {
     let key = fresh("expired-settle");
     bench
-        .settle(&key, &short_lived(&bench, &Token::new()))
+        .settle(&key, &short_lived(&bench, &ClaimToken::new()))
         .await;
     bench.pass(Duration::from_secs(2)).await;
     bench
-        .settle(&key, &accepted(bench.now(), Token::new(), 0, "mine"))
+        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
         .await;
     assert_eq!(answer_of(&bench.look(&key).await.unwrap()), b"mine");
 }
@@ -236,12 +240,12 @@ async fn a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted(bench: i
         let other = request(&fresh("fact"));
         bench.own(&other).await;
         bench.pass(wait).await;
-        let mine = Token::new();
+        let mine = ClaimToken::new();
         bench
             .settle(&other.key, &accepted(bench.now(), mine, 0, "mine"))
             .await;
         let found = bench.look(&other.key).await.unwrap();
-        assert_eq!((found.state, found.token), (State::Accepted, mine));
+        assert_eq!((found.state, found.token), (ClaimState::Accepted, mine));
         // The other one had sent too, and finds a record that stays as it is.
         bench
             .settle(&other.key, &accepted(bench.now(), other.token, 0, "other"))
@@ -252,25 +256,25 @@ async fn a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted(bench: i
 
 async fn a_settlement_over_an_accepted_record_succeeds_and_changes_nothing(bench: impl StoreBench) {
     let key = fresh("first-wins");
-    let first = accepted(bench.now(), Token::new(), 0, "first");
+    let first = accepted(bench.now(), ClaimToken::new(), 0, "first");
     bench.settle(&key, &first).await;
     bench.pass(Duration::from_millis(5)).await;
     bench
-        .settle(&key, &accepted(bench.now(), Token::new(), 0, "second"))
+        .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "second"))
         .await;
     assert_eq!(bench.look(&key).await, Some(first));
 }
 
 async fn a_settlement_never_touches_a_record_of_a_higher_generation(bench: impl StoreBench) {
-    for state in [State::Processing, State::Accepted] {
+    for state in [ClaimState::Processing, ClaimState::Accepted] {
         let key = fresh("generation");
         let higher = Claim {
             state,
-            ..open(bench.now(), Token::new(), 1)
+            ..open(bench.now(), ClaimToken::new(), 1)
         };
         bench.plant(&key, higher.clone()).await;
         bench
-            .settle(&key, &accepted(bench.now(), Token::new(), 0, "mine"))
+            .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
             .await;
         assert_eq!(bench.look(&key).await, Some(higher));
     }
@@ -278,7 +282,9 @@ async fn a_settlement_never_touches_a_record_of_a_higher_generation(bench: impl 
 
 async fn an_open_generation_is_taken_over_and_settled_as_itself(bench: impl StoreBench) {
     let key = fresh("open");
-    bench.plant(&key, open(bench.now(), Token::new(), 1)).await;
+    bench
+        .plant(&key, open(bench.now(), ClaimToken::new(), 1))
+        .await;
     let mine = request(&key);
     let grant = bench.own(&mine).await;
     assert_eq!((grant.generation, grant.taken_over), (1, true));
@@ -319,19 +325,19 @@ async fn a_release_by_another_token_is_nothing(bench: impl StoreBench) {
         let mine = lasting(&fresh("fence"));
         bench
             .store()
-            .release(&mine.key, Token::new(), how)
+            .release(&mine.key, ClaimToken::new(), how)
             .await
             .unwrap();
         bench.own(&mine).await;
         let before = bench.look(&mine.key).await;
         bench
             .store()
-            .release(&mine.key, Token::new(), how)
+            .release(&mine.key, ClaimToken::new(), how)
             .await
             .unwrap();
         assert_eq!(bench.look(&mine.key).await, before);
         let other = bench.claim(&request(&mine.key)).await;
-        assert!(matches!(other, Claimed::InFlight { .. }), "{other:?}");
+        assert!(matches!(other, ClaimResult::InFlight { .. }), "{other:?}");
     }
 }
 
@@ -377,7 +383,7 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
     bench.pass(LEASE).await;
     assert!(bench.store().forget(&first.key, &asked(0)).await.unwrap());
     let open = bench.look(&first.key).await.unwrap();
-    assert_eq!((open.state, open.generation), (State::Processing, 1));
+    assert_eq!((open.state, open.generation), (ClaimState::Processing, 1));
     assert_eq!((&open.response, open.accepted_at), (&None, None));
     assert_eq!(
         (&open.group, open.lease_left(bench.now())),
@@ -399,7 +405,7 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
         .settle(&first.key, &accepted(bench.now(), next.token, 1, "again"))
         .await;
     let claimed = bench.claim(&request(&first.key)).await;
-    assert!(matches!(claimed, Claimed::Duplicate(claim) if claim.generation == 1));
+    assert!(matches!(claimed, ClaimResult::Duplicate(claim) if claim.generation == 1));
 }
 
 async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl StoreBench) {
@@ -435,7 +441,7 @@ async fn an_expired_record_cannot_be_forgotten(bench: impl StoreBench) {
 async fn a_record_of_another_content_is_told_and_left_alone(bench: impl StoreBench) {
     let first = request(&fresh("content"));
     let other = ClaimRequest {
-        content: Content {
+        content: ContentDigests {
             digest: "11".repeat(32),
             of_version_1: None,
         },
@@ -445,13 +451,13 @@ async fn a_record_of_another_content_is_told_and_left_alone(bench: impl StoreBen
     let at_work = bench.look(&first.key).await;
     assert_eq!(
         bench.claim(&other).await,
-        Claimed::OtherEvent,
+        ClaimResult::OtherEvent,
         "while its owner works"
     );
     bench.pass(LEASE).await;
     assert_eq!(
         bench.claim(&other).await,
-        Claimed::OtherEvent,
+        ClaimResult::OtherEvent,
         "and once it lapsed"
     );
     assert_eq!(bench.look(&first.key).await, at_work);
@@ -459,23 +465,26 @@ async fn a_record_of_another_content_is_told_and_left_alone(bench: impl StoreBen
     bench.settle(&first.key, &claim).await;
     assert_eq!(
         bench.claim(&other).await,
-        Claimed::OtherEvent,
+        ClaimResult::OtherEvent,
         "and once it is accepted"
     );
     let any = ClaimRequest {
         any_content: true,
         ..other
     };
-    assert_eq!(bench.claim(&any).await, Claimed::Duplicate(Box::new(claim)));
+    assert_eq!(
+        bench.claim(&any).await,
+        ClaimResult::Duplicate(Box::new(claim))
+    );
 }
 
 async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBench) {
     let key = fresh("version-1");
-    let mut old = accepted(bench.now(), Token::new(), 0, "first");
+    let mut old = accepted(bench.now(), ClaimToken::new(), 0, "first");
     (old.version, old.body_sha256) = (1, "22".repeat(32));
     bench.plant(&key, old.clone()).await;
     let with = |of_version_1: Option<&str>| {
-        let content = Content {
+        let content = ContentDigests {
             digest: "11".repeat(32),
             of_version_1: of_version_1.map(|byte| byte.repeat(32)),
         };
@@ -485,10 +494,10 @@ async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBe
         }
     };
     let claimed = bench.claim(&with(Some("22"))).await;
-    assert_eq!(claimed, Claimed::Duplicate(Box::new(old)));
+    assert_eq!(claimed, ClaimResult::Duplicate(Box::new(old)));
     for other in [Some("33"), Some(""), None] {
         let claimed = bench.claim(&with(other)).await;
-        assert_eq!(claimed, Claimed::OtherEvent, "{other:?}");
+        assert_eq!(claimed, ClaimResult::OtherEvent, "{other:?}");
     }
 }
 
@@ -498,7 +507,7 @@ async fn the_next_generation_goes_to_the_queue_that_is_asked_for(bench: impl Sto
     bench
         .settle(&first.key, &accepted(bench.now(), first.token, 0, "first"))
         .await;
-    let again = Reopening {
+    let again = ReopenRequest {
         queue: Some("now".into()),
         ..asked(0)
     };

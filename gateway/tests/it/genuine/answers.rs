@@ -1,12 +1,12 @@
 //! How providers have to be answered, and for how long they come again.
 
 use hookgate::delivery::RejectKind;
-use hookgate::outcome::{Answer, Outcome};
+use hookgate::outcome::{HttpResponse, Outcome};
 use hookgate::plugin::Plugin as _;
 
 use crate::presets::{SHIPPED, shipped};
 
-fn answer(name: &str, outcome: Outcome) -> Answer {
+fn answer(name: &str, outcome: Outcome) -> HttpResponse {
     outcome.answer(Some(shipped(name).manifest()))
 }
 

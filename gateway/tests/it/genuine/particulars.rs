@@ -137,7 +137,7 @@ fn the_head_of_circles_first_version_is_answered_by_sns() {
 }
 
 /// Gives a source an Ed25519 key as a JSON Web Key, and returns it with the message's signature in base64.
-fn under_ed25519(source: Arc<Setup>, message: &str) -> (Arc<Setup>, String) {
+fn under_ed25519(source: Arc<SourceSetup>, message: &str) -> (Arc<SourceSetup>, String) {
     let pair = Ed25519KeyPair::from_seed_unchecked(SECRET.as_bytes()).unwrap();
     let x = BASE64URL_NOPAD.encode(pair.public_key().as_ref());
     let key = format!(r#"{{"kty":"OKP","crv":"Ed25519","x":"{x}"}}"#);

@@ -1,6 +1,6 @@
 //! Signatures that stand elsewhere than in one header: in the query, in a form, in a header that comes twice.
 
-use hookgate::plugin::{TriedOut, sample};
+use hookgate::plugin::{TrialResult, sample};
 
 use super::*;
 use crate::presets::draft;
@@ -87,7 +87,7 @@ fn a_signature_that_would_cover_itself_is_a_mistake_of_the_source() {
     ] {
         let source = with("hmac", &[("header", place), ("signed", signed)]);
         let tried = shipped("hmac").try_out(&source);
-        let is_told = matches!(&tried, TriedOut::Misconfigured(what) if what.starts_with("signed covers the signature"));
+        let is_told = matches!(&tried, TrialResult::Misconfigured(what) if what.starts_with("signed covers the signature"));
         assert!(is_told, "{place}: {tried:?}");
     }
 }
@@ -115,7 +115,7 @@ fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
         ),
         ("pandadoc", &[], format!("a=1&t=1&signature={plain_mac}")),
     ] {
-        let old = sample::Request {
+        let old = sample::SampleRequest {
             method: Method::POST,
             target: "/?signature=old&a=1&t=1".into(),
             headers: HeaderMap::new(),
@@ -168,7 +168,7 @@ fn a_missing_token_alone_is_found_to_make_handshakes_of_events() {
     let source = with("flutterwave-v3", &[("challenge_if", "!header:verif-hash")]);
     let tried = shipped("flutterwave-v3").try_out(&source);
     assert!(
-        matches!(tried, TriedOut::Handshake("challenge_if")),
+        matches!(tried, TrialResult::Handshake("challenge_if")),
         "{tried:?}"
     );
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate::delivery::{RejectKind, Verdict};
 use hookgate::plugin::manifest::ChallengeSpec;
-use hookgate::plugin::{Limits, Plugin as _, Sandbox};
+use hookgate::plugin::{Plugin as _, Sandbox, SandboxLimits};
 use http::Method;
 use ring::{digest, hmac};
 
@@ -152,7 +152,7 @@ fn an_algorithm_of_an_unknown_name_is_the_plugins_fault_and_no_refusal() {
     let mut bytes = std::fs::read(crate::plugins::built().join("ebay.wasm")).unwrap();
     let at = memchr::memmem::find(&bytes, b"sha1-der").unwrap();
     bytes[at + 3] = b'0';
-    let sandbox = Sandbox::new(Limits::default()).unwrap();
+    let sandbox = Sandbox::new(SandboxLimits::default()).unwrap();
     let header = BASE64.encode(br#"{"signature":"AAAA"}"#);
     let post = delivery(Method::POST, "/", &[("X-EBAY-SIGNATURE", &header)], b"{}");
     let handled = sandbox

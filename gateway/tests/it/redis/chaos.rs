@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hookgate::store::redis::RedisStore;
-use hookgate::store::{ClaimRequest, ClaimStore as _, Claimed, Release, Settlement, State};
+use hookgate::store::{
+    ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Release, Settlement,
+};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use tokio::task::JoinSet;
@@ -86,9 +88,9 @@ impl Owner {
         for _ in 0..60 {
             let sent = Instant::now();
             match self.store.claim(claim).await {
-                Ok(Claimed::Owner(_)) => return Some(sent),
-                Ok(Claimed::Duplicate(_) | Claimed::OtherEvent) => return None,
-                Ok(Claimed::InFlight { lease_left, .. }) => {
+                Ok(ClaimResult::Owner(_)) => return Some(sent),
+                Ok(ClaimResult::Duplicate(_) | ClaimResult::OtherEvent) => return None,
+                Ok(ClaimResult::InFlight { lease_left, .. }) => {
                     tokio::time::sleep(lease_left / 2).await;
                 }
                 Err(_) => tokio::time::sleep(PAUSE).await,
@@ -156,7 +158,7 @@ async fn storm(seed: u64) {
     for key in owners.iter().flat_map(|owner| &owner.settled) {
         let found = store.look(&keys[*key]).await.unwrap();
         let state = found.map(|claim| claim.state);
-        assert_eq!(state, Some(State::Accepted), "seed {seed}");
+        assert_eq!(state, Some(ClaimState::Accepted), "seed {seed}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use hookgate::store::redis::{RedisSettings, RedisStore};
 use hookgate::store::{
-    ClaimRequest, ClaimStore as _, Claimed, Kept, Settlement, State, StoreError,
+    ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, Replication, Settlement, StoreError,
 };
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use rustix::process::Signal;
@@ -36,8 +36,8 @@ fn scripts(plan: Plan) -> Plan {
     plan.on("EVALSHA").on("EVAL")
 }
 
-fn is_owner(claimed: &Result<Claimed, StoreError>) -> bool {
-    matches!(claimed, Ok(Claimed::Owner(_)))
+fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
+    matches!(claimed, Ok(ClaimResult::Owner(_)))
 }
 
 #[tokio::test]
@@ -269,18 +269,21 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
         ..settlement.clone()
     };
     let asked = Instant::now();
-    assert_eq!(store.settle(&late).await.unwrap(), Kept::ByTooFew);
+    assert_eq!(store.settle(&late).await.unwrap(), Replication::ByTooFew);
     assert!(asked.elapsed() >= CALL);
     let stands = store
         .look("t.s.late")
         .await
         .unwrap()
         .map(|claim| claim.state);
-    assert_eq!(stands, Some(State::Accepted));
+    assert_eq!(stands, Some(ClaimState::Accepted));
     // The next ones do not wait for what is not there.
     let asked = Instant::now();
     for settlement in [&late, &settlement] {
-        assert_eq!(store.settle(settlement).await.unwrap(), Kept::ByTooFew);
+        assert_eq!(
+            store.settle(settlement).await.unwrap(),
+            Replication::ByTooFew
+        );
     }
     assert!(asked.elapsed() < CALL / 2, "{:?}", asked.elapsed());
     // A second later one does, and nobody else's call waits behind it.
@@ -290,7 +293,7 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
         store.look("t.s.late").await.unwrap();
         asked.elapsed()
     });
-    assert_eq!(few.unwrap(), Kept::ByTooFew);
+    assert_eq!(few.unwrap(), Replication::ByTooFew);
     assert!(look < CALL / 2 && asked.elapsed() >= CALL, "{look:?}");
     replica.signal(Signal::CONT).unwrap();
     confirmed(&store, &late).await;
@@ -299,7 +302,7 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
 /// Settles until replicas confirm.
 async fn confirmed(store: &RedisStore, settlement: &Settlement) {
     let repeat = async {
-        while store.settle(settlement).await.ok() != Some(Kept::Safely) {
+        while store.settle(settlement).await.ok() != Some(Replication::Safely) {
             tokio::time::sleep(CALL / 10).await;
         }
     };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hookgate::store::redis::{RedisSettings, RedisStore};
-use hookgate::store::{ClaimStore as _, Claimed, StoreError};
+use hookgate::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_backends::redis::{FREE, Redis, RedisCluster, Sentinel};
 
 use super::{server, server_key, settings, store};
@@ -11,7 +11,7 @@ use crate::contract::{lasting, request};
 
 async fn owns(store: &RedisStore, key: &str) {
     let claimed = store.claim(&lasting(key)).await;
-    assert!(matches!(claimed, Ok(Claimed::Owner(_))), "{claimed:?}");
+    assert!(matches!(claimed, Ok(ClaimResult::Owner(_))), "{claimed:?}");
 }
 
 fn holds(node: &Redis, key: &str) -> bool {
@@ -82,7 +82,10 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
         "a new key of a moving slot is made at its new home"
     );
     let again = store.claim(&request(&key("before"))).await;
-    assert!(matches!(again, Ok(Claimed::InFlight { .. })), "{again:?}");
+    assert!(
+        matches!(again, Ok(ClaimResult::InFlight { .. })),
+        "{again:?}"
+    );
 
     let (port, old) = (to.address().port().to_string(), server_key(&key("before")));
     from.tell(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
@@ -93,7 +96,10 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
     }
     owns(&store, &key("moved")).await;
     let moved = store.claim(&request(&key("before"))).await;
-    assert!(matches!(moved, Ok(Claimed::InFlight { .. })), "{moved:?}");
+    assert!(
+        matches!(moved, Ok(ClaimResult::InFlight { .. })),
+        "{moved:?}"
+    );
 }
 
 /// Asks for the failover until the sentinel knows enough of the replica.

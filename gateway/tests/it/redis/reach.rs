@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hookgate::store::redis::RedisSettings;
-use hookgate::store::{ClaimStore as _, Claimed, StoreError};
+use hookgate::store::{ClaimResult, ClaimStore as _, StoreError};
 use hookgate_backends::redis::Sentinel;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -58,8 +58,8 @@ fn patient(nodes: Vec<String>) -> RedisSettings {
     RedisSettings { nodes, ..settings }
 }
 
-fn is_owner(claimed: &Result<Claimed, StoreError>) -> bool {
-    matches!(claimed, Ok(Claimed::Owner(_)))
+fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
+    matches!(claimed, Ok(ClaimResult::Owner(_)))
 }
 
 #[tokio::test]

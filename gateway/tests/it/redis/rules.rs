@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use hookgate::clock::{Clock as _, SystemClock};
 use hookgate::store::memory::MemoryStore;
-use hookgate::store::{Claim, ClaimStore, Claimed, Release, Reopening, Settlement, Token};
+use hookgate::store::{
+    Claim, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Settlement,
+};
 
 use super::bench::shared;
 use super::{settings, store};
@@ -22,7 +24,7 @@ const STEPS: usize = 14;
 enum Seen {
     Owner(u32, String, String, bool),
     Duplicate(Box<Claim>),
-    InFlight(Token),
+    InFlight(ClaimToken),
     OtherEvent,
     Forgotten(bool),
     Done,
@@ -31,7 +33,7 @@ enum Seen {
 struct Run {
     random: fastrand::Rng,
     key: String,
-    tokens: Vec<Token>,
+    tokens: Vec<ClaimToken>,
     now: u64,
 }
 
@@ -39,12 +41,12 @@ struct Run {
 enum Call {
     Claim(Box<hookgate::store::ClaimRequest>),
     Settle(Box<Settlement>),
-    Release(Token, Release),
-    Forget(Reopening),
+    Release(ClaimToken, Release),
+    Forget(ReopenRequest),
 }
 
 impl Run {
-    fn token(&mut self) -> Token {
+    fn token(&mut self) -> ClaimToken {
         self.tokens[self.random.usize(..self.tokens.len())]
     }
 
@@ -60,7 +62,7 @@ impl Run {
             4..=6 => Call::Settle(Box::new(self.settlement(generation))),
             7 => Call::Release(self.token(), Release::Delete),
             8 => Call::Release(self.token(), Release::EndLease),
-            _ => Call::Forget(Reopening {
+            _ => Call::Forget(ReopenRequest {
                 generation,
                 queue: self.random.bool().then(|| "now".into()),
             }),
@@ -105,13 +107,13 @@ impl Run {
 async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Claim>) {
     let seen = match call {
         Call::Claim(request) => match on.claim(request).await.unwrap() {
-            Claimed::Owner(grant) => {
+            ClaimResult::Owner(grant) => {
                 let facts = (grant.generation, grant.group, grant.queue);
                 Seen::Owner(facts.0, facts.1, facts.2, grant.taken_over)
             }
-            Claimed::Duplicate(claim) => Seen::Duplicate(claim),
-            Claimed::InFlight { owner, .. } => Seen::InFlight(owner),
-            Claimed::OtherEvent => Seen::OtherEvent,
+            ClaimResult::Duplicate(claim) => Seen::Duplicate(claim),
+            ClaimResult::InFlight { owner, .. } => Seen::InFlight(owner),
+            ClaimResult::OtherEvent => Seen::OtherEvent,
         },
         Call::Settle(settlement) => {
             on.settle(settlement).await.unwrap();
@@ -128,7 +130,7 @@ async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Cla
 
 /// Returns the record with what two stores cannot have in common put right, where it is near enough: moments, and the
 /// tokens that `forget` draws.
-fn near(claim: &Claim, other: &Claim, tokens: &[Token]) -> Claim {
+fn near(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
     // Leases end at once, or in 20 s.
     let soon = SystemClock.wall_ms() + 5000;
     let mut near = claim.clone();
@@ -158,7 +160,7 @@ async fn random_sequences_have_the_outcomes_of_the_rules() {
         let mut run = Run {
             random: fastrand::Rng::with_seed(seed),
             key: fresh("rules"),
-            tokens: (0..3).map(|_| Token::new()).collect(),
+            tokens: (0..3).map(|_| ClaimToken::new()).collect(),
             now: SystemClock.wall_ms(),
         };
         for step in 0..STEPS {

@@ -1,15 +1,15 @@
 //! What is asked of a server at the start, and what an operator is told.
 
-use hookgate::inspect::{Finding, Gravity, Inspect as _};
-use hookgate::store::redis::{OpenError, Password, RedisSettings, RedisStore};
-use hookgate::store::{ClaimStore as _, Claimed};
+use hookgate::inspect::{Finding, FindingSeverity, Inspect as _};
+use hookgate::store::redis::{Password, RedisOpenError, RedisSettings, RedisStore};
+use hookgate::store::{ClaimResult, ClaimStore as _};
 use hookgate_backends::redis::FREE;
 
 use super::bench::shared;
 use super::{server, server_key, settings, skew, store};
 use crate::contract::{accepted, fresh, request};
 
-async fn open(settings: RedisSettings) -> Result<RedisStore, OpenError> {
+async fn open(settings: RedisSettings) -> Result<RedisStore, RedisOpenError> {
     RedisStore::open(settings, skew()).await
 }
 
@@ -50,8 +50,8 @@ async fn persistence_is_reported_and_demanded_where_the_operator_says_so() {
         let mut about = found.iter().filter(|finding| finding.what.contains(what));
         about.next().map(|finding| finding.gravity)
     };
-    assert_eq!(about(&found, "AOF is off"), Some(Gravity::Warning));
-    assert_eq!(about(&found, "has no replica"), Some(Gravity::Note));
+    assert_eq!(about(&found, "AOF is off"), Some(FindingSeverity::Warning));
+    assert_eq!(about(&found, "has no replica"), Some(FindingSeverity::Note));
     let strict = RedisSettings {
         require_persistence: true,
         ..volatile
@@ -66,7 +66,7 @@ async fn persistence_is_reported_and_demanded_where_the_operator_says_so() {
     };
     assert_eq!(
         about(&findings(strict.clone()).await, "(AOF)"),
-        Some(Gravity::Note)
+        Some(FindingSeverity::Note)
     );
     assert!(open(strict).await.is_ok());
 }
@@ -231,7 +231,10 @@ async fn tls_trusts_the_authorities_that_were_named() {
 #[tokio::test]
 async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
     let (store, mine) = (store(settings(shared().url())), request(&fresh("readable")));
-    assert!(matches!(store.claim(&mine).await, Ok(Claimed::Owner(_))));
+    assert!(matches!(
+        store.claim(&mine).await,
+        Ok(ClaimResult::Owner(_))
+    ));
     let key = server_key(&mine.key);
     let field = |name: &str| shared().tell(&["HGET", &key, name]).unwrap();
     assert_eq!(

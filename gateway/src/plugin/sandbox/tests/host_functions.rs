@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use http::HeaderValue;
 
 use super::*;
-use crate::plugin::Asked;
+use crate::plugin::VerifyRequest;
 use crate::plugin::guests::{PROBE, string};
 
 /// Where a probe's result goes, and its memory from there on.
@@ -83,14 +83,14 @@ impl Memory {
 /// Calls for a probe. Arguments in memory begin at 0x1000.
 struct Probe {
     delivery: Delivery,
-    setup: Setup,
+    setup: SourceSetup,
 }
 
 impl Probe {
     fn new() -> Self {
         Self {
             delivery: host::no_delivery(),
-            setup: Setup::default(),
+            setup: SourceSetup::default(),
         }
     }
 
@@ -100,7 +100,7 @@ impl Probe {
         probe
     }
 
-    fn run(self, arguments: &[u8], call: &str) -> (Result<Handled, Fault>, Self) {
+    fn run(self, arguments: &[u8], call: &str) -> (Result<CallResult, PluginFault>, Self) {
         let guest = Guest::new(PROBE).mark("ARGUMENTS", &string(arguments));
         let plugin = load(&sandbox(), guest.mark("CALL", call));
         let (delivery, setup) = (Arc::new(self.delivery), Arc::new(self.setup));
@@ -486,7 +486,12 @@ fn with_public_key(name: &str) -> Probe {
 
 /// Returns a call of verify-signature with a key of this kind, and its arguments: the key's name, a message of the
 /// body alone after padding, and the signature in hexadecimal.
-fn verify_signature(probe: Probe, scheme: u8, key: u8, segment: u8) -> Result<Handled, Fault> {
+fn verify_signature(
+    probe: Probe,
+    scheme: u8,
+    key: u8,
+    segment: u8,
+) -> Result<CallResult, PluginFault> {
     let arguments = [b"secret..".as_slice(), &[segment; 1], &[0; 11], SIGNATURE].concat();
     let call = format!(
         "(i32.store (i32.const 0x7c00) (call $verify-signature (i32.const {scheme})
@@ -558,7 +563,7 @@ fn a_rehearsal_tells_the_mac_that_would_have_fitted_and_a_delivery_keeps_no_reco
     assert_eq!(handled.key, None);
     match asked.as_slice() {
         [
-            Asked::Mac {
+            VerifyRequest::Mac {
                 secret,
                 fitting: Some(fitting),
                 ..
@@ -569,7 +574,7 @@ fn a_rehearsal_tells_the_mac_that_would_have_fitted_and_a_delivery_keeps_no_reco
         other => panic!("{other:?}"),
     }
     assert!(
-        Call::new(delivery, setup, &Limits::default())
+        CallState::new(delivery, setup, &SandboxLimits::default())
             .asked
             .is_none()
     );

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hookgate::clock::{SharedClock, Span, SystemClock};
+use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::embedded::Embedded;
 use hookgate::queue::EventQueue as _;
@@ -43,7 +43,7 @@ fn message(n: usize, copy: usize) -> Message {
 async fn filled(copies: &[usize]) -> Consumed {
     let fill = async |data: &Path| {
         let clock: SharedClock = Arc::new(SystemClock);
-        let lease = &Span::start(&clock, Duration::from_hours(1));
+        let lease = &Deadline::start(&clock, Duration::from_hours(1));
         let queue = &Embedded::open(data, clock, Duration::ZERO).expect("a queue");
         join_all((0..KEYS).map(|key| async move {
             for n in (key..copies.len()).step_by(KEYS) {

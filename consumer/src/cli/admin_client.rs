@@ -1,0 +1,75 @@
+//! Requests to the admin listener of a worker that runs.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::{CommandError, failed};
+use crate::admin::COMMAND_HEADER;
+use crate::config::AdminEndpoint;
+use crate::destination::address::reached;
+use crate::worker::ADMIN_FILE;
+
+/// How long the worker may take to say how it is: less than health checks wait by default (5 s).
+pub(super) const SOON: Duration = Duration::from_secs(3);
+
+/// How long a command may take.
+pub(super) const LATER: Duration = Duration::from_mins(5);
+
+/// Asks the worker whose admin listener is there.
+pub(super) async fn ask(
+    worker: &AdminEndpoint,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
+    within: Duration,
+) -> Result<(StatusCode, Bytes), CommandError> {
+    let at = reached(admin(worker)?);
+    let asked = async {
+        let stream = TcpStream::connect(at).await?;
+        let handshake = http1::handshake(TokioIo::new(stream)).await;
+        let (mut sender, connection) = handshake.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header("host", at.to_string())
+            .header(COMMAND_HEADER, "1")
+            .body(Full::new(Bytes::from(body)))
+            .map_err(io::Error::other)?;
+        let answer = sender.send_request(request).await;
+        let (head, body) = answer.map_err(io::Error::other)?.into_parts();
+        let body = body.collect().await.map_err(io::Error::other)?;
+        Ok((head.status, body.to_bytes()))
+    };
+    let asked = timeout(within, asked).await;
+    let late = |_| Err(io::Error::other(format!("nothing came within {within:?}")));
+    asked.unwrap_or_else(late).map_err(|error| {
+        failed(format!(
+            "the running worker does not answer at {at}: {error}\nhint: is `admin.listen` the one it was started with?"
+        ))
+    })
+}
+
+/// Returns the admin listener's address: as the worker that has the parking noted it, else as it is configured.
+fn admin(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
+    let file = worker.directory.as_ref().map(|at| at.join(ADMIN_FILE));
+    let noted = file.and_then(|file| std::fs::read_to_string(file).ok());
+    let at = noted
+        .and_then(|noted| noted.parse().ok())
+        .unwrap_or(worker.admin);
+    if at.port() == 0 {
+        return Err(failed(
+            "no worker with an admin listener runs here\nhint: start one; a Rust handler needs `Consumer::admin`",
+        ));
+    }
+    Ok(at)
+}

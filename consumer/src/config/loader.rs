@@ -1,0 +1,93 @@
+//! A file on its way to settings: the problems found so far, and the secrets that it names.
+
+use std::path::Path;
+
+use hookgate_config::document::{Document, Shape};
+use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_config::secret::{ProcessEnvironment, SecretRef, SecretValue};
+
+use super::Loaded;
+use crate::aws::AccessKey;
+
+/// The state of one reading.
+pub(super) struct Loader<'a> {
+    /// The directory that paths start at.
+    pub directory: &'a Path,
+    problems: Problems,
+}
+
+impl Loader<'_> {
+    /// Reads a file and makes settings of it. `make` returns `None` only after it has noted an error.
+    pub fn load<F: Shape, T>(
+        path: &Path,
+        make: impl FnOnce(F, &mut Loader<'_>) -> Option<T>,
+    ) -> Result<Loaded<T>, Problems> {
+        let mut problems = Problems::of(path);
+        let Some((document, file)) = Document::read(path, &ProcessEnvironment, &mut problems)
+        else {
+            return Err(problems);
+        };
+        let mut reading = Loader {
+            directory: path.parent().unwrap_or(Path::new("")),
+            problems: problems.none(),
+        };
+        let settings = make(file, &mut reading);
+        problems.extend_new(reading.problems);
+        document.locate(&mut problems);
+        match settings {
+            Some(settings) if !problems.has_errors() => Ok(Loaded {
+                settings,
+                problems,
+                document,
+            }),
+            _ => Err(problems),
+        }
+    }
+
+    pub fn error(&mut self, at: KeyPath, what: impl Into<String>) {
+        // A database is read for each of its users.
+        let problem = Problem::error(at, what);
+        if !self.problems.iter().any(|known| *known == problem) {
+            self.problems.add(problem);
+        }
+    }
+
+    pub fn warn(&mut self, at: KeyPath, what: impl Into<String>) {
+        self.problems.add(Problem::warning(at, what));
+    }
+
+    /// Notes an error where something is wrong.
+    pub fn refuse(&mut self, at: KeyPath, wrong: Option<&str>) {
+        if let Some(what) = wrong {
+            self.error(at, what);
+        }
+    }
+
+    /// Returns the value, or notes the error.
+    pub fn take<T>(&mut self, at: &KeyPath, made: Result<T, impl ToString>) -> Option<T> {
+        made.map_err(|what| self.error(at.clone(), what.to_string()))
+            .ok()
+    }
+
+    /// Reads a secret, and warns of what an editor or a shell has added to it.
+    pub fn secret(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
+        let value = self.take(at, place.below(self.directory).read(&ProcessEnvironment))?;
+        if let Some(oddity) = value.oddity() {
+            let hint = "save the secret alone, as UTF-8";
+            self.warn(
+                at.clone(),
+                format!("{place} is odd: {oddity}\nhint: {hint}"),
+            );
+        }
+        Some(value)
+    }
+
+    pub fn access_key(&mut self, at: &KeyPath, id: &str, place: &SecretRef) -> Option<AccessKey> {
+        let value = self.secret(at, place)?;
+        let text = std::str::from_utf8(value.expose()).map_err(|_| "it is not text");
+        Some(AccessKey {
+            id: id.to_owned(),
+            secret: self.take(at, text)?.to_owned().into(),
+        })
+    }
+}

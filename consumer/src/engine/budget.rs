@@ -1,0 +1,89 @@
+//! The bounds on what is held in memory, by count and by bytes.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+
+use super::Limits;
+use crate::broker::BATCH;
+use crate::event::Event;
+use crate::telemetry::Telemetry;
+
+/// The largest message of SQS. One that is asked for counts as such until it is here.
+const LARGEST: usize = 1 << 20;
+
+#[derive(Default, Clone, Copy)]
+struct BudgetUsage {
+    events: usize,
+    bytes: usize,
+}
+
+/// The room for events.
+pub(super) struct InFlightBudget {
+    limits: Limits,
+    taken: Mutex<BudgetUsage>,
+    freed: Notify,
+    telemetry: Arc<Telemetry>,
+}
+
+/// An event that takes room until it is dropped.
+pub(super) struct InFlightEvent {
+    pub event: Event,
+    room: Arc<InFlightBudget>,
+}
+
+impl InFlightBudget {
+    pub fn new(limits: &Limits, telemetry: Arc<Telemetry>) -> Arc<Self> {
+        Arc::new(Self {
+            limits: limits.clone(),
+            taken: Mutex::default(),
+            freed: Notify::new(),
+            telemetry,
+        })
+    }
+
+    fn taken(&self) -> MutexGuard<'_, BudgetUsage> {
+        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for room beside the messages that are `asked` for already, and returns how many more to ask for. A second
+    /// pull at once is worth a full batch only.
+    pub async fn for_pull(&self, asked: usize) -> usize {
+        let least = if asked == 0 { 1 } else { BATCH };
+        loop {
+            let taken = *self.taken();
+            let by_count = self.limits.max_in_flight.saturating_sub(taken.events);
+            let by_bytes = self
+                .limits
+                .max_bytes
+                .saturating_sub(taken.bytes)
+                .div_ceil(LARGEST);
+            let room = by_count.min(by_bytes).saturating_sub(asked);
+            if room >= least {
+                return room.min(BATCH);
+            }
+            self.freed.notified().await;
+        }
+    }
+
+    pub fn hold(self: &Arc<Self>, event: Event) -> InFlightEvent {
+        let mut taken = self.taken();
+        taken.events += 1;
+        taken.bytes += event.size();
+        self.telemetry.in_flight(taken.events, taken.bytes);
+        InFlightEvent {
+            event,
+            room: Arc::clone(self),
+        }
+    }
+}
+
+impl Drop for InFlightEvent {
+    fn drop(&mut self) {
+        let mut taken = self.room.taken();
+        taken.events -= 1;
+        taken.bytes -= self.event.size();
+        self.room.telemetry.in_flight(taken.events, taken.bytes);
+        self.room.freed.notify_one();
+    }
+}

@@ -1,0 +1,115 @@
+//! A configuration in S3: whether it is whole, and its last good copy on this machine.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use data_encoding::HEXLOWER;
+use hookgate_config::document::in_s3;
+
+use super::problem::io_reason;
+use crate::crypto;
+
+/// The variable that names the directory of copies. No key can: a copy is for when no key can be read.
+const DIRECTORY: &str = "HOOKGATE_CONFIG_CACHE";
+
+/// Returns whether the first line is `# begin`, which promises a last line `# end`.
+pub fn is_marked(text: &[u8]) -> bool {
+    is_comment(lines(text).next(), "begin")
+}
+
+/// Refuses a text that is known to be cut short. TOML that is cut between two lines is still TOML.
+pub(super) fn check_whole(text: &[u8]) -> Result<(), &'static str> {
+    match lines(text).next_back() {
+        None => Err("it is empty\nhint: upload the whole configuration"),
+        last if is_marked(text) && !is_comment(last, "end") => Err(
+            "it is cut short: its first line is `# begin`, but its last is not `# end`\n\
+             hint: upload the whole configuration",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the lines that are not blank.
+fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let lines = text.split(|b| b"\r\n".contains(b)).map(<[u8]>::trim_ascii);
+    lines.filter(|line| !line.is_empty())
+}
+
+fn is_comment(line: Option<&[u8]>, word: &str) -> bool {
+    let comment = line.and_then(|line| line.strip_prefix(b"#"));
+    comment.is_some_and(|text| text.trim_ascii().eq_ignore_ascii_case(word.as_bytes()))
+}
+
+/// The file that holds the text that a gateway last took.
+pub struct LastGoodCopy {
+    /// Where it is.
+    pub path: PathBuf,
+}
+
+impl LastGoodCopy {
+    /// Returns the copy of a configuration; `None` where that is not in S3.
+    pub fn of(file: &Path) -> Option<Self> {
+        let name = HEXLOWER.encode(&crypto::sha256(in_s3(file)?.as_bytes())[..8]);
+        let directory = std::env::var_os(DIRECTORY).filter(|named| !named.is_empty());
+        let directory = PathBuf::from(directory.unwrap_or_else(|| "config-cache".into()));
+        let path = directory.join(name).with_extension("toml");
+        Some(Self { path })
+    }
+
+    /// Returns its text, where it has one.
+    pub fn read(&self) -> Option<Vec<u8>> {
+        fs::read(&self.path).ok()
+    }
+
+    /// Replaces it, whole or not at all.
+    pub fn write(&self, text: &[u8]) -> Result<(), String> {
+        // Gateways may share the directory.
+        let new = self.path.with_extension(fastrand::u64(..).to_string());
+        self.write_through(&new, text).map_err(|error| {
+            let _ = fs::remove_file(&new);
+            let (path, reason) = (self.path.display(), io_reason(&error));
+            format!(
+                "cannot keep the configuration's last good copy as {path}: {reason}\n\
+                 hint: set {DIRECTORY} to a directory that the gateway can write to"
+            )
+        })
+    }
+
+    fn write_through(&self, new: &Path, text: &[u8]) -> io::Result<()> {
+        let directory = self.path.parent().unwrap_or(Path::new("."));
+        let (mut builder, mut options) = (DirBuilder::new(), File::options());
+        builder.recursive(true).mode(0o700).create(directory)?;
+        let mut file = options.write(true).create_new(true).mode(0o600).open(new)?;
+        file.write_all(text)?;
+        file.sync_all()?;
+        fs::rename(new, &self.path)?;
+        File::open(directory)?.sync_all()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_marked_text_is_refused_wherever_it_is_cut() {
+        for (first, rest) in [
+            ("# begin", "\n[a]\nb = 1\n\n# end"),
+            ("\u{feff}\r\n #BEGIN", " \r\n[a]\r\n#  End"),
+            ("# Begin", "\r[a]\r# end"),
+        ] {
+            let cut = |at| check_whole(format!("{first}{}", &rest[..at]).as_bytes());
+            assert!((0..rest.len()).all(|at| cut(at).is_err()), "{first:?}");
+            assert_eq!(cut(rest.len()), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_text_without_the_mark_is_refused_only_when_blank() {
+        assert_eq!(check_whole(b"# begin with the server\n[server]\n"), Ok(()));
+        assert!(check_whole(b" \r\n").unwrap_err().contains("empty"));
+    }
+}

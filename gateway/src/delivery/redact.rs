@@ -1,0 +1,295 @@
+//! What of a delivery does not travel in its message: credentials, and the tokens that it proved itself by, wherever
+//! they stand.
+//!
+//! A token signs nothing, so masking it changes nothing that was verified; a signed body is never touched, since
+//! a delivery that is signed carries no token.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use data_encoding::BASE64;
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use http::{HeaderName, HeaderValue};
+use memchr::memmem;
+use percent_encoding::percent_decode;
+
+use super::{CarriedSecret, Delivery, Verification, url};
+
+/// Returns whether a header of this name carries credentials or concerns one connection only (RFC 9110, 7.6.1).
+pub fn is_withheld(name: &HeaderName) -> bool {
+    const HOP_BY_HOP: [&str; 9] = [
+        "connection",
+        "keep-alive",
+        "proxy-connection",
+        "te",
+        "trailer",
+        "transfer-encoding",
+        "upgrade",
+        "http2-settings",
+        "expect",
+    ];
+    const SENSITIVE: [&str; 8] = [
+        "signature",
+        "hmac",
+        "authorization",
+        "authenticate",
+        "cookie",
+        "token",
+        "secret",
+        "api-key",
+    ];
+    let name = name.as_str();
+    // Looked for at every place at once: a search for each part would be most of what writing a message costs.
+    let bytes = name.as_bytes();
+    let begins = |at: usize| {
+        matches!(bytes[at], b'a' | b'c' | b'h' | b's' | b't')
+            && SENSITIVE
+                .iter()
+                .any(|part| bytes[at..].starts_with(part.as_bytes()))
+    };
+    HOP_BY_HOP.contains(&name) || (0..bytes.len()).any(begins)
+}
+
+/// Returns whether a header of this name could hold a signature, a token or a password, by a wider guess than
+/// [`is_withheld`] makes.
+pub fn may_prove(name: &HeaderName) -> bool {
+    const PARTS: [&str; 11] = [
+        "sig",
+        "hmac",
+        "hash",
+        "auth",
+        "token",
+        "secret",
+        "key",
+        "pass",
+        "session",
+        "credential",
+        "jwt",
+    ];
+    PARTS.iter().any(|part| name.as_str().contains(part))
+}
+
+/// Returns whether a header's value holds one of the tokens, as it is or in base64.
+pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
+    let holds = |token: &CarriedSecret| {
+        let (value, token) = (value.as_bytes(), token.0.as_slice());
+        holds(value, token) || holds(value, BASE64.encode(token).as_bytes())
+    };
+    tokens.iter().any(holds)
+}
+
+/// Returns the query without those parameters that are named, and those that hold one of the tokens.
+pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) -> Cow<'a, str> {
+    let is_hidden = |pair: &str| {
+        let (name, _) = url::pair(pair.as_bytes());
+        hidden.iter().any(|hidden| hidden.as_bytes() == &*name)
+            || pair_holds(pair.as_bytes(), tokens)
+    };
+    let pairs = || query.split('&');
+    if (tokens.is_empty() && hidden.is_empty()) || !pairs().any(is_hidden) {
+        return query.into();
+    }
+    let shown: Vec<_> = pairs().filter(|pair| !is_hidden(pair)).collect();
+    shown.join("&").into()
+}
+
+/// Returns the body with the tokens masked by as many asterisks, where it holds any, however they are escaped. Nothing else
+/// of it changes, but for what stands in one value with an escaped token.
+pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
+    let shortest = tokens.iter().map(|token| token.0.len()).min();
+    let Some(shortest) = shortest else {
+        return body.clone();
+    };
+    // An escape is never shorter than what it stands for.
+    let has_room = |at: &Range<usize>| at.len() >= shortest;
+    // What is escaped first: a token found as it is in there would leave half an escape.
+    let body = masked(body.clone(), |body| {
+        let holds = |at: &Range<usize>| text_holds(&body[at.clone()], tokens);
+        json_texts(body).filter(has_room).filter(holds).collect()
+    });
+    let body = masked(body, |body| {
+        let holds = |at: &Range<usize>| pair_holds(&body[at.clone()], tokens);
+        values(body).filter(has_room).filter(holds).collect()
+    });
+    masked(body, |body| {
+        let tokens = tokens.iter().map(|token| token.0.as_slice());
+        let tokens = tokens.filter(|token| !token.is_empty());
+        let places = tokens.flat_map(|token| {
+            let found = memmem::find_iter(body, token);
+            found.map(|at| at..at + token.len())
+        });
+        places.collect()
+    })
+}
+
+/// Returns the delivery, decompressed if its compressed body holds a token: no mask would reach it in there.
+pub fn maskable(mut delivery: Arc<Delivery>, verified: &Verification) -> Arc<Delivery> {
+    if let Some(decoded) = &verified.decoded
+        && !verified.tokens.is_empty()
+        && body(decoded, &verified.tokens) != decoded
+    {
+        let plain = Arc::make_mut(&mut delivery);
+        plain.body = decoded.clone();
+        plain.headers.remove(CONTENT_ENCODING);
+        plain.headers.remove(CONTENT_LENGTH);
+    }
+    delivery
+}
+
+fn masked(body: Bytes, places: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
+    let places = places(&body);
+    if places.is_empty() {
+        return body;
+    }
+    let mut masked = BytesMut::from(&body[..]);
+    for at in places {
+        masked[at].fill(b'*');
+    }
+    masked.freeze()
+}
+
+/// Returns where the texts of a JSON document are that have escapes, without their quotes.
+fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let mut from = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let start = from + memchr::memchr(b'"', &document[from..])? + 1;
+            let (mut end, mut has_escape) = (start, false);
+            while *document.get(end)? != b'"' {
+                let is_escape = document[end] == b'\\';
+                has_escape |= is_escape;
+                end += if is_escape { 2 } else { 1 };
+            }
+            from = end + 1;
+            if has_escape {
+                return Some(start..end);
+            }
+        }
+    })
+}
+
+fn text_holds(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
+    let quoted = [b"\"", escaped, b"\""].concat();
+    let text: Option<String> = serde_json::from_slice(&quoted).ok();
+    let holds = |text: String| tokens.iter().any(|token| holds(text.as_bytes(), &token.0));
+    text.is_some_and(holds)
+}
+
+/// Returns where the encoded values are of a form, or of a URL in another document, whose signs end them.
+fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let ends = |byte: &u8| byte.is_ascii_whitespace() || b"&\"{}[]<>".contains(byte);
+    let mut from = 0;
+    let pairs = text.split(ends).map(move |pair| {
+        let value = memchr::memchr(b'=', pair).map_or(0, |equals| equals + 1);
+        let at = from + value..from + pair.len();
+        from += pair.len() + 1;
+        at
+    });
+    pairs.filter(|at| text[at.clone()].iter().any(|byte| b"%+".contains(byte)))
+}
+
+/// Returns whether a value of a form or query holds one of the tokens. Some write a plus as it is.
+fn pair_holds(value: &[u8], tokens: &[CarriedSecret]) -> bool {
+    let spaced: Vec<u8> = value
+        .iter()
+        .map(|byte| if *byte == b'+' { b' ' } else { *byte })
+        .collect();
+    let decoded = [value, &spaced].map(|value| percent_decode(value).collect::<Vec<u8>>());
+    let is_in = |token: &CarriedSecret| decoded.iter().any(|value| holds(value, &token.0));
+    tokens.iter().any(is_in)
+}
+
+fn holds(text: &[u8], part: &[u8]) -> bool {
+    !part.is_empty() && memmem::find(text, part).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn tokens(text: &str) -> Vec<CarriedSecret> {
+        vec![CarriedSecret(text.as_bytes().to_vec().into())]
+    }
+
+    #[test]
+    fn tokens_and_signatures_leave_a_query_however_they_are_escaped() {
+        let left = |text: &str, token: &str| query(text, &tokens(token), &[]).into_owned();
+        assert_eq!(left("a=1&secret=k%2Dey-of-16&b=2", "k-ey-of-16"), "a=1&b=2");
+        assert_eq!(left("secret=a+b%20c", "a b c"), "");
+        assert_eq!(left("keyalone&x=1", "keyalone"), "x=1");
+        assert_eq!(left("a=1", "other"), "a=1");
+        let hidden = ["signature".to_owned()];
+        assert_eq!(query("signature=00ff&a=1&b", &[], &hidden), "a=1&b");
+        assert_eq!(query("a=1&secret=k", &[], &[]), "a=1&secret=k");
+    }
+
+    #[test]
+    fn tokens_in_a_body_are_masked_and_nothing_else_of_it_changes() {
+        let masked = |text: &str, token: &str| body(&Bytes::from(text.to_owned()), &tokens(token));
+        assert_eq!(
+            masked(r#"{"passcode":"k-1","a":"k"}"#, "k-1"),
+            r#"{"passcode":"***","a":"k"}"#
+        );
+        assert_eq!(masked(r#"{"p":"a\"b"}"#, "a\"b"), r#"{"p":"****"}"#);
+        assert_eq!(masked("a=1&s=k%2D1&b=2", "k-1"), "a=1&s=*****&b=2");
+        assert_eq!(masked("{}", "k-1"), "{}");
+        assert_eq!(
+            masked(r#"{"a\/b":"c\/d","e":1}"#, "c/d"),
+            r#"{"a\/b":"****","e":1}"#
+        );
+        assert_eq!(masked("s=a+b&c=d", "a b"), "s=***&c=d");
+        assert_eq!(
+            masked(r#"{"state":"k-1","to":"+49","of":"a%40b"}"#, "k-1"),
+            r#"{"state":"***","to":"+49","of":"a%40b"}"#
+        );
+        assert_eq!(masked("s=a%2Fb+c%2Bd", "a/b c+d"), "s=***********");
+        assert_eq!(masked("\"\\", "k"), "\"\\");
+    }
+
+    proptest! {
+        /// Whoever reads a message decodes it, as he would the delivery.
+        #[test]
+        fn no_message_holds_a_token_however_its_sender_wrote_it(
+            token in "[ -~é]{4,24}",
+            escapes in prop::collection::vec(any::<bool>(), 24),
+        ) {
+            let mut texts = token.chars().zip(&escapes);
+            let json: String = texts.by_ref().map(|(character, escapes)| match character {
+                '"' | '\\' => format!("\\{character}"),
+                '/' if *escapes => "\\/".into(),
+                _ if *escapes => format!("\\u{:04x}", u32::from(character)),
+                _ => character.into(),
+            }).collect();
+            let json = format!(r#"{{"n":"\n","key":"{json}"}}"#);
+            // Not one that stands in what is around it.
+            prop_assume!(!r#"{"n":"\n","key":""}"#.contains(&token) && !"a=1&key=&b=2".contains(&token));
+            let form: String = token.bytes().zip(escapes.iter().cycle()).map(|(byte, escapes)| match byte {
+                b' ' if *escapes => "+".into(),
+                byte if !byte.is_ascii_alphanumeric() || *escapes => format!("%{byte:02x}"),
+                byte => char::from(byte).to_string(),
+            }).collect();
+            let tokens = tokens(&token);
+            let left = body(&Bytes::from(json.clone()), &tokens);
+            let read: serde_json::Value = serde_json::from_slice(&left).unwrap();
+            prop_assert!(!read["key"].as_str().unwrap().contains(&token), "{json}");
+            prop_assert_eq!(left.len(), json.len());
+            let left = body(&Bytes::from(format!("a=1&key={form}&b=2")), &tokens);
+            prop_assert_eq!(left, format!("a=1&key={}&b=2", "*".repeat(form.len())));
+            let left = query(&format!("a=1&key={form}&b=2"), &tokens, &[]).into_owned();
+            prop_assert_eq!(left, "a=1&b=2");
+        }
+    }
+
+    #[test]
+    fn a_header_that_holds_a_token_is_known_by_its_value() {
+        let value = |text: &str| HeaderValue::from_str(text).unwrap();
+        let tokens = tokens("user:pass");
+        assert!(holds_token(&value("Bearer user:pass"), &tokens));
+        assert!(holds_token(&value("Basic dXNlcjpwYXNz"), &tokens));
+        assert!(!holds_token(&value("user"), &tokens));
+    }
+}

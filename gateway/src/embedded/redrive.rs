@@ -1,0 +1,163 @@
+//! Dead letters moved back to the events, at a rate, until all that were there at the beginning are moved.
+//!
+//! A move lives in this process alone: what it has moved is durable, and after a restart another one does the rest. It
+//! holds the database open no longer than each of its steps takes.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::consume::{ConsumeOperation, ConsumeResult, told};
+use super::{Embedded, WriteOperation, WriteRequest};
+use crate::queue::consume::{Consume as _, MoveStatus, MoveTask, QueueId};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::embedded::moves";
+
+/// The most that are moved in a second (SQS API reference, StartMessageMoveTask: 500).
+const MOST_PER_SECOND: u32 = 500;
+
+/// How often a move takes a step.
+const STEP: Duration = Duration::from_millis(100);
+const STEPS_PER_SECOND: u32 = 10;
+
+/// Moves that are remembered (SQS API reference, ListMessageMoveTasks: 10).
+const REMEMBERED: usize = 10;
+
+/// The moves of this process, the newest first.
+#[derive(Default)]
+pub(super) struct MoveTasks(Mutex<Vec<MoveTask>>);
+
+impl MoveTasks {
+    fn all(&self) -> MutexGuard<'_, Vec<MoveTask>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn list(&self) -> Vec<MoveTask> {
+        self.all().clone()
+    }
+
+    pub(super) fn cancel(&self, handle: &str) -> Option<u64> {
+        let mut all = self.all();
+        let task = all.iter_mut().find(|task| task.handle == handle)?;
+        (task.state == MoveStatus::Running).then(|| {
+            task.state = MoveStatus::Cancelled;
+            task.moved
+        })
+    }
+
+    fn begin(&self, task: MoveTask) -> Option<String> {
+        let mut all = self.all();
+        if all.iter().any(|task| task.state == MoveStatus::Running) {
+            return None;
+        }
+        let handle = task.handle.clone();
+        all.insert(0, task);
+        all.truncate(REMEMBERED);
+        Some(handle)
+    }
+
+    fn is_running(&self, handle: &str) -> bool {
+        self.all()
+            .iter()
+            .any(|task| task.handle == handle && task.state == MoveStatus::Running)
+    }
+
+    fn count(&self, handle: &str, moved: u64) {
+        if let Some(task) = self.all().iter_mut().find(|task| task.handle == handle) {
+            task.moved += moved;
+        }
+    }
+
+    fn end(&self, handle: &str, state: MoveStatus) {
+        let mut all = self.all();
+        let task = all.iter_mut().find(|task| task.handle == handle);
+        if let Some(task) = task.filter(|task| task.state == MoveStatus::Running) {
+            task.state = state;
+        }
+    }
+}
+
+impl Embedded {
+    pub(super) fn begin_move(&self, per_second: Option<u32>) -> Option<String> {
+        let per_second = per_second.unwrap_or(MOST_PER_SECOND);
+        let per_second = per_second.clamp(1, MOST_PER_SECOND);
+        let handle = self.moves.begin(MoveTask {
+            handle: uuid::Uuid::new_v4().to_string(),
+            started_at: self.clock.wall_ms(),
+            per_second,
+            to_move: self.state(QueueId::Dead).depth.visible,
+            moved: 0,
+            state: MoveStatus::Running,
+        })?;
+        let move_on = RunningMove {
+            moves: Arc::clone(&self.moves),
+            writer: self.writer.downgrade(),
+            handle: handle.clone(),
+            per_second,
+        };
+        tokio::spawn(move_on.run(self.last_dead()));
+        Some(handle)
+    }
+
+    /// Returns the sequence after the last dead letter: what comes later is not this move's.
+    fn last_dead(&self) -> u64 {
+        let last = self.queues.index().last(QueueId::Dead);
+        last.map_or(0, |last| last + 1)
+    }
+}
+
+/// One move on its way.
+struct RunningMove {
+    moves: Arc<MoveTasks>,
+    writer: mpsc::WeakSender<WriteRequest>,
+    handle: String,
+    per_second: u32,
+}
+
+impl RunningMove {
+    async fn run(self, before: u64) {
+        let mut steps = interval(STEP);
+        steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // What a step of a slow move is short of a whole message is kept for the next.
+        let mut due = 0;
+        loop {
+            steps.tick().await;
+            if !self.moves.is_running(&self.handle) {
+                return;
+            }
+            due += self.per_second;
+            let limit = due / STEPS_PER_SECOND;
+            due %= STEPS_PER_SECOND;
+            if limit == 0 {
+                continue;
+            }
+            let Some(moved) = self.step(before, limit as usize).await else {
+                return self.moves.end(&self.handle, MoveStatus::Failed);
+            };
+            self.moves.count(&self.handle, moved as u64);
+            if moved < limit as usize {
+                return self.moves.end(&self.handle, MoveStatus::Completed);
+            }
+        }
+    }
+
+    /// Moves so many. `None` where that failed, or the queue is closed.
+    async fn step(&self, before: u64, limit: usize) -> Option<usize> {
+        let writer = self.writer.upgrade()?;
+        let (result, answer) = oneshot::channel();
+        let ask = WriteOperation::Consume(ConsumeOperation::Revive(before, limit));
+        writer.send(WriteRequest { ask, result }).await.ok()?;
+        drop(writer);
+        match told(answer.await.ok()?) {
+            Ok(ConsumeResult::Removed(moved)) => Some(moved),
+            Ok(_) => None,
+            Err(error) => {
+                tracing::error!(target: LOG_TARGET, %error, "dead letters could not be moved");
+                None
+            }
+        }
+    }
+}

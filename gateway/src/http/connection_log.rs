@@ -1,0 +1,103 @@
+//! Lines about connections that the gateway ends before they have made a request: no source knows of those.
+//!
+//! A peer that only connects and leaves, as a load balancer's probe does, is refused nothing and leaves no line.
+
+use std::error::Error;
+use std::net::SocketAddr;
+
+use super::ConnectionLimits;
+use crate::telemetry::Telemetry;
+
+/// The target of these lines.
+const HTTP: &str = "hookgate::http";
+
+/// A head that has begun and does not end.
+#[derive(Debug, thiserror::Error)]
+#[error("its head takes too long")]
+pub(super) struct HeaderTimeout;
+
+/// Logs a connection that is closed because its address has as many as it may.
+pub(super) fn tell_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetry: &Telemetry) {
+    if let Some(line) = telemetry.connection_line("too-many-connections") {
+        tracing::warn!(
+            target: HTTP,
+            %from, max_connections_per_address = limits.max_connections_per_address, left_out = line.left_out,
+            "too many connections of one address: closed (`server.max_connections_per_address`)"
+        );
+    }
+}
+
+/// Logs the error that ended a connection, of whose last head `read` bytes had come.
+pub(super) fn tell(
+    error: &(dyn Error + 'static),
+    from: SocketAddr,
+    read: usize,
+    limits: &ConnectionLimits,
+    telemetry: &Telemetry,
+) {
+    tracing::debug!(target: HTTP, %error, "connection ended");
+    let Some(cause) = CloseCause::of(error) else {
+        return;
+    };
+    let Some(line) = telemetry.connection_line(cause.kind()) else {
+        return;
+    };
+    let left_out = line.left_out;
+    match cause {
+        CloseCause::LargeHead => tracing::warn!(
+            target: HTTP,
+            %from, read, max_header_bytes = limits.max_header_bytes, max_headers = limits.max_headers, %error, left_out,
+            "a head larger than that, or of more headers: refused with 431, or with 414 for its URL \
+             (`server.max_header_bytes`, `server.max_headers`)"
+        ),
+        CloseCause::SlowHead => tracing::info!(
+            target: HTTP,
+            %from, read, header_timeout = ?limits.header_timeout, left_out,
+            "the head did not arrive in time: closed (`server.header_timeout`)"
+        ),
+        CloseCause::NotHttp => tracing::info!(
+            target: HTTP,
+            %from, %error, left_out,
+            "malformed HTTP, or TLS to a listener without it: refused with 400"
+        ),
+        CloseCause::Tls => tracing::info!(
+            target: HTTP,
+            %from, %error, left_out,
+            "no TLS handshake: closed; the sender may speak plain HTTP, or distrust `server.tls_certificate`"
+        ),
+    }
+}
+
+/// Why a connection was refused.
+#[derive(Clone, Copy)]
+enum CloseCause {
+    LargeHead,
+    SlowHead,
+    NotHttp,
+    Tls,
+}
+
+impl CloseCause {
+    /// Returns `None` if the error refuses nothing: the peer has left.
+    fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+        if let Some(error) = error.downcast_ref::<hyper::Error>() {
+            return match error.is_parse_too_large() {
+                true => Some(Self::LargeHead),
+                false => error.is_parse().then_some(Self::NotHttp),
+            };
+        }
+        if let Some(error) = error.downcast_ref::<std::io::Error>() {
+            return error.get_ref()?.is::<rustls::Error>().then_some(Self::Tls);
+        }
+        error.is::<HeaderTimeout>().then_some(Self::SlowHead)
+    }
+
+    fn kind(self) -> &'static str {
+        match self {
+            Self::LargeHead => "head-too-large",
+            Self::SlowHead => "head-too-slow",
+            Self::NotHttp => "not-http",
+            Self::Tls => "tls",
+        }
+    }
+}

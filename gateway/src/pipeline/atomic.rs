@@ -1,0 +1,97 @@
+//! A pair that is one database: claim and message in one transaction. "Processing" is no state here.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::identify::Recurrence;
+use super::{Gateway, PendingEvent, StepResult};
+use crate::backend::{AcceptRequest, AcceptResult, AtomicAccept, Backend};
+use crate::failpoint;
+use crate::outcome::Outcome;
+use crate::store::{Claim, ClaimToken, Grant, ReopenRequest};
+use crate::telemetry::Step;
+
+impl<B: Backend> Gateway<B> {
+    /// Accepts an event, unless it is known or too much waits.
+    pub(super) async fn accept(&self, fused: &B::Fused, work: &PendingEvent) -> StepResult {
+        let look = || fused.look(work.key.claim_key());
+        match self.admit(look, work).await {
+            StepResult::Goes => {}
+            ended => return ended,
+        }
+        let started = Instant::now();
+        let flow = self.transact(fused, work).await;
+        self.telemetry
+            .step(&work.source.metrics, Step::Accept, started.elapsed());
+        flow
+    }
+
+    async fn transact(&self, fused: &B::Fused, work: &PendingEvent) -> StepResult {
+        let mut grant = work.first_grant(fused.queue_name(), self.clock.wall_ms());
+        let mut closes = None;
+        loop {
+            let late = self.is_late(&grant, Duration::ZERO);
+            let message = match self.message(work, &grant, late) {
+                Ok(message) => message,
+                Err(outcome) => return StepResult::Ended(outcome),
+            };
+            let claim = self.accepted_claim(work, &grant, ClaimToken::new());
+            let key = work.key.claim_key().to_owned();
+            failpoint::here(failpoint::BEFORE_CLAIM);
+            let accepted = fused
+                .accept(AcceptRequest {
+                    key,
+                    claim,
+                    message,
+                    closes,
+                })
+                .await;
+            let found = match accepted {
+                Ok(AcceptResult::New) => {
+                    return StepResult::Ended(Outcome::Accepted(work.response.clone()));
+                }
+                Ok(AcceptResult::Open(claim)) if work.is_other_than(&claim) => {
+                    return StepResult::OtherEvent;
+                }
+                Ok(AcceptResult::Open(claim)) => {
+                    // An open record is found once: closing it is part of the transaction that follows.
+                    closes = Some(claim.token);
+                    grant = next_grant(*claim);
+                    continue;
+                }
+                Ok(AcceptResult::Duplicate(found)) => found,
+                Err(error) => return StepResult::Ended(super::store_failed(&error)),
+            };
+            match self.known(work, &found) {
+                Recurrence::Copy => return StepResult::Ended(self.duplicate(work, *found)),
+                Recurrence::OtherEvent => return StepResult::OtherEvent,
+                Recurrence::Redelivery => {}
+            }
+            if Instant::now() >= work.deadline {
+                return StepResult::Ended(Outcome::InFlight);
+            }
+            let asked = ReopenRequest {
+                generation: found.generation,
+                queue: Some(fused.queue_name().to_owned()),
+            };
+            match fused.forget(work.key.claim_key(), &asked).await {
+                Ok(true) => self.tell_redelivered(work),
+                Ok(false) => {}
+                Err(error) => return StepResult::Ended(super::store_failed(&error)),
+            }
+            closes = None;
+        }
+    }
+}
+
+/// Returns what the owner of an open record sends with.
+fn next_grant(claim: Claim) -> Grant {
+    Grant {
+        generation: claim.generation,
+        group: claim.group,
+        queue: claim.queue,
+        first_at: claim.first_at,
+        taken_over: true,
+    }
+}

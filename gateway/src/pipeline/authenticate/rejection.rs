@@ -1,0 +1,233 @@
+//! Refuses a delivery that is not known to be authentic, and tells the operator why.
+//!
+//! Anybody can send such a delivery. So its line is sampled, whatever explains it is looked for only once there is a line,
+//! and the line holds no secret, no signature, and nothing of the body. Each refusal is kept, with or without a line.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use http::HeaderName;
+
+use super::{age, tolerates};
+use crate::backend::Backend;
+use crate::delivery::redact::may_prove;
+use crate::delivery::url::Url;
+use crate::delivery::{Delivery, RejectKind};
+use crate::outcome::Outcome;
+use crate::pipeline::Gateway;
+use crate::plugin::{Explanation, PluginFault};
+use crate::rejects::{RejectCause, RejectHints};
+use crate::telemetry::target;
+use crate::tenants::{ReadySource, Source};
+
+/// The most names of headers in a line, and the most bytes of each.
+const MAX_NAMES: usize = 8;
+const MAX_NAME: usize = 64;
+
+impl RejectHints {
+    /// Looks for the cause of a plugin's refusal, which took so much fuel.
+    pub(super) fn of(
+        kind: RejectKind,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        fuel: u64,
+    ) -> Self {
+        match kind {
+            RejectKind::BadSignature => Self::of_bad_signature(ready, delivery, fuel),
+            RejectKind::MissingSignature => Self {
+                has_headers: Some(credential_headers(delivery)),
+                ..Self::default()
+            },
+            _ => Self::default(),
+        }
+    }
+
+    fn of_bad_signature(ready: &ReadySource, delivery: &Arc<Delivery>, fuel: u64) -> Self {
+        let setup = &ready.setup;
+        let Explanation {
+            would_fit,
+            signs_path,
+            encoding,
+        } = ready.plugin.explain(delivery, setup, fuel);
+        let url = match &setup.public_url {
+            Some(told) => Some(delivery.shown_url(told)),
+            None => signs_path.then(|| Url::of(&delivery.target).shown()),
+        };
+        Self {
+            url,
+            would_fit,
+            odd_secret: Some(setup.odd_secrets.join("; ")).filter(|odd| !odd.is_empty()),
+            encoding,
+            ..Self::default()
+        }
+    }
+}
+
+/// Names the headers that could hold a signature or a token: those of another provider, or renamed by a proxy.
+fn credential_headers(delivery: &Delivery) -> String {
+    let names = delivery.headers.keys().filter(|name| may_prove(name));
+    let names = names
+        .map(HeaderName::as_str)
+        .filter(|name| name.len() <= MAX_NAME);
+    let names: Vec<_> = names.take(MAX_NAMES).collect();
+    match names.is_empty() {
+        true => "none that looks like a signature's".into(),
+        false => names.join(", "),
+    }
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Refuses for good.
+    pub(in crate::pipeline) fn reject(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        kind: RejectKind,
+        reason: &str,
+    ) -> Outcome {
+        self.reject_with(source, delivery, kind, reason, RejectHints::default)
+    }
+
+    /// Refuses for good, with clues that are looked for only if the refusal gets a line.
+    pub(super) fn reject_with(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        kind: RejectKind,
+        reason: &str,
+        clues: impl FnOnce() -> RejectHints,
+    ) -> Outcome {
+        self.telemetry.rejected(&source.metrics, kind.as_str());
+        let clues = source.metrics.refused(kind.as_str()).map(|line| {
+            let clues = clues();
+            tracing::info!(
+                target: target::PIPELINE,
+                kind = kind.as_str(),
+                reason,
+                url = clues.url,
+                would_fit = clues.would_fit,
+                odd_secret = clues.odd_secret,
+                encoding = clues.encoding,
+                has_headers = clues.has_headers,
+                left_out = line.left_out,
+                "rejected"
+            );
+            clues
+        });
+        let cause = RejectCause::explained(kind.as_str(), reason, clues);
+        self.refuse(source, delivery, cause, Outcome::Rejected(kind))
+    }
+
+    /// Refuses for its signed time; while this gateway's clock is known to be wrong, only for now.
+    pub(super) fn stale(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> Outcome {
+        let reason = how_stale(source, age(delivery, signed_at));
+        if self.clock_is_wrong.load(Ordering::Relaxed) {
+            if let Some(line) = source.metrics.refused("wrong-clock") {
+                tracing::warn!(
+                    target: target::PIPELINE,
+                    reason,
+                    left_out = line.left_out,
+                    "stale by a clock that is wrong: not refused for good"
+                );
+            }
+            let reason = format!("{reason}, by a clock that is known to be wrong");
+            let cause = RejectCause::new("wrong-clock", &reason);
+            return self.refuse(source, delivery, cause, Outcome::Unavailable);
+        }
+        let units = [
+            ("milliseconds", signed_at / 1000),
+            ("seconds", signed_at.saturating_mul(1000)),
+        ];
+        let unit = units
+            .iter()
+            .find(|(_, at)| tolerates(source, age(delivery, *at)));
+        self.reject_with(source, delivery, RejectKind::Stale, &reason, || {
+            RejectHints {
+                would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
+                ..RejectHints::default()
+            }
+        })
+    }
+
+    /// Refuses for now what no delivery can help: the source's options do not fit one another.
+    #[cold]
+    pub(super) fn of_no_use(&self, source: &Source, delivery: &Delivery, reason: &str) -> Outcome {
+        self.telemetry.rejected(&source.metrics, "configuration");
+        if let Some(line) = source.metrics.refused("configuration") {
+            tracing::error!(
+                target: target::PIPELINE,
+                reason,
+                left_out = line.left_out,
+                "the source cannot work: refused with 503"
+            );
+        }
+        let cause = RejectCause::new("configuration", reason);
+        self.refuse(source, delivery, cause, Outcome::Unavailable)
+    }
+
+    /// Refuses what the plugin gave no verdict on.
+    pub(super) fn plugin_failed(
+        &self,
+        source: &Source,
+        ready: &ReadySource,
+        delivery: &Delivery,
+        fault: &PluginFault,
+    ) -> Outcome {
+        let refuse = |kind, outcome| {
+            let cause = RejectCause::new(kind, &fault.to_string());
+            self.refuse(source, delivery, cause, outcome)
+        };
+        let plugin = &ready.plugin.manifest().name;
+        let of_sender = match fault {
+            PluginFault::TooCostly { .. } => Some((Outcome::TooLarge, "refused with 413")),
+            PluginFault::Exhausted { .. } => Some((
+                Outcome::PluginFault,
+                "refused for now; if it is genuine, raise `plugins.fuel` and `plugins.memory`",
+            )),
+            _ => None,
+        };
+        if let Some((outcome, hint)) = of_sender {
+            self.telemetry.rejected(&source.metrics, fault.kind());
+            if let Some(line) = source.metrics.refused(fault.kind()) {
+                tracing::warn!(
+                    target: target::PIPELINE,
+                    %plugin, %fault, left_out = line.left_out, "{hint}"
+                );
+            }
+            return refuse(fault.kind(), outcome);
+        }
+        self.telemetry.plugin_fault(plugin, fault.kind());
+        if let Some(line) = source.metrics.refused("plugin-fault") {
+            tracing::warn!(
+                target: target::PIPELINE,
+                %plugin, %fault, left_out = line.left_out,
+                "plugin failed"
+            );
+        }
+        match fault.is_temporary() {
+            true => refuse("plugin-fault", Outcome::PluginSlow),
+            false => refuse("plugin-fault", Outcome::PluginFault),
+        }
+    }
+}
+
+/// Says how far a signed time is from this clock, which way, and what the source allows.
+fn how_stale(source: &Source, age: i128) -> String {
+    let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
+    let (what, key, limit) = if age < 0 {
+        (
+            "ahead of this clock",
+            "max_future",
+            source.policy.max_future,
+        )
+    } else {
+        ("ago", "max_age", source.policy.max_age)
+    };
+    let age = age.unsigned_abs();
+    format!(
+        "signed {} {what}, {} more than `{key}` of {} s allows",
+        seconds(age),
+        seconds(age.saturating_sub(limit.as_millis())),
+        limit.as_secs()
+    )
+}

@@ -1,0 +1,313 @@
+//! Plugins that take long, apart from all others. Deliveries share a thread for each core: one that computes for
+//! milliseconds there would hold up everybody behind it.
+//!
+//! Such calls have threads of their own, of which a tenant has a part, so that the system's scheduler is fair to those
+//! that are quick. Which calls these are is told by the body's size, and by what the source's last ones cost.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::available_parallelism;
+use std::time::Duration;
+
+use dashmap::DashMap;
+use http::header::CONTENT_ENCODING;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use crate::delivery::{Delivery, Name};
+use crate::outcome::Outcome;
+use crate::plugin::{CallResult, PluginFault};
+use crate::telemetry::LogContext;
+use crate::tenants::ReadySource;
+
+/// From this size on a body is read apart: its digest alone takes much longer than to change threads.
+const LARGE: usize = 128 << 10;
+/// The fuel of a call that is long: about a millisecond.
+const LONG: u64 = 1_000_000;
+/// For how long a source's deliveries are read apart once one was long. Whoever sends one at will holds up others for
+/// one call in that time.
+const REMEMBERED: Duration = Duration::from_mins(1);
+
+/// Returns whether a call took so long that the source's next ones may, too.
+fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
+    match handled {
+        Ok(handled) => handled.fuel >= LONG,
+        Err(fault) => matches!(
+            fault,
+            PluginFault::OutOfFuel { .. }
+                | PluginFault::Exhausted { .. }
+                | PluginFault::WallClock { .. }
+        ),
+    }
+}
+
+/// The threads that tenants have for long calls.
+#[derive(Debug)]
+pub(super) struct OffloadPool {
+    tenants: DashMap<Name, Arc<Semaphore>>,
+    /// How many each has at once.
+    each: usize,
+}
+
+impl Default for OffloadPool {
+    fn default() -> Self {
+        let cores = available_parallelism().map_or(1, usize::from);
+        Self {
+            tenants: DashMap::new(),
+            each: (cores / 2).max(1),
+        }
+    }
+}
+
+impl OffloadPool {
+    /// Asks the plugin: here where that is quick, else on another thread, once the tenant has one. Cancel safe: a call
+    /// that has begun goes on, and keeps its place until it ends.
+    pub(super) async fn ask(
+        &self,
+        tenant: &Name,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+        now: impl Fn() -> Duration,
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
+        let until = ready.long_until.load(Ordering::Relaxed);
+        // A coded body may stand for a thousand times its size.
+        let is_long = delivery.body.len() >= LARGE
+            || delivery.headers.contains_key(CONTENT_ENCODING)
+            || until > 0 && now() < Duration::from_millis(until);
+        let handled = if is_long {
+            Box::pin(self.elsewhere(tenant, ready, delivery, deadline)).await?
+        } else {
+            ready.plugin.handle(delivery, &ready.setup)
+        };
+        if was_long(&handled) {
+            let until = u64::try_from((now() + REMEMBERED).as_millis()).unwrap_or(u64::MAX);
+            ready.long_until.store(until, Ordering::Relaxed);
+        }
+        Ok(handled)
+    }
+
+    #[cold]
+    async fn elsewhere(
+        &self,
+        tenant: &Name,
+        ready: &ReadySource,
+        delivery: &Arc<Delivery>,
+        deadline: Instant,
+    ) -> Result<Result<CallResult, PluginFault>, Outcome> {
+        let known = self.tenants.get(tenant).map(|places| Arc::clone(&places));
+        let places = known.unwrap_or_else(|| {
+            let places = self.tenants.entry(tenant.clone());
+            Arc::clone(&places.or_insert_with(|| Arc::new(Semaphore::new(self.each))))
+        });
+        let Ok(Ok(place)) = timeout_at(deadline, places.acquire_owned()).await else {
+            return Err(Outcome::Unavailable);
+        };
+        let (plugin, setup) = (Arc::clone(&ready.plugin), Arc::clone(&ready.setup));
+        let delivery = Arc::clone(delivery);
+        let call = LogContext::followed(move || {
+            let handled = plugin.handle(&delivery, &setup);
+            drop(place);
+            handled
+        });
+        let called = tokio::task::spawn_blocking(call).await;
+        called.map_err(|error| match error.try_into_panic() {
+            Ok(panic) => resume_unwind(panic),
+            // The runtime ends.
+            Err(_) => Outcome::Unavailable,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::sync::mpsc::{Receiver, channel};
+    use std::thread::{ThreadId, current};
+
+    use http::HeaderMap;
+
+    use super::*;
+    use crate::delivery::Verdict;
+    use crate::plugin::{Manifest, Plugin, SourceSetup};
+    use crate::telemetry::Telemetry;
+    use crate::tenants::{IdentityRules, Tenants};
+    use crate::testing::{FakePlugin, event, policy, source};
+
+    /// Computes over a large body until it is told to end. Tells on which threads it ran.
+    struct Computes {
+        plain: FakePlugin,
+        fuel: u64,
+        ends: Mutex<Receiver<()>>,
+        ran_on: Mutex<Vec<ThreadId>>,
+        /// Whose delivery its log lines would name.
+        about: Mutex<Vec<Option<String>>>,
+    }
+
+    impl Plugin for Computes {
+        fn manifest(&self) -> &Manifest {
+            self.plain.manifest()
+        }
+
+        fn handle(
+            &self,
+            delivery: &Arc<Delivery>,
+            setup: &Arc<SourceSetup>,
+        ) -> Result<CallResult, PluginFault> {
+            self.ran_on.lock().unwrap().push(current().id());
+            let about = LogContext::current().map(|about| about.to_string());
+            self.about.lock().unwrap().push(about);
+            if delivery.body.len() >= LARGE {
+                self.ends.lock().unwrap().recv().unwrap();
+            }
+            let handled = self.plain.handle(delivery, setup)?;
+            Ok(CallResult {
+                fuel: self.fuel,
+                ..handled
+            })
+        }
+    }
+
+    fn says() -> FakePlugin {
+        let verdict = Ok(Verdict::Accept(event("e1")));
+        FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, verdict)
+    }
+
+    fn ready(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
+        let rules = (policy(), IdentityRules::default());
+        let source = source("t", &Arc::new(says()), &Telemetry::default(), rules);
+        let (end, ends) = channel();
+        let plugin = Arc::new(Computes {
+            plain: says(),
+            fuel,
+            ends: Mutex::new(ends),
+            ran_on: Mutex::default(),
+            about: Mutex::default(),
+        });
+        let Ok(mut ready) = source.state else {
+            panic!("it has a plugin")
+        };
+        ready.plugin = Arc::<Computes>::clone(&plugin);
+        (ready, plugin, end)
+    }
+
+    async fn ask(
+        apart: &OffloadPool,
+        tenant: &str,
+        ready: &ReadySource,
+        body: usize,
+        at: u64,
+    ) -> bool {
+        asked(apart, tenant, ready, (body, HeaderMap::new()), at).await
+    }
+
+    async fn asked(
+        apart: &OffloadPool,
+        tenant: &str,
+        ready: &ReadySource,
+        (body, headers): (usize, HeaderMap),
+        at: u64,
+    ) -> bool {
+        let delivery = Arc::new(Delivery {
+            id: uuid::Uuid::nil(),
+            received_at: 0,
+            method: http::Method::POST,
+            target: String::new(),
+            rest: String::new(),
+            headers,
+            body: vec![b'x'; body].into(),
+        });
+        let tenant = Name::new(tenant).unwrap();
+        let deadline = Instant::now() + Duration::from_millis(500);
+        let now = || Duration::from_secs(at);
+        let asked = apart.ask(&tenant, ready, &delivery, deadline, now).await;
+        matches!(asked, Ok(Ok(_)))
+    }
+
+    /// Its runtime has one thread: a call that went on there would let nothing else happen.
+    #[tokio::test]
+    async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
+        let apart = OffloadPool {
+            each: 1,
+            ..OffloadPool::default()
+        };
+        let ((busy, _, end), (other, _, other_ends)) = (ready(0), ready(0));
+        let first = ask(&apart, "busy", &busy, LARGE, 0);
+        let others = async {
+            assert!(ask(&apart, "busy", &busy, LARGE - 1, 0).await, "small");
+            assert!(!ask(&apart, "busy", &busy, LARGE, 0).await, "no place");
+            other_ends.send(()).unwrap();
+            assert!(ask(&apart, "other", &other, LARGE, 0).await);
+            end.send(()).unwrap();
+        };
+        let (first, ()) = tokio::join!(first, others);
+        assert!(first);
+        end.send(()).unwrap();
+        assert!(ask(&apart, "busy", &busy, LARGE, 0).await, "it is free");
+    }
+
+    #[tokio::test]
+    async fn after_a_long_call_a_source_is_asked_elsewhere_for_a_minute() {
+        for (fuel, elsewhere) in [(LONG, [false, true, true]), (LONG - 1, [false; 3])] {
+            let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(fuel));
+            for at in [100, 101, 159] {
+                assert!(ask(&apart, "t", &ready, 1, at).await);
+            }
+            let here = current().id();
+            let ran = plugin.ran_on.lock().unwrap().clone();
+            assert_eq!(
+                ran.iter().map(|on| *on != here).collect::<Vec<_>>(),
+                elsewhere
+            );
+        }
+        let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        assert!(ask(&apart, "t", &ready, 1, 100).await && ask(&apart, "t", &ready, 1, 160).await);
+        assert_eq!(*plugin.ran_on.lock().unwrap(), [current().id(); 2]);
+        let coded = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
+        assert!(asked(&apart, "t", &ready, (1, coded), 300).await);
+        assert_ne!(plugin.ran_on.lock().unwrap()[2], current().id());
+    }
+
+    #[tokio::test]
+    async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
+        let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        let about = LogContext {
+            tenant: Name::new("t").unwrap(),
+            source: Name::new("s").unwrap(),
+            delivery: uuid::Uuid::nil(),
+        };
+        let expected = Some(about.to_string());
+        let both = async {
+            ask(&apart, "t", &ready, 1, 100).await && ask(&apart, "t", &ready, 1, 101).await
+        };
+        assert!(about.during(both).await);
+        assert_ne!(plugin.ran_on.lock().unwrap()[1], current().id());
+        assert_eq!(*plugin.about.lock().unwrap(), [expected.clone(), expected]);
+    }
+
+    #[test]
+    fn a_reload_knows_whose_calls_are_long() {
+        let tenants = |names: [&str; 2]| {
+            let plugin = Arc::new(says());
+            let rules = || (policy(), IdentityRules::default());
+            let source = |name| source(name, &plugin, &Telemetry::default(), rules());
+            names.map(source).into_iter().collect::<Tenants>()
+        };
+        let until = |tenants: &Tenants, name| {
+            let source = tenants.find(name, "s").unwrap();
+            source
+                .state
+                .as_ref()
+                .ok()
+                .unwrap()
+                .long_until
+                .load(Ordering::Relaxed)
+        };
+        let (before, after) = (tenants(["t", "gone"]), tenants(["new", "t"]));
+        let known = before.find("t", "s").unwrap().state.as_ref().ok().unwrap();
+        known.long_until.store(7, Ordering::Relaxed);
+        after.follow(&before);
+        assert_eq!([until(&after, "t"), until(&after, "new")], [7, 0]);
+    }
+}

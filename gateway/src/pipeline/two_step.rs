@@ -1,0 +1,420 @@
+//! A claim store and a queue side by side: claim, send, answer, settle.
+//!
+//! A lease is looked at as each attempt is signed, and a failure is definite only if every attempt of every owner
+//! was: after an ambiguous one the record stays.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tokio::time::{Instant, timeout};
+
+use super::identify::Recurrence;
+use super::singleflight::LeaderGuard;
+use super::timing::{Backoff, DeadlineExceeded};
+use super::{Gateway, PendingEvent, StepResult, overloaded, store_failed};
+use crate::backend::Backend;
+use crate::clock::Deadline;
+use crate::clock::millis;
+use crate::delivery::Message;
+use crate::failpoint;
+use crate::outcome::Outcome;
+use crate::queue::{EventQueue, QueueError, SendResult};
+use crate::store::{
+    Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Grant, Lease, Release, ReopenRequest,
+    Settlement, StoreError,
+};
+use crate::telemetry::{Step, target};
+use crate::tenants::{ClaimOutage, InFlightPolicy, SameIdPolicy};
+
+/// A claim that the delivery did not get.
+enum ClaimFailure {
+    /// The delivery is over, or another event's.
+    Ended(StepResult),
+    /// The store did not do it. With the record that it told of before, where it did.
+    Outage(StoreError, Option<Box<Claim>>),
+}
+
+/// A message that the queue did not confirm.
+struct SendFailure {
+    /// The outcome for the sender.
+    outcome: Outcome,
+    /// True if every attempt was certainly without effect.
+    definite: bool,
+}
+
+impl<B: Backend> Gateway<B> {
+    /// Claims, sends, publishes the answer, and settles after it. Gives the work back where its key is that of an
+    /// event with another content.
+    pub(super) async fn claim_and_send(
+        self: &Arc<Self>,
+        mut work: PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<(), PendingEvent> {
+        let (store, queue) = (self.backend.store(), self.backend.queue());
+        let lease = match self.own(store, queue, &mut work, place).await {
+            Ok(lease) => lease,
+            Err(StepResult::OtherEvent) => return Err(work),
+            Err(StepResult::Ended(outcome)) => {
+                place.publish(outcome);
+                return Ok(());
+            }
+            Err(StepResult::Goes) => return Ok(()),
+        };
+        failpoint::here(failpoint::AFTER_CLAIM);
+        match self.enqueue(queue, &work, &lease).await {
+            Ok(grant) => {
+                failpoint::here(failpoint::AFTER_SEND);
+                let outcome = Outcome::Accepted(work.response.clone());
+                self.watch_ids(&work, &outcome);
+                place.publish(outcome);
+                failpoint::here(failpoint::BEFORE_SETTLE);
+                let claim = self.accepted_claim(&work, &grant, lease.token);
+                let source = Arc::clone(&work.source);
+                // An event sent without a claim is known by its id, and by the key that it was sent under.
+                let distinct =
+                    (work.key.claim_key() != lease.key).then(|| work.key.claim_key().to_owned());
+                // The body and its share of the budget: settling may take as long as an outage.
+                drop(work);
+                let distinct = distinct.map(|key| Settlement {
+                    key,
+                    claim: claim.clone(),
+                });
+                let key = lease.key;
+                for settlement in std::iter::once(Settlement { key, claim }).chain(distinct) {
+                    self.settle(store, &source, settlement).await;
+                }
+                failpoint::here(failpoint::AFTER_SETTLE);
+            }
+            Err(SendFailure { outcome, definite }) => {
+                failpoint::here(failpoint::BEFORE_RELEASE);
+                self.release(store, lease, definite).await;
+                place.publish(outcome);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the leave to send, or what the delivery ends as.
+    async fn own(
+        &self,
+        store: &B::Store,
+        queue: &B::Queue,
+        work: &mut PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<Lease, StepResult> {
+        let forwards = work.source.policy.claim_outage == ClaimOutage::Forward;
+        self.settle_first(store, work).await?;
+        if forwards && self.store_rest.lasts(self.clock.monotonic()) {
+            let error = StoreError::Refused("not asked, a moment after it was out of reach".into());
+            return Ok(self.forward(queue.name(), work, &error, None));
+        }
+        let look = || store.look(work.key.claim_key());
+        match self.admit(look, work).await {
+            StepResult::Goes => {}
+            ended => return Err(ended),
+        }
+        failpoint::here(failpoint::BEFORE_CLAIM);
+        match self.claim(store, queue.name(), work, place).await {
+            Ok(lease) => Ok(lease),
+            Err(ClaimFailure::Ended(flow)) => Err(flow),
+            Err(ClaimFailure::Outage(error, known)) if forwards => {
+                self.store_rest.begin(self.clock.monotonic());
+                Ok(self.forward(queue.name(), work, &error, known.as_deref()))
+            }
+            Err(ClaimFailure::Outage(error, _)) => Err(StepResult::Ended(store_failed(&error))),
+        }
+    }
+
+    /// Gives leave to send without a claim: the source prefers that to waiting for the store. Nobody can tell whether
+    /// another event has the id, so the content is part of the key.
+    fn forward(
+        &self,
+        queue: &str,
+        work: &mut PendingEvent,
+        error: &StoreError,
+        known: Option<&Claim>,
+    ) -> Lease {
+        self.telemetry.unclaimed(&work.source.metrics);
+        tracing::warn!(target: target::PIPELINE, %error, "sent without a claim");
+        let key = work.key.claim_key().to_owned();
+        if work.source.policy.same_id != SameIdPolicy::Alone && !work.by_content {
+            work.make_distinct();
+        }
+        let mut lease = self.unclaimed(queue, work);
+        lease.key = key;
+        lease.grant.generation = known.map_or(0, |known| known.generation.saturating_add(1));
+        lease
+    }
+
+    /// Returns leave to send what no claim is known of.
+    fn unclaimed(&self, queue: &str, work: &PendingEvent) -> Lease {
+        let mut grant = work.first_grant(queue, self.clock.wall_ms());
+        grant.taken_over = true;
+        Lease {
+            key: work.key.claim_key().to_owned(),
+            token: ClaimToken::new(),
+            grant,
+            span: Deadline::start(&self.clock, work.source.policy.lease),
+            is_claimed: false,
+        }
+    }
+
+    /// Sends an event that nothing before it tells anything of: there is nothing to claim, and nothing to settle.
+    pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
+        if !self.pressure.takes(&work.source.tenant) {
+            return place.publish(overloaded());
+        }
+        let queue = self.backend.queue();
+        let lease = self.unclaimed(queue.name(), work);
+        let sent = self.enqueue(queue, work, &lease).await;
+        place.publish(match sent {
+            Ok(_) => Outcome::Accepted(work.response.clone()),
+            Err(unsent) => unsent.outcome,
+        });
+    }
+
+    /// Becomes the owner, or finds out whose the event is.
+    async fn claim(
+        &self,
+        store: &B::Store,
+        queue: &str,
+        work: &PendingEvent,
+        place: &LeaderGuard,
+    ) -> Result<Lease, ClaimFailure> {
+        let started = Instant::now();
+        let gives_up = work.waits_until(work.source.policy.claim_outage == ClaimOutage::Forward);
+        let mut request = work.claim_request(queue);
+        let mut pause = Backoff::new(self.timing.backoff);
+        // The accepted claim of an event that this delivery asked to send once more.
+        let mut reopened: Option<Box<Claim>> = None;
+        loop {
+            // The lease counts from before its claim is sent; a call that is sent again starts it anew.
+            let span = Deadline::start(&self.clock, request.lease);
+            let claimed = timeout(self.timing.claim_timeout, store.claim(&request)).await;
+            let claimed =
+                claimed.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())));
+            if claimed.is_ok() {
+                self.store_rest.end();
+            }
+            match claimed {
+                Ok(ClaimResult::Owner(mut grant)) => {
+                    place.works();
+                    self.telemetry
+                        .step(&work.source.metrics, Step::Claim, started.elapsed());
+                    if self.is_forgotten(&grant) {
+                        queue.clone_into(&mut grant.queue);
+                    }
+                    let (key, token) = (request.key, request.token);
+                    return Ok(Lease {
+                        key,
+                        token,
+                        grant,
+                        span,
+                        is_claimed: true,
+                    });
+                }
+                Ok(ClaimResult::OtherEvent) => {
+                    return Err(ClaimFailure::Ended(StepResult::OtherEvent));
+                }
+                Ok(ClaimResult::Duplicate(claim)) => {
+                    let (claim, is_done) = self.reopen(store, queue, work, claim).await?;
+                    reopened.get_or_insert(claim);
+                    // Where nobody knows whether it was done, the next claim finds out.
+                    if !is_done && pause.before(work.deadline).await.is_err() {
+                        return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                    }
+                }
+                Ok(ClaimResult::InFlight { owner, .. }) => {
+                    place.waits();
+                    let takes_over = self.takes_over(work);
+                    match pause.before(work.waits_until(takes_over)).await {
+                        Ok(()) => {}
+                        Err(DeadlineExceeded) if takes_over => request.take_over = Some(owner),
+                        Err(DeadlineExceeded) => {
+                            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+                        }
+                    }
+                }
+                Err(error @ StoreError::Refused(_)) => {
+                    return Err(ClaimFailure::Outage(error, reopened));
+                }
+                // Busy, or perhaps applied: then the same token meets its own write.
+                Err(error) => {
+                    if pause.before(gives_up).await.is_err() {
+                        return Err(ClaimFailure::Outage(error, reopened));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Asks for one more message of an accepted event where somebody wants it again; else the delivery is a duplicate, or
+    /// another event's. Says whether that was done for certain.
+    async fn reopen(
+        &self,
+        store: &B::Store,
+        queue: &str,
+        work: &PendingEvent,
+        claim: Box<Claim>,
+    ) -> Result<(Box<Claim>, bool), ClaimFailure> {
+        match self.known(work, &claim) {
+            Recurrence::Copy => {
+                return Err(ClaimFailure::Ended(StepResult::Ended(
+                    self.duplicate(work, *claim),
+                )));
+            }
+            Recurrence::OtherEvent => return Err(ClaimFailure::Ended(StepResult::OtherEvent)),
+            Recurrence::Redelivery => {}
+        }
+        if Instant::now() >= work.deadline {
+            return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
+        }
+        let asked = ReopenRequest {
+            generation: claim.generation,
+            queue: Some(queue.to_owned()),
+        };
+        let forgotten = timeout(
+            self.timing.claim_timeout,
+            store.forget(work.key.claim_key(), &asked),
+        )
+        .await;
+        let is_done = matches!(forgotten, Ok(Ok(_)));
+        match forgotten {
+            Ok(Ok(true)) => self.tell_redelivered(work),
+            Ok(Err(error @ StoreError::Refused(_))) => {
+                return Err(ClaimFailure::Outage(error, Some(claim)));
+            }
+            Ok(Ok(false) | Err(_)) | Err(_) => {}
+        }
+        Ok((claim, is_done))
+    }
+
+    /// Returns whether the recorded queue knows no copy any more.
+    fn is_forgotten(&self, grant: &Grant) -> bool {
+        self.clock.wall_ms() >= grant.first_at.saturating_add(millis(self.timing.window))
+    }
+
+    /// Returns whether a delivery may take a claim over whose lease runs. Not while the queue is unhealthy: the owner
+    /// may be waiting for it, and one more sender helps nobody.
+    fn takes_over(&self, work: &PendingEvent) -> bool {
+        work.source.policy.in_flight == InFlightPolicy::TakeOver
+            && self.queue_answers.load(Ordering::Relaxed)
+    }
+
+    /// Sends until the queue confirms, with the same ids each time; says what was sent with. An ambiguous attempt is
+    /// followed by another, also after the sender got its 503, while the lease runs.
+    async fn enqueue(
+        &self,
+        queue: &B::Queue,
+        work: &PendingEvent,
+        lease: &Lease,
+    ) -> Result<Grant, SendFailure> {
+        let started = Instant::now();
+        let (mut definite, mut moved) = (true, false);
+        let mut grant = lease.grant.clone();
+        let mut pause = Backoff::new(self.timing.backoff);
+        loop {
+            // Made for each attempt: meanwhile the broker may forget what an earlier owner sent.
+            let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.left());
+            let message = self.message(work, &grant, late);
+            let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
+            failpoint::here(failpoint::BEFORE_SEND);
+            let Err(error) = self.send(queue, &grant.queue, &message, lease).await else {
+                self.telemetry
+                    .step(&work.source.metrics, Step::Enqueue, started.elapsed());
+                return Ok(grant);
+            };
+            tracing::warn!(target: target::PIPELINE, %error, "enqueue failed");
+            definite &= error.is_definite();
+            let ends = match error {
+                // The recorded queue is gone: what an earlier owner sent to it nobody can tell.
+                QueueError::Gone(_) if !moved => {
+                    moved = true;
+                    queue.name().clone_into(&mut grant.queue);
+                    continue;
+                }
+                // Once anything may have been sent, the lease alone ends the attempts.
+                QueueError::Busy(_) => definite && Instant::now() >= work.deadline,
+                error => error.is_definite(),
+            };
+            if ends {
+                let outcome = Outcome::Unavailable;
+                return Err(SendFailure { outcome, definite });
+            }
+            pause.wait().await;
+        }
+    }
+
+    /// Makes one attempt, if the lease runs: the loop ends with it, whatever the queue does.
+    async fn send(
+        &self,
+        queue: &B::Queue,
+        recorded: &str,
+        message: &Message,
+        lease: &Lease,
+    ) -> Result<SendResult, QueueError> {
+        if !lease.span.is_running() {
+            return Err(QueueError::LeaseEnded);
+        }
+        let started = Instant::now();
+        let sent = timeout(
+            self.timing.enqueue_timeout,
+            queue.send_recorded(recorded, message, &lease.span),
+        )
+        .await
+        .unwrap_or_else(|_| Err(QueueError::Ambiguous("no answer in time".into())));
+        // A queue that refuses one message answers: the others' owners wait for nothing.
+        let answers = match &sent {
+            Ok(_) | Err(QueueError::Refused(_)) => Some(true),
+            Err(QueueError::Busy(_) | QueueError::Ambiguous(_)) => Some(false),
+            Err(QueueError::LeaseEnded | QueueError::Gone(_)) => None,
+        };
+        if let Some(answers) = answers {
+            self.queue_answers.store(answers, Ordering::Relaxed);
+            let is_throttled = matches!(sent, Err(QueueError::Busy(_)));
+            self.pressure.sent(started.elapsed(), is_throttled);
+        }
+        sent
+    }
+
+    /// Gives a claim up after a failure; deletes it only where nothing can have been sent.
+    async fn release(&self, store: &B::Store, lease: Lease, definite: bool) {
+        let untouched = definite && !lease.grant.taken_over;
+        let how = if untouched {
+            Release::Delete
+        } else {
+            Release::EndLease
+        };
+        let released = store.release(&lease.key, lease.token, how);
+        // A claim that is not released lapses by itself.
+        let _ = timeout(self.timing.claim_timeout, released).await;
+    }
+}
+
+impl PendingEvent {
+    /// Returns what the delivery asks of the store.
+    fn claim_request(&self, queue: &str) -> ClaimRequest {
+        let policy = &self.source.policy;
+        ClaimRequest {
+            key: self.key.claim_key().to_owned(),
+            token: ClaimToken::new(),
+            lease: policy.lease,
+            group: self.group.clone(),
+            queue: queue.to_owned(),
+            content: self.content.clone(),
+            any_content: policy.same_id == SameIdPolicy::Alone,
+            ttl: self.ttl,
+            take_over: None,
+        }
+    }
+
+    /// Returns until when the delivery waits for another owner: a takeover needs time to send and answer.
+    fn waits_until(&self, takes_over: bool) -> Instant {
+        let for_sending = self.source.policy.answer_deadline / 2;
+        if takes_over {
+            self.deadline - for_sending
+        } else {
+            self.deadline
+        }
+    }
+}

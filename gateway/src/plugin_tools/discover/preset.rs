@@ -1,0 +1,213 @@
+//! The preset's text: what was found, where its id and type seem to be, and a sample without anything of the request that
+//! was captured but names.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{CapturedRequest, MacScheme, Proof, is_common};
+use crate::plugin::file::json_text;
+
+/// Members of a body that hold an event's own id, and its type, by what providers commonly call them.
+const IDS: [&str; 8] = [
+    "event_id",
+    "eventId",
+    "webhook_id",
+    "delivery_id",
+    "message_id",
+    "messageId",
+    "uuid",
+    "id",
+];
+const TYPES: [&str; 7] = [
+    "type",
+    "event_type",
+    "eventType",
+    "event",
+    "event_name",
+    "topic",
+    "action",
+];
+/// What the names of headers with an id, and with a type, end with.
+const ID_HEADERS: [&str; 6] = [
+    "event-id",
+    "webhook-id",
+    "delivery-id",
+    "delivery",
+    "message-id",
+    "request-id",
+];
+const TYPE_HEADERS: [&str; 4] = ["event", "event-type", "topic", "event-name"];
+
+#[derive(Serialize)]
+struct PresetFile<'a> {
+    v: u32,
+    name: &'a str,
+    version: &'a str,
+    of: &'a str,
+    evidence: &'a str,
+    secrets: Value,
+    options: BTreeMap<&'a str, String>,
+    sample: PresetSample,
+}
+
+#[derive(Serialize)]
+struct PresetSample {
+    method: String,
+    headers: Vec<[String; 2]>,
+    body: String,
+}
+
+/// Where an event's id or type is.
+enum FieldLocation {
+    Header(String),
+    Member(String),
+}
+
+impl FieldLocation {
+    fn locator(&self) -> String {
+        match self {
+            Self::Header(name) => format!("header:{name}"),
+            Self::Member(name) => format!("json:/{name}"),
+        }
+    }
+}
+
+/// Returns the JSON of a preset of this name for requests like this one.
+pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
+    let (id, kind) = (
+        place(request, &IDS, &ID_HEADERS),
+        place(request, &TYPES, &TYPE_HEADERS),
+    );
+    let mut options = BTreeMap::new();
+    for (option, place) in [("id", &id), ("type", &kind)] {
+        options.extend(place.as_ref().map(|place| (option, place.locator())));
+    }
+    let (of, form) = match proof {
+        Proof::Signature(scheme) => {
+            options.extend(signature(scheme));
+            ("hmac", scheme.form)
+        }
+        Proof::Token { locator, prefix } => {
+            options.insert("token", locator.clone());
+            if !prefix.is_empty() {
+                options.insert("prefix", prefix.clone());
+            }
+            ("token", "raw")
+        }
+    };
+    let kind_of_secret = if of == "hmac" { "mac" } else { "token" };
+    let preset = PresetFile {
+        v: 1,
+        name,
+        version: "0.1.0",
+        of,
+        evidence: "reported",
+        secrets: json!([{ "name": "secret", "kind": kind_of_secret, "form": form, "required": true }]),
+        options,
+        sample: sample(request, proof, id.as_ref(), kind.as_ref()),
+    };
+    let mut text = serde_json::to_string_pretty(&preset).unwrap_or_default();
+    text.push('\n');
+    text
+}
+
+fn signature(scheme: &MacScheme) -> Vec<(&'static str, String)> {
+    let written = &scheme.written;
+    let mut options = vec![
+        ("header", scheme.header.clone()),
+        ("algorithm", scheme.algorithm.to_owned()),
+        ("encoding", written.encoding.to_owned()),
+        ("signed", scheme.signed.clone()),
+    ];
+    if !written.prefix.is_empty() {
+        options.push(("prefix", written.prefix.clone()));
+    }
+    options.extend(written.separator.map(|c| ("separator", c.to_string())));
+    if let Some(time) = &scheme.time {
+        options.push(("timestamp", time.locator.clone()));
+        options.push(("timestamp_unit", time.unit.to_owned()));
+    }
+    options
+}
+
+fn place(request: &CapturedRequest, members: &[&str], endings: &[&str]) -> Option<FieldLocation> {
+    let text = json_text(&request.body).unwrap_or_default();
+    let body: Value = serde_json::from_str(text).unwrap_or_default();
+    let is_label = |value: &Value| value.is_string() || value.is_number();
+    let member = members
+        .iter()
+        .find(|name| body.get(**name).is_some_and(is_label));
+    // A header of that name is the event's or the delivery's; a member `id` is often a resource's.
+    let header = request.headers.iter().map(|(name, _)| name).find(|name| {
+        let name = name.to_ascii_lowercase();
+        !is_common(&name) && endings.iter().any(|ending| name.ends_with(ending))
+    });
+    match member {
+        Some(name) if *name != "id" => Some(FieldLocation::Member((*name).to_owned())),
+        _ => header
+            .map(|name| FieldLocation::Header(name.clone()))
+            .or_else(|| member.map(|name| FieldLocation::Member((*name).to_owned()))),
+    }
+}
+
+fn sample(
+    request: &CapturedRequest,
+    proof: &Proof,
+    id: Option<&FieldLocation>,
+    kind: Option<&FieldLocation>,
+) -> PresetSample {
+    let mut headers: BTreeMap<String, String> = BTreeMap::new();
+    let mut body = serde_json::Map::new();
+    let content_type = request.headers.iter();
+    let content_type = content_type.filter(|(name, _)| name.eq_ignore_ascii_case("content-type"));
+    headers.extend(content_type.cloned());
+    for (place, value) in [(id, "{id}"), (kind, "test")] {
+        match place {
+            Some(FieldLocation::Header(name)) => drop(headers.insert(name.clone(), value.into())),
+            Some(FieldLocation::Member(name)) => drop(body.insert(name.clone(), value.into())),
+            None => {}
+        }
+    }
+    match proof {
+        Proof::Signature(scheme) => {
+            for name in scheme.signed.split("{header:").skip(1) {
+                let name = name.split('}').next().unwrap_or_default();
+                headers.entry(name.to_owned()).or_insert_with(|| "1".into());
+            }
+            headers.extend(proved(scheme));
+        }
+        Proof::Token { locator, prefix } => {
+            let place = locator.strip_prefix("header:").unwrap_or(locator);
+            headers.insert(place.to_owned(), format!("{prefix}{{signature}}"));
+        }
+    }
+    PresetSample {
+        method: request.method.clone(),
+        headers: headers.into_iter().map(<[String; 2]>::from).collect(),
+        body: serde_json::to_string(&body).unwrap_or_default(),
+    }
+}
+
+/// Returns the headers and parameters (`query:NAME`) of a sample that hold its signature and the time of signing.
+fn proved(scheme: &MacScheme) -> Vec<(String, String)> {
+    let prefix = &scheme.written.prefix;
+    let mut elements = vec![format!("{prefix}{{signature}}")];
+    let mut headers = Vec::new();
+    if let Some(time) = &scheme.time {
+        let now = match time.unit {
+            "s" => "{timestamp}".to_owned(),
+            unit => format!("{{timestamp:{unit}}}"),
+        };
+        match time.locator.split_once(':') {
+            Some(("signature", name)) => elements.insert(0, format!("{name}={now}")),
+            Some(("query", _)) => headers.push((time.locator.clone(), now)),
+            Some((_, name)) => headers.push((name.to_owned(), now)),
+            None => {}
+        }
+    }
+    let between = scheme.written.separator.unwrap_or(',').to_string();
+    headers.push((scheme.header.clone(), elements.join(&between)));
+    headers
+}

@@ -1,0 +1,265 @@
+//! Requests that are signed here in many ways, found again, and turned into a preset.
+
+use super::*;
+use crate::crypto::KeyForm;
+
+const SECRET: &str = "a secret of the tests";
+const BODY: &str = r#"{"event_id":"evt_1","type":"order.paid","customer":"ann@example.com"}"#;
+
+fn hmac(hash: Hash, key: &[u8], message: &str) -> Vec<u8> {
+    let key = Key::decode(KeyForm::Raw, key, true).unwrap();
+    crypto::sign(
+        Mac::Hmac(hash),
+        &key,
+        &[MessagePart::Bytes(message.as_bytes())],
+    )
+}
+
+fn text(encoding: Encoding, bytes: &[u8]) -> String {
+    String::from_utf8(encoding.encode(bytes)).unwrap()
+}
+
+fn request(headers: &[(&str, &str)]) -> CapturedRequest {
+    let lines = headers
+        .iter()
+        .map(|(name, value)| format!("{name}: {value}\r\n"));
+    let head =
+        "POST /hooks/acme?a=1 HTTP/1.1\r\nHost: example.com\r\nContent-Type: application/json";
+    let text = format!("{head}\r\n{}", lines.collect::<String>());
+    CapturedRequest::parse(format!("{text}\r\n{BODY}").as_bytes()).unwrap()
+}
+
+fn found(headers: &[(&str, &str)]) -> MacScheme {
+    match find(&request(headers), SECRET.as_bytes()) {
+        Some(Proof::Signature(scheme)) => scheme,
+        other => panic!("{headers:?}: {other:?}"),
+    }
+}
+
+#[test]
+fn a_plain_mac_of_the_body_is_found_in_each_hash_and_encoding() {
+    for (hash, name) in [
+        (Hash::Sha1, "hmac-sha1"),
+        (Hash::Sha256, "hmac-sha256"),
+        (Hash::Sha384, "hmac-sha384"),
+        (Hash::Sha512, "hmac-sha512"),
+    ] {
+        for (encoding, written) in [(Encoding::Hex, "hex"), (Encoding::Base64, "base64")] {
+            let signature = text(encoding, &hmac(hash, SECRET.as_bytes(), BODY));
+            let scheme = found(&[("X-Acme-Signature", &format!("sig={signature}"))]);
+            assert_eq!((scheme.algorithm, scheme.written.encoding), (name, written));
+            assert_eq!(
+                (scheme.written.prefix.as_str(), scheme.form),
+                ("sig=", "raw")
+            );
+            assert_eq!((scheme.signed.as_str(), scheme.time), ("{body}", None));
+        }
+    }
+}
+
+#[test]
+fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
+    let over = |message: &str| {
+        text(
+            Encoding::Hex,
+            &hmac(Hash::Sha256, SECRET.as_bytes(), message),
+        )
+    };
+    let value = format!("t=1700000000,v1={}", over(&format!("1700000000.{BODY}")));
+    let scheme = found(&[("X-Sig", &value)]);
+    assert_eq!(scheme.signed, "{timestamp}.{body}");
+    assert_eq!(scheme.written.separator, Some(','));
+    assert_eq!(scheme.written.prefix, "v1=");
+    let time = scheme.time.unwrap();
+    assert_eq!((time.locator.as_str(), time.unit), ("signature:t", "s"));
+
+    for (value, unit) in [
+        ("1700000000", "s"),
+        ("1700000000123", "ms"),
+        ("2023-11-14T22:13:20Z", "rfc3339"),
+        ("Tue, 14 Nov 2023 22:13:20 GMT", "http-date"),
+    ] {
+        let scheme = found(&[
+            ("X-Request-Id", "7"),
+            ("X-Time", value),
+            ("X-Sig", &over(&format!("v0:{value}:{BODY}"))),
+        ]);
+        assert_eq!(scheme.signed, "v0:{timestamp}:{body}");
+        let time = scheme.time.unwrap();
+        assert_eq!((time.locator.as_str(), time.unit), ("header:X-Time", unit));
+    }
+}
+
+#[test]
+fn ids_targets_digests_and_other_key_forms_are_found() {
+    let encoded = "MDEyMzQ1Njc4OWFiY2RlZg==";
+    let (id, time) = ("msg_1", "1700000000");
+    let signed = hmac(
+        Hash::Sha256,
+        b"0123456789abcdef",
+        &format!("{id}.{time}.{BODY}"),
+    );
+    let value = format!("v1,{}", text(Encoding::Base64, &signed));
+    let headers = [
+        ("webhook-id", id),
+        ("webhook-timestamp", time),
+        ("webhook-signature", &value),
+    ];
+    let secret = format!("whsec_{encoded}");
+    let Some(Proof::Signature(scheme)) = find(&request(&headers), secret.as_bytes()) else {
+        panic!("nothing fits");
+    };
+    assert_eq!(scheme.signed, "{header:webhook-id}.{timestamp}.{body}");
+    assert_eq!(
+        (scheme.form, scheme.written.prefix.as_str()),
+        ("whsec", "v1,")
+    );
+
+    let over = |message: &str| {
+        text(
+            Encoding::Hex,
+            &hmac(Hash::Sha256, SECRET.as_bytes(), message),
+        )
+    };
+    let called = found(&[("X-Sig", &over(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
+    assert_eq!(called.signed, "{method}\n{target}\n{body}");
+    let digest = data_encoding::HEXLOWER.encode(&crypto::sha256(BODY.as_bytes()));
+    let hashed = found(&[
+        ("X-Time", time),
+        ("X-Sig", &over(&format!("{time}.{digest}"))),
+    ]);
+    assert_eq!(hashed.signed, "{timestamp}.{body-sha256}");
+    let plain = Hash::Sha256.of(format!("{BODY}{SECRET}").as_bytes());
+    let plain = found(&[("X-Sig", &text(Encoding::Hex, &plain))]);
+    assert_eq!(
+        (plain.algorithm, plain.signed.as_str()),
+        ("sha256", "{body}{secret}")
+    );
+}
+
+#[test]
+fn a_token_is_found_with_what_stands_before_it() {
+    let proof = find(
+        &request(&[("Authorization", &format!("Bearer {SECRET}"))]),
+        SECRET.as_bytes(),
+    );
+    let Some(Proof::Token { locator, prefix }) = &proof else {
+        panic!("{proof:?}");
+    };
+    assert_eq!(
+        (locator.as_str(), prefix.as_str()),
+        ("header:Authorization", "Bearer ")
+    );
+}
+
+#[test]
+fn nothing_is_found_under_another_secret_or_of_another_body() {
+    let signature = text(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
+    let signed = request(&[("X-Sig", &signature)]);
+    assert_eq!(find(&signed, b"another secret of the tests"), None);
+    let changed = CapturedRequest {
+        body: BODY.replace("evt_1", "evt_2").into(),
+        ..signed
+    };
+    assert_eq!(find(&changed, SECRET.as_bytes()), None);
+}
+
+#[test]
+fn a_preset_repeats_nothing_of_the_request_but_names() {
+    let signature = text(Encoding::Hex, &hmac(Hash::Sha256, SECRET.as_bytes(), BODY));
+    let request = request(&[("X-Acme-Signature", &signature)]);
+    let proof = find(&request, SECRET.as_bytes()).unwrap();
+    let preset = write("acme", &request, &proof);
+    let marked = CapturedRequest {
+        body: format!("\u{feff}{BODY}").into(),
+        ..request
+    };
+    assert_eq!(write("acme", &marked, &proof), preset);
+    for secret in [SECRET, &signature, "ann@example.com", "evt_1", "order.paid"] {
+        assert!(!preset.contains(secret), "{secret}: {preset}");
+    }
+    let preset: serde_json::Value = serde_json::from_str(&preset).unwrap();
+    assert_eq!(preset["options"]["id"], "json:/event_id");
+    assert_eq!(preset["options"]["type"], "json:/type");
+    assert_eq!(
+        preset["sample"]["body"],
+        r#"{"event_id":"{id}","type":"test"}"#
+    );
+    assert_eq!(
+        preset["id_stable"],
+        serde_json::Value::Null,
+        "one request cannot show it"
+    );
+}
+
+#[test]
+fn what_is_no_request_says_why() {
+    for (bytes, said) in [
+        (&b"{}\n"[..], "it is no HTTP request"),
+        (b"POST / HTTP/1.1\r\nHost: a", "its head does not end"),
+        (
+            b"POST / HTTP/1.1\r\nX-A: \xff\r\n\r\n",
+            "the value of its header X-A is no text",
+        ),
+    ] {
+        let error = CapturedRequest::parse(bytes).unwrap_err().to_string();
+        assert!(error.starts_with(said), "{error}");
+    }
+    let lines = CapturedRequest::parse(b"POST /a HTTP/1.1\nX-A: b\n\nbody\n").unwrap();
+    assert_eq!(
+        (lines.target.as_str(), &lines.body[..]),
+        ("/a", &b"body\n"[..])
+    );
+    let without = lines.without_last_line_break().unwrap();
+    assert_eq!(
+        (&without.body[..], without.without_last_line_break()),
+        (&b"body"[..], None)
+    );
+}
+
+#[test]
+fn signature_time_and_token_are_found_in_the_query_and_stand_there_in_the_sample() {
+    let mac = hmac(
+        Hash::Sha256,
+        SECRET.as_bytes(),
+        &format!("1700000000.{BODY}"),
+    );
+    let escaped = text(Encoding::Base64, &mac).replace('=', "%3D");
+    for (query, secret, option, last) in [
+        (
+            format!("t=1700000000&s={escaped}"),
+            SECRET,
+            "header",
+            ["query:t", "{timestamp}"],
+        ),
+        (
+            "s=a-token".into(),
+            "a-token",
+            "token",
+            ["query:s", "{signature}"],
+        ),
+    ] {
+        let request = CapturedRequest {
+            target: format!("/hooks?{query}"),
+            ..request(&[])
+        };
+        let proof = find(&request, secret.as_bytes()).unwrap();
+        let preset: serde_json::Value = write("acme", &request, &proof).parse().unwrap();
+        assert_eq!(preset["options"][option], "query:s");
+        let places = preset["sample"]["headers"].as_array().unwrap();
+        assert_eq!(places.last(), Some(&last.into()));
+    }
+}
+
+/// The second case of RFC 2202.
+#[test]
+fn an_hmac_with_md5_is_found() {
+    let request = CapturedRequest {
+        body: "what do ya want for nothing?".into(),
+        ..request(&[("X-Sig", "750c783e6ab0b503eaa86e310a5db738")])
+    };
+    let Some(Proof::Signature(scheme)) = find(&request, b"Jefe") else {
+        panic!("nothing fits");
+    };
+    assert_eq!(scheme.algorithm, "hmac-md5");
+}

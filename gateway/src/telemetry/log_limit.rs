@@ -1,0 +1,290 @@
+//! Lines about deliveries, few enough that nobody outside can flood the log: each kind of refusal of each source has its
+//! share, and so have requests that reach none. What was left out is counted, and told with the next line. One line a
+//! minute sums up.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Write as _};
+use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+
+use super::OutcomeLabel;
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::telemetry::lines";
+
+/// Lines in a second, and at once, of one kind and source: enough to follow a provider that is set up wrongly.
+const OF_ONE: Quota = quota(1, 10);
+/// The same of all together: once for lines that are the first of their kind and source in a minute, and once for the
+/// others, so that a flood of many sources hides no news.
+const OF_ALL: Quota = quota(10, 100);
+
+/// How often what came of deliveries is summed up.
+const MINUTE: Duration = Duration::from_secs(60);
+
+const fn quota(rate: u32, burst: u32) -> Quota {
+    match (NonZeroU32::new(rate), NonZeroU32::new(burst)) {
+        (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
+        _ => unreachable!(),
+    }
+}
+
+fn lock<T>(counts: &Mutex<T>) -> MutexGuard<'_, T> {
+    counts.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What all sources share: the bounds of all lines together, and the counts of the minute.
+pub(super) struct LogBudget {
+    firsts: DefaultDirectRateLimiter,
+    others: DefaultDirectRateLimiter,
+    outcomes: [AtomicU64; OutcomeLabel::ALL.len()],
+    refusals: Mutex<BTreeMap<&'static str, u64>>,
+    unroutable: AtomicU64,
+    left_out: AtomicU64,
+}
+
+impl Default for LogBudget {
+    fn default() -> Self {
+        Self {
+            firsts: RateLimiter::direct(OF_ALL),
+            others: RateLimiter::direct(OF_ALL),
+            outcomes: Default::default(),
+            refusals: Mutex::default(),
+            unroutable: AtomicU64::new(0),
+            left_out: AtomicU64::new(0),
+        }
+    }
+}
+
+impl LogBudget {
+    pub(super) fn ended(&self, outcome: OutcomeLabel) {
+        self.outcomes[outcome as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn unroutable(&self) {
+        self.unroutable.fetch_add(1, Relaxed);
+    }
+
+    /// Sums up what came since the last call; `None` where nothing did.
+    pub(super) fn sum_up(&self) -> Option<String> {
+        let outcomes = OutcomeLabel::ALL.map(|outcome| {
+            let count = self.outcomes[outcome as usize].swap(0, Relaxed);
+            (count, outcome.name())
+        });
+        let others = [
+            (self.unroutable.swap(0, Relaxed), "to unknown sources"),
+            (self.left_out.swap(0, Relaxed), "lines left out"),
+        ];
+        let mut text = String::new();
+        for (count, what) in outcomes.into_iter().chain(others) {
+            if count > 0 {
+                let separator = if text.is_empty() { "" } else { ", " };
+                let _ = write!(text, "{separator}{count} {what}");
+            }
+        }
+        let refusals = std::mem::take(&mut *lock(&self.refusals));
+        for (place, (kind, count)) in refusals.into_iter().enumerate() {
+            let separator = match place {
+                0 if text.is_empty() => "refused as: ",
+                0 => "; refused as: ",
+                _ => ", ",
+            };
+            let _ = write!(text, "{separator}{count} {kind}");
+        }
+        (!text.is_empty()).then_some(text)
+    }
+}
+
+/// The right to write one line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogPermit {
+    /// How many of its kind were left out before it; `None` where none were.
+    pub left_out: Option<u64>,
+}
+
+/// A place that lines of one kind come from.
+pub struct LogLimiter {
+    rate: DefaultDirectRateLimiter,
+    /// Lets one line a minute count as a first one.
+    first: DefaultDirectRateLimiter,
+    left_out: AtomicU64,
+    lines: Arc<LogBudget>,
+}
+
+impl fmt::Debug for LogLimiter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Place").finish_non_exhaustive()
+    }
+}
+
+impl LogLimiter {
+    pub(super) fn of(lines: &Arc<LogBudget>) -> Self {
+        Self {
+            rate: RateLimiter::direct(OF_ONE),
+            first: RateLimiter::direct(Quota::per_minute(NonZeroU32::MIN)),
+            left_out: AtomicU64::new(0),
+            lines: Arc::clone(lines),
+        }
+    }
+
+    /// Returns the right to write a line now; `None` where that would be too many. Whatever the line takes to be made
+    /// is done after it is had.
+    pub fn line(&self) -> Option<LogPermit> {
+        let has = |rate: &DefaultDirectRateLimiter| rate.check().is_ok();
+        let is_news = || has(&self.first) && has(&self.lines.firsts);
+        if !(has(&self.rate) && (is_news() || has(&self.lines.others))) {
+            self.left_out.fetch_add(1, Relaxed);
+            self.lines.left_out.fetch_add(1, Relaxed);
+            return None;
+        }
+        let left_out = self.left_out.swap(0, Relaxed);
+        Some(LogPermit {
+            left_out: (left_out > 0).then_some(left_out),
+        })
+    }
+}
+
+/// The refusals of a source, or of no source: a place for each kind, made when the first of the kind comes.
+pub(super) struct RejectionLimiters {
+    places: Mutex<Vec<(&'static str, LogLimiter)>>,
+    lines: Arc<LogBudget>,
+}
+
+impl RejectionLimiters {
+    pub(super) fn of(lines: &Arc<LogBudget>) -> Self {
+        Self {
+            places: Mutex::default(),
+            lines: Arc::clone(lines),
+        }
+    }
+
+    /// Counts a refusal for the minute's line, and returns the right to write a line of its own.
+    pub(super) fn line(&self, kind: &'static str) -> Option<LogPermit> {
+        *lock(&self.lines.refusals).entry(kind).or_default() += 1;
+        let mut places = lock(&self.places);
+        let known = places.iter().position(|(known, _)| *known == kind);
+        let at = known.unwrap_or_else(|| {
+            places.push((kind, LogLimiter::of(&self.lines)));
+            places.len() - 1
+        });
+        places[at].1.line()
+    }
+}
+
+/// Logs a line each minute in which anything came. Never ends.
+pub(super) async fn sum_up(lines: &LogBudget) {
+    let mut minutes = tokio::time::interval(MINUTE);
+    minutes.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // The first one comes at once.
+    minutes.tick().await;
+    loop {
+        minutes.tick().await;
+        if let Some(sum) = lines.sum_up() {
+            tracing::info!(target: LOG_TARGET, "in the last minute: {sum}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{self, Write};
+
+    use super::*;
+
+    /// What is logged on this thread.
+    #[derive(Clone, Default)]
+    struct Log(Arc<Mutex<Vec<u8>>>);
+
+    impl Write for Log {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.lock().unwrap().extend(bytes);
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_minute_in_which_anything_came_leaves_one_line() {
+        let log = Log::default();
+        let writer = log.clone();
+        let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
+        let _guard = tracing::subscriber::set_default(subscriber.with_ansi(false).finish());
+        let lines = LogBudget::default();
+        let minutes = async {
+            lines.ended(OutcomeLabel::Accepted);
+            tokio::time::sleep(MINUTE * 5 / 2).await;
+            lines.ended(OutcomeLabel::Rejected);
+            tokio::time::sleep(MINUTE).await;
+        };
+        tokio::select! {
+            () = sum_up(&lines) => {}
+            () = minutes => {}
+        }
+        let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+        let lines: Vec<_> = log.lines().collect();
+        assert_eq!(lines.len(), 2, "{log}");
+        assert!(
+            lines[0].ends_with("in the last minute: 1 accepted"),
+            "{log}"
+        );
+        assert!(
+            lines[1].ends_with("in the last minute: 1 rejected"),
+            "{log}"
+        );
+    }
+
+    #[test]
+    fn a_flood_leaves_few_lines_and_the_next_tells_how_many_were_left_out() {
+        let lines = Arc::new(LogBudget::default());
+        let place = LogLimiter::of(&lines);
+        let written = (0..10_000).filter(|_| place.line().is_some()).count();
+        assert!((10..20).contains(&written), "{written} lines");
+        let left_out = place.left_out.load(Relaxed);
+        assert_eq!(left_out, 10_000 - written as u64);
+        let places: Vec<_> = (0..100).map(|_| LogLimiter::of(&lines)).collect();
+        let mut of_all = 0;
+        for place in &places {
+            of_all += (0..100).filter(|_| place.line().is_some()).count();
+        }
+        assert!((150..300).contains(&of_all), "{of_all} lines of all");
+    }
+
+    #[test]
+    fn a_flood_hides_neither_another_kind_nor_another_source() {
+        let lines = Arc::new(LogBudget::default());
+        let flooded: Vec<_> = (0..50).map(|_| RejectionLimiters::of(&lines)).collect();
+        for source in &flooded {
+            let written = (0..100).filter_map(|_| source.line("bad-signature"));
+            assert!((1..20).contains(&written.count()));
+        }
+        let news = Some(LogPermit { left_out: None });
+        assert_eq!(flooded[0].line("stale"), news);
+        assert_eq!(RejectionLimiters::of(&lines).line("bad-signature"), news);
+        let sum = lines.sum_up().unwrap();
+        assert!(
+            sum.ends_with(" lines left out; refused as: 5001 bad-signature, 1 stale"),
+            "{sum}"
+        );
+        assert_eq!(lines.sum_up(), None);
+    }
+
+    #[test]
+    fn a_minute_is_summed_up_and_forgotten() {
+        let lines = LogBudget::default();
+        assert_eq!(lines.sum_up(), None);
+        for _ in 0..3 {
+            lines.ended(OutcomeLabel::Accepted);
+        }
+        lines.ended(OutcomeLabel::Duplicate);
+        lines.unroutable();
+        let sum = "3 accepted, 1 duplicate, 1 to unknown sources";
+        assert_eq!(lines.sum_up().as_deref(), Some(sum));
+        assert_eq!(lines.sum_up(), None);
+    }
+}
