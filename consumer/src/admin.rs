@@ -1,5 +1,4 @@
-//! The listener for operators: health, readiness, metrics, and commands about parked keys and destinations. For the
-//! loopback interface: it authenticates nobody, but does nothing for a web page.
+//! The worker's admin listener: health, readiness, metrics, and commands for parked keys and destinations.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -8,8 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use hookgate_config::problem::nearest;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
+use hookgate_process::admin::{self, AccessDenied, AdminAccess, AdminResponse, not_found, text};
+use http::request::Parts;
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -17,20 +18,19 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use crate::clock::wall_ms;
 use crate::destination::{Deliver, Destinations};
+use crate::error::StartError;
 use crate::parking::command::Command;
 use crate::parking::{Parking, ParkingError};
 use crate::telemetry::Telemetry;
-use crate::work::{Work, wall_ms};
-use crate::worker::StartError;
+use crate::work::Work;
 
 /// Must be there for a command: a browser sends such a header to no listener that does not ask for it first.
 pub const COMMAND_HEADER: &str = "hookgate-command";
 
 /// The largest command.
 const MAX_COMMAND: usize = 64 << 10;
-
-type AdminResponse = Response<Full<Bytes>>;
 
 /// The listener.
 pub struct Admin<D, P> {
@@ -39,12 +39,19 @@ pub struct Admin<D, P> {
 }
 
 impl<D: Deliver, P: Parking> Admin<D, P> {
-    /// Serves until it is dropped.
+    /// Serves requests, without asking for a token, until the future is dropped.
     pub async fn serve(self, listener: TcpListener) {
+        self.serve_with_access(listener, AdminAccess::default())
+            .await;
+    }
+
+    pub(crate) async fn serve_with_access(self, listener: TcpListener, access: AdminAccess) {
+        let access = Arc::new(access);
         serve(listener, move |request| {
-            let work = Arc::clone(&self.work);
+            let (work, access) = (Arc::clone(&self.work), Arc::clone(&access));
             async move {
                 let status = CommonRoutes {
+                    access: &access,
                     stop: &work.stop,
                     telemetry: &work.telemetry,
                     destinations: &work.destinations,
@@ -100,6 +107,7 @@ pub(crate) async fn serve<F>(
 
 /// What a worker and a relay both tell of.
 pub(crate) struct CommonRoutes<'a, D> {
+    pub access: &'a AdminAccess,
     pub stop: &'a CancellationToken,
     pub telemetry: &'a Telemetry,
     pub destinations: &'a Destinations<D>,
@@ -117,34 +125,19 @@ impl<D: Deliver> CommonRoutes<'_, D> {
     where
         F: Future<Output = AdminResponse>,
     {
-        if request.headers().contains_key(header::ORIGIN) {
-            return text(
-                StatusCode::FORBIDDEN,
-                "refused: this listener is not for web pages\n",
-            );
-        }
         let (head, body) = request.into_parts();
+        let is_authorized = match self.authorize(&head) {
+            Ok(is_authorized) => is_authorized,
+            Err(denied) => return denied.response(),
+        };
         match (&head.method, head.uri.path()) {
-            (&Method::GET, "/healthz") => text(StatusCode::OK, "ok\n"),
-            (&Method::GET, "/readyz") if self.stop.is_cancelled() => {
-                text(StatusCode::SERVICE_UNAVAILABLE, "stopping\n")
-            }
-            (&Method::GET, "/readyz") => match self.telemetry.is_ready() {
-                true => text(StatusCode::OK, "ready\n"),
-                false => text(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    format!("{} does not answer\n", self.source),
-                ),
-            },
+            (&Method::GET, "/healthz") => admin::healthy(),
+            (&Method::GET, "/readyz") => self.readiness(is_authorized),
             (&Method::GET, "/metrics") => {
                 for (name, destination) in self.destinations {
                     self.telemetry.circuit(name, &destination.breaker);
                 }
-                let mut answer = text(StatusCode::OK, self.telemetry.encode());
-                let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-                let kind = HeaderValue::from_static(kind);
-                answer.headers_mut().insert(header::CONTENT_TYPE, kind);
-                answer
+                admin::metrics(self.telemetry.encode())
             }
             (&Method::GET, "/destinations") => self.destinations(),
             (&Method::POST, path) if head.headers.contains_key(COMMAND_HEADER) => {
@@ -158,6 +151,28 @@ impl<D: Deliver> CommonRoutes<'_, D> {
             }
             _ => not_found(),
         }
+    }
+
+    /// Returns whether the response may give details.
+    fn authorize(&self, head: &Parts) -> Result<bool, AccessDenied> {
+        AdminAccess::check_origin(head)?;
+        // Released workers accept any host name, so names are checked only if `admin.hosts` is set. Probes and scrapes
+        // are never checked, as in the gateway.
+        let is_monitoring = ["/healthz", "/readyz", "/metrics"].contains(&head.uri.path());
+        if !self.access.hosts.is_empty() && !is_monitoring {
+            self.access.check_host(head)?;
+        }
+        self.access.check_token(head)
+    }
+
+    fn readiness(&self, is_authorized: bool) -> AdminResponse {
+        let reason = match (self.stop.is_cancelled(), self.telemetry.is_ready()) {
+            (false, true) => return text(StatusCode::OK, "ready\n"),
+            _ if !is_authorized => "not ready\n".into(),
+            (true, _) => "stopping\n".into(),
+            (false, false) => format!("{} does not answer\n", self.source),
+        };
+        text(StatusCode::SERVICE_UNAVAILABLE, reason)
     }
 
     fn destinations(&self) -> AdminResponse {
@@ -201,19 +216,9 @@ async fn parked(
     })
 }
 
-pub(crate) fn not_found() -> AdminResponse {
-    text(StatusCode::NOT_FOUND, "not found\n")
-}
-
 fn json(told: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
     match told.and_then(|told| Ok(serde_json::to_vec(&told)?)) {
-        Ok(told) => text(StatusCode::OK, told),
+        Ok(told) => admin::response(StatusCode::OK, "application/json", told),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
     }
-}
-
-fn text(status: StatusCode, body: impl Into<Bytes>) -> AdminResponse {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer
 }

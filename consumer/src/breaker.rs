@@ -3,9 +3,9 @@
 //!
 //! While it is open events wait without using up their attempts. A paused one is open until somebody resumes it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hookgate_net::circuit_breaker::{Admission, CircuitBreaker};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -38,146 +38,104 @@ impl Limits {
     }
 }
 
-#[derive(Debug)]
-enum State {
-    Closed {
-        failures: u32,
-    },
-    Open {
-        until: Instant,
-    },
-    /// One attempt is on its way to find out.
-    Probing,
-    Paused,
-}
-
-/// The breaker of one destination.
+/// The circuit breaker of one destination. Attempts wait while it is open.
 #[derive(Debug)]
 pub struct Breaker {
-    limits: Limits,
-    state: Mutex<State>,
+    circuit: CircuitBreaker<Instant>,
     changed: Notify,
 }
 
-/// Leave for one attempt. Dropped without a word, as by a cancelled attempt, it counts as neither.
+/// Permit for one attempt. Dropping it without reporting a result counts as neither success nor failure.
 #[derive(Debug)]
 pub struct AttemptPermit<'a> {
     breaker: &'a Breaker,
     is_probe: bool,
-    is_told: bool,
+    is_reported: bool,
 }
 
 impl Breaker {
-    /// Makes a closed one.
+    /// Creates a closed breaker.
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(limits: Limits) -> Self {
         Self {
-            limits,
-            state: Mutex::new(State::Closed { failures: 0 }),
+            circuit: CircuitBreaker::new(limits.failures, limits.rest),
             changed: Notify::new(),
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns whether attempts wait.
+    /// Returns whether attempts have to wait.
     pub fn is_open(&self) -> bool {
-        !matches!(*self.state(), State::Closed { .. })
+        self.circuit.is_open()
     }
 
     /// Returns whether attempts wait for [`Self::resume`].
     pub fn is_paused(&self) -> bool {
-        matches!(*self.state(), State::Paused)
+        self.circuit.is_paused()
     }
 
-    /// Closes it, whether it was paused or open.
+    /// Closes the circuit, whether it was open or paused.
     pub fn resume(&self) {
-        *self.state() = State::Closed { failures: 0 };
+        self.circuit.resume();
         self.changed.notify_waiters();
     }
 
     /// Waits until an attempt may be made.
-    pub async fn leave(&self) -> AttemptPermit<'_> {
+    pub async fn acquire(&self) -> AttemptPermit<'_> {
+        let permit = |is_probe| AttemptPermit {
+            breaker: self,
+            is_probe,
+            is_reported: false,
+        };
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
-            let opens = {
-                let mut state = self.state();
-                let leave = |is_probe| AttemptPermit {
-                    breaker: self,
-                    is_probe,
-                    is_told: false,
-                };
-                match *state {
-                    State::Closed { .. } => return leave(false),
-                    State::Open { until } if until <= Instant::now() => {
-                        *state = State::Probing;
-                        return leave(true);
-                    }
-                    State::Open { until } => Some(until),
-                    State::Probing | State::Paused => None,
-                }
-            };
-            match opens {
-                Some(until) => tokio::select! {
+            match self.circuit.admit(Instant::now()) {
+                Admission::Call => return permit(false),
+                Admission::Probe => return permit(true),
+                Admission::WaitUntil(until) => tokio::select! {
                     () = sleep_until(until) => {}
                     () = changed => {}
                 },
-                None => changed.await,
+                Admission::Wait => changed.await,
             }
         }
     }
 
-    fn tell(&self, next: impl FnOnce(&State) -> State) {
-        let mut state = self.state();
-        // An attempt that began before the pause does not end it.
-        if !matches!(*state, State::Paused) {
-            *state = next(&state);
-        }
-        drop(state);
-        self.changed.notify_waiters();
+    /// Former name of [`Self::acquire`].
+    #[deprecated(note = "renamed to `acquire`")]
+    pub async fn leave(&self) -> AttemptPermit<'_> {
+        self.acquire().await
     }
 }
 
 impl AttemptPermit<'_> {
-    /// The destination answered as it should, or refused this event alone.
+    /// Reports that the destination works: it accepted the event, or rejected only this event.
     pub fn succeeded(mut self) {
-        self.is_told = true;
-        self.breaker.tell(|_| State::Closed { failures: 0 });
+        self.report(CircuitBreaker::record_success);
     }
 
     /// Pauses the destination.
     pub fn pause(mut self) {
-        self.is_told = true;
-        self.breaker.tell(|_| State::Paused);
+        self.report(CircuitBreaker::pause);
     }
 
-    /// The destination failed.
+    /// Reports that the destination failed.
     pub fn failed(mut self) {
-        self.is_told = true;
-        let limits = &self.breaker.limits;
-        let open = || State::Open {
-            until: Instant::now() + limits.rest,
-        };
         let is_probe = self.is_probe;
-        self.breaker.tell(|state| match state {
-            State::Closed { failures } if failures + 1 < limits.failures => State::Closed {
-                failures: failures + 1,
-            },
-            // Of an attempt that began before it opened.
-            State::Open { until } if !is_probe => State::Open { until: *until },
-            State::Probing if !is_probe => State::Probing,
-            _ => open(),
-        });
+        self.report(|circuit| circuit.record_failure(Instant::now(), is_probe));
+    }
+
+    fn report(&mut self, record: impl FnOnce(&CircuitBreaker<Instant>)) {
+        self.is_reported = true;
+        record(&self.breaker.circuit);
+        self.breaker.changed.notify_waiters();
     }
 }
 
 impl Drop for AttemptPermit<'_> {
     fn drop(&mut self) {
-        if self.is_probe && !self.is_told {
-            let until = Instant::now();
-            self.breaker.tell(|_| State::Open { until });
+        if self.is_probe && !self.is_reported {
+            self.report(|circuit| circuit.cancel_probe(Instant::now()));
         }
     }
 }
@@ -200,19 +158,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn failures_in_a_row_open_it_and_one_probe_decides() {
         let breaker = breaker();
-        breaker.leave().await.failed();
-        breaker.leave().await.succeeded();
-        breaker.leave().await.failed();
+        breaker.acquire().await.failed();
+        breaker.acquire().await.succeeded();
+        breaker.acquire().await.failed();
         assert!(!breaker.is_open(), "not in a row");
-        breaker.leave().await.failed();
+        breaker.acquire().await.failed();
         assert!(breaker.is_open());
         let began = Instant::now();
-        let probe = breaker.leave().await;
+        let probe = breaker.acquire().await;
         assert_eq!(began.elapsed().as_secs(), 30);
-        let second = tokio::time::timeout(Duration::from_hours(1), breaker.leave());
+        let second = tokio::time::timeout(Duration::from_hours(1), breaker.acquire());
         assert!(second.await.is_err(), "one probe at a time");
         probe.failed();
-        breaker.leave().await.succeeded();
+        breaker.acquire().await.succeeded();
         assert_eq!((began + Duration::from_secs(3_660)).elapsed().as_secs(), 0);
         assert!(!breaker.is_open());
     }
@@ -220,10 +178,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_probe_that_is_cancelled_leaves_the_way_to_another() {
         let breaker = breaker();
-        breaker.leave().await.failed();
-        breaker.leave().await.failed();
-        drop(breaker.leave().await);
-        let next = tokio::time::timeout(Duration::from_secs(1), breaker.leave());
+        breaker.acquire().await.failed();
+        breaker.acquire().await.failed();
+        drop(breaker.acquire().await);
+        let next = tokio::time::timeout(Duration::from_secs(1), breaker.acquire());
         next.await.expect("another probe").succeeded();
         assert!(!breaker.is_open());
     }
@@ -231,13 +189,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_outlasts_late_answers_and_ends_by_resume_alone() {
         let breaker = breaker();
-        let (well, ill) = (breaker.leave().await, breaker.leave().await);
-        breaker.leave().await.pause();
+        let (well, ill) = (breaker.acquire().await, breaker.acquire().await);
+        breaker.acquire().await.pause();
         well.succeeded();
         ill.failed();
-        let next = tokio::time::timeout(Duration::from_hours(99), breaker.leave());
+        let next = tokio::time::timeout(Duration::from_hours(99), breaker.acquire());
         assert!(next.await.is_err() && breaker.is_open());
-        tokio::join!(biased; breaker.leave(), async { breaker.resume() });
+        tokio::join!(biased; breaker.acquire(), async { breaker.resume() });
         assert!(!breaker.is_open());
     }
 }

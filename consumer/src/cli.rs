@@ -7,19 +7,19 @@ mod migrate;
 mod parked;
 mod source;
 
-use std::io::{IsTerminal as _, Write};
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_config::problem::{Problems, nearest};
+use hookgate_process::log::{FilterModules, LogFormat, LogSettings};
+use hookgate_process::signals::StopSignals;
 use http::Method;
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
 
 use crate::config;
 use crate::destination::ConfiguredDestination;
-use crate::signals::Signals;
 use crate::worker::StartError;
 use admin_client::{SOON, ask};
 use migrate::MigrateCommand;
@@ -40,7 +40,7 @@ Examples:
   hookgate-worker init                                    writes ./worker.toml
   hookgate-worker check && hookgate-worker run            as ./worker.toml says
 
-HOOKGATE_LOG sets the log's level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
+HOOKGATE_LOG or RUST_LOG sets the log level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
 
 /// Takes events from the queue to their destinations, in order per key
 #[derive(Parser)]
@@ -51,12 +51,6 @@ pub struct Cli {
     /// The form of the log, on standard error [default: json; text with --to]
     #[arg(long, global = true, value_name = "FORMAT")]
     log_format: Option<LogFormat>,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum LogFormat {
-    Json,
-    Text,
 }
 
 #[derive(Subcommand)]
@@ -106,9 +100,9 @@ enum Command {
     /// Send parked events again, in order within each key, and wait for the result
     Replay(ReplayCommand),
     /// Print what a shell needs to complete these commands
-    Completions(hookgate_process::Completions),
+    Completions(hookgate_process::shell::Completions),
     /// Print the manual page, or write those of all commands
-    Man(hookgate_process::Manual),
+    Man(hookgate_process::shell::Manual),
 }
 
 #[derive(Subcommand)]
@@ -134,16 +128,16 @@ impl Cli {
             Command::Parked(_) | Command::Replay(_) => (LogFormat::Json, "error"),
             _ => (LogFormat::Json, "info"),
         };
-        let filter = EnvFilter::try_from_env("HOOKGATE_LOG").unwrap_or_else(|_| level.into());
-        let log = tracing_subscriber::fmt()
-            .with_writer(std::io::stderr)
-            .with_env_filter(filter);
-        match self.log_format.unwrap_or(format) {
-            LogFormat::Json => log.json().init(),
-            LogFormat::Text => log
-                .with_target(false)
-                .with_ansi(std::io::stderr().is_terminal())
-                .init(),
+        let settings = LogSettings {
+            format: self.log_format.unwrap_or(format),
+            // Released configurations that set both variables expect the worker to use `HOOKGATE_LOG`.
+            variables: ["HOOKGATE_LOG", "RUST_LOG"],
+            default_filter: level,
+            show_target: false,
+            modules: FilterModules::default(),
+        };
+        if let Some(warning) = settings.init() {
+            tracing::warn!("{warning}");
         }
     }
 
@@ -203,8 +197,9 @@ fn forward(
     body: &str,
     out: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let (status, says) =
-        runtime()?.block_on(ask(&file.listener()?, method, path, body.into(), SOON))?;
+    // `/healthz` needs no token, and an outage of its secret store must not make a healthy worker fail its check.
+    let endpoint = file.endpoint(path != "/healthz")?;
+    let (status, says) = runtime()?.block_on(ask(&endpoint, method, path, body.into(), SOON))?;
     match status.is_success() {
         true => out.write_all(&says).map_err(failed),
         false => Err(failed(String::from_utf8_lossy(&says))),
@@ -212,9 +207,10 @@ fn forward(
 }
 
 fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
-    let loaded = config::load(path).map_err(|problems| (CONFIG, problems.to_string()))?;
+    let loaded = config::load_worker(path).map_err(|problems| (CONFIG, problems.to_string()))?;
     let merges = loaded
         .settings
+        .0
         .destinations
         .iter()
         .filter_map(|(name, to)| match &to.call {
@@ -236,7 +232,7 @@ fn statements(name: &str, path: &Path, out: &mut dyn Write) -> Result<(), Comman
 
 fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let loaded = source.load()?;
-    let (worker, stop, runtime) = (loaded.settings, CancellationToken::new(), runtime()?);
+    let ((worker, access), stop, runtime) = (loaded.settings, CancellationToken::new(), runtime()?);
     warn_of(&loaded.problems);
     if source.to.is_some() {
         // Without a worker.toml it is a developer's database, and one command is enough.
@@ -248,7 +244,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
         }
     }
     let queue = worker.queue.url.clone();
-    let running = worker.run(stop.clone(), |at| {
+    let running = worker.run_with_access(access, stop.clone(), |at| {
         tracing::info!(queue, "taking events");
         ready(at, out);
     });
@@ -284,7 +280,7 @@ fn until_signalled(
     running: impl Future<Output = Result<(), StartError>>,
 ) -> Result<(), CommandError> {
     let ended = runtime.block_on(async {
-        let mut signals = Signals::new().map_err(failed)?;
+        let mut signals = StopSignals::new().map_err(failed)?;
         let twice = async {
             signals.next().await;
             tracing::info!("stopping: what is at work is finished or given back");

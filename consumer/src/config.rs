@@ -3,6 +3,7 @@
 //! Unknown keys are refused, durations and sizes carry their unit, and a secret's value never stands here, only where it
 //! is. Paths start at the file's directory.
 
+pub(crate) mod admin;
 pub(crate) mod database;
 mod destination;
 mod file;
@@ -15,12 +16,12 @@ mod relay;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use hookgate_config::document::Document;
 use hookgate_config::problem::{KeyPath, Problems, nearest};
 use hookgate_config::secret::SecretRef;
+use hookgate_process::admin::AdminAccess;
 
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
@@ -46,31 +47,53 @@ pub struct Loaded<T = Worker<ConfiguredDestination>> {
     pub document: Document,
 }
 
+impl<T> Loaded<T> {
+    pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Loaded<U> {
+        Loaded {
+            settings: convert(self.settings),
+            problems: self.problems,
+            document: self.document,
+        }
+    }
+}
+
 /// What a file describes.
 pub(crate) enum Program {
     Worker(Box<Worker<ConfiguredDestination>>),
     Relay(Box<Relay>),
 }
 
-/// The way to a running worker.
-#[derive(Debug)]
-pub(crate) struct AdminEndpoint {
-    /// The admin listener's address as configured.
-    pub admin: SocketAddr,
-    /// The directory of a parking file, in which its worker notes the real address.
-    pub directory: Option<PathBuf>,
-}
-
-/// Reads a file, or the environment variable that `env:NAME` names.
+/// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
+/// fetched from AWS.
+///
+/// [`Worker`] has no fields for `admin.token` and `admin.hosts`. A file that sets them is rejected, so that the admin
+/// listener is never left unprotected by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     Loader::load(path, |file: File, reading| {
-        if file.outbox.is_some() {
-            let what = "it makes this file a relay's\nhint: start it by `hookgate-worker relay`; a worker needs its own file";
-            reading.error(KeyPath::new(&["outbox"]), what);
-            return None;
-        }
-        worker(&file, reading)
+        let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
+        let what = "`token` and `hosts` are not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
+        reading.refuse(KeyPath::new(&["admin"]), is_protected.then_some(what));
+        only_worker(&file, reading)
     })
+}
+
+/// Reads a worker's configuration, including the access settings of its admin listener.
+pub(crate) fn load_worker(
+    path: &Path,
+) -> Result<Loaded<(Worker<ConfiguredDestination>, AdminAccess)>, Problems> {
+    Loader::load(path, |file: File, reading| {
+        let access = admin::access(&file.admin, reading);
+        Some((only_worker(&file, reading)?, access))
+    })
+}
+
+fn only_worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
+    if file.outbox.is_some() {
+        let what = "it makes this file a relay's\nhint: start it by `hookgate-worker relay`; a worker needs its own file";
+        reading.error(KeyPath::new(&["outbox"]), what);
+        return None;
+    }
+    worker(file, reading)
 }
 
 /// Reads a relay's file.
@@ -86,11 +109,15 @@ pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
 }
 
 /// Reads a worker's file or a relay's.
-pub(crate) fn load_either(path: &Path) -> Result<Loaded<Program>, Problems> {
+pub(crate) fn load_either(path: &Path, offline: bool) -> Result<Loaded<Program>, Problems> {
     Loader::load(path, |file: File, reading| {
+        reading.is_offline = offline;
         Some(match &file.outbox {
             Some(outbox) => Program::Relay(relay::read(&file, outbox, reading)?.into()),
-            None => Program::Worker(worker(&file, reading)?.into()),
+            None => {
+                admin::access(&file.admin, reading);
+                Program::Worker(worker(&file, reading)?.into())
+            }
         })
     })
 }
@@ -161,28 +188,6 @@ pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
         );
         parking(&file, reading)
     });
-    Ok(loaded?.settings)
-}
-
-/// Reads where the running worker is, for which no secret is needed.
-pub(crate) fn load_listener(path: &Path) -> Result<AdminEndpoint, Problems> {
-    let loaded = Loader::load(
-        path,
-        |File {
-             parking,
-             admin,
-             outbox,
-             ..
-         },
-         reading| {
-            let is_file = parking.table.is_none() && parking.database.is_none() && outbox.is_none();
-            let path = parking.path.unwrap_or(PARKING.into());
-            Some(AdminEndpoint {
-                admin: admin.listen,
-                directory: is_file.then(|| reading.directory.join(path)),
-            })
-        },
-    );
     Ok(loaded?.settings)
 }
 

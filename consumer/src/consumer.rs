@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use hookgate_process::signals::StopSignals;
 use tokio_postgres::Transaction;
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +20,6 @@ use crate::outcome::Failure;
 use crate::parking::FINISHED;
 use crate::postgres::{DatabaseSettings, schema_name};
 use crate::route::Route;
-use crate::signals::Signals;
 use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
 
 /// A consumer of one queue. Change its fields before it runs.
@@ -95,7 +95,7 @@ impl Consumer {
         H: Fn(Webhook) -> F + Send + Sync + 'static,
         F: Future<Output = Result<(), Failure>> + Send,
     {
-        let mut signals = Signals::new().map_err(StartError::Signals)?;
+        let mut signals = StopSignals::new().map_err(StartError::Signals)?;
         self.run_until(handler, signals.next()).await
     }
 
@@ -139,7 +139,7 @@ impl Consumer {
     where
         H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a> + Send + Sync + 'static,
     {
-        let mut signals = Signals::new().map_err(StartError::Signals)?;
+        let mut signals = StopSignals::new().map_err(StartError::Signals)?;
         self.run_in_until(database, handler, signals.next()).await
     }
 

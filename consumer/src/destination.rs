@@ -108,7 +108,7 @@ impl<D: Deliver> Destination<D> {
     pub(crate) async fn turn(&self) -> (AttemptPermit<'_>, Option<SemaphorePermit<'_>>) {
         match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker).await,
-            None => (self.breaker.leave().await, None),
+            None => (self.breaker.acquire().await, None),
         }
     }
 
@@ -135,7 +135,7 @@ impl<D: Deliver> Destination<D> {
 }
 
 /// Tells the breaker how an attempt went. Returns the result's name in metrics.
-pub(crate) fn report(leave: AttemptPermit<'_>, outcome: &Result<(), Failure>) -> &'static str {
+pub(crate) fn report(permit: AttemptPermit<'_>, outcome: &Result<(), Failure>) -> &'static str {
     let (tell, result): (fn(_), _) = match outcome {
         Ok(()) => (AttemptPermit::succeeded, "done"),
         // The destination is well: it is this event that it refuses.
@@ -147,7 +147,7 @@ pub(crate) fn report(leave: AttemptPermit<'_>, outcome: &Result<(), Failure>) ->
         }
         Err(Failure::Gone(_)) => (AttemptPermit::pause, "gone"),
     };
-    tell(leave);
+    tell(permit);
     result
 }
 

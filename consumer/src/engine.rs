@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_process::signals::StopSignals;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -22,7 +23,6 @@ use crate::broker::{Broker, Pulled, REST, Receipt};
 use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::Parking;
-use crate::signals::Signals;
 use crate::work::{Work, WorkLease as _};
 use budget::{InFlightBudget, InFlightEvent};
 use lease::Lease;
@@ -231,7 +231,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
 /// Ends when the process is told to stop, for programs that run an [`Engine`] themselves.
 pub async fn stopped(stop: CancellationToken) -> std::io::Result<()> {
-    stop.run_until_cancelled(Signals::new()?.next()).await;
+    stop.run_until_cancelled(StopSignals::new()?.next()).await;
     Ok(())
 }
 

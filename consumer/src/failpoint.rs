@@ -1,9 +1,4 @@
-//! Places where tests kill this process, as a power cut would: no destructor, no flush.
-//!
-//! `FAILPOINTS="NAME=3*off->return"` kills it the fourth time it comes by NAME. Absent from release builds.
-
-#[cfg(all(feature = "failpoints", not(debug_assertions)))]
-compile_error!("fail points have no place in a release build: build without --features failpoints");
+//! The names of the worker's fail points. See [`hookgate_process::failpoint`] for how tests use them.
 
 /// With messages received, before anything is done with them.
 pub const AFTER_RECEIVE: &str = "after-receive";
@@ -43,30 +38,13 @@ pub const ALL: [&str; 11] = [
     BEFORE_FAIL_AGAIN,
 ];
 
-/// Kills the process if a test says so.
-#[cfg(feature = "failpoints")]
-pub fn here(name: &str) {
-    use rustix::process::{Signal, getpid, kill_process};
-    fail::eval(name, |_| {
-        let _ = kill_process(getpid(), Signal::KILL);
-        loop {
-            std::thread::park();
-        }
-    });
-}
-
-/// Reads what tests ask for from the environment.
-#[cfg(feature = "failpoints")]
-pub fn setup() {
-    // Kept for as long as the process lives.
-    std::mem::forget(fail::FailScenario::setup());
-}
-
-/// Nothing, in a build without fail points.
-#[cfg(not(feature = "failpoints"))]
+/// Kills the process if the `FAILPOINTS` variable says so. Does nothing without the `failpoints` feature.
 #[inline]
-pub fn here(_: &str) {}
+pub fn here(name: &str) {
+    hookgate_process::failpoint::here(name);
+}
 
-/// Nothing, in a build without fail points.
-#[cfg(not(feature = "failpoints"))]
-pub fn setup() {}
+/// Reads the `FAILPOINTS` variable. Does nothing without the `failpoints` feature.
+pub fn setup() {
+    hookgate_process::failpoint::setup();
+}

@@ -70,7 +70,5 @@ impl Failure {
 
 /// Writes an error with what it came of.
 pub fn chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    let causes: Vec<String> = causes.map(ToString::to_string).collect();
-    causes.join(": ")
+    hookgate_net::error_chain(error)
 }

@@ -10,9 +10,9 @@ use tokio::time::sleep;
 
 use crate::broker::BrokerError;
 use crate::broker::sqs::Sqs;
+use crate::clock::wall_ms;
 use crate::parking::{self, Parking, ParkingError};
 use crate::postgres::processed::{Horizon, Processed};
-use crate::work::wall_ms;
 
 const EVERY: Duration = Duration::from_hours(1);
 

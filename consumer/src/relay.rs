@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hookgate_process::admin::{AdminAccess, not_found};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -18,12 +19,13 @@ use crate::admin::{self, CommonRoutes};
 use crate::backoff::Backoff;
 use crate::destination::{ConfiguredDestination, Destination, Destinations, report};
 use crate::engine::Limits;
+use crate::error::StartError;
 use crate::outcome::Failure;
 use crate::postgres::processed::Horizon;
 use crate::telemetry::Telemetry;
-use crate::worker::StartError;
 use crate::{failpoint, prune};
 use outbox::LeasedRow;
+
 pub(crate) use outbox::Outbox;
 
 /// The part of a lease that is for the wait for a turn. As much again is for its commit and the row's deletion.
@@ -39,6 +41,7 @@ pub(crate) struct Relay {
     pub poll: Duration,
     pub backoff: Backoff,
     pub admin: SocketAddr,
+    pub access: AdminAccess,
     pub destinations: Destinations<ConfiguredDestination>,
     pub lanes: Vec<DestinationLimits>,
     pub telemetry: Telemetry,
@@ -64,14 +67,13 @@ impl Relay {
             let relay = Arc::clone(&served);
             async move {
                 let status = CommonRoutes {
+                    access: &relay.access,
                     stop: &relay.stop,
                     telemetry: &relay.telemetry,
                     destinations: &relay.destinations,
                     source: "the database",
                 };
-                status
-                    .answer(request, |_, _| async { admin::not_found() })
-                    .await
+                status.answer(request, |_, _| async { not_found() }).await
             }
         }));
         tasks.spawn(Arc::clone(&relay).count());
@@ -142,10 +144,10 @@ impl Relay {
             .filter(|_| Instant::now() <= latest)
         {
             None => self.outbox.release(&row).await,
-            Some((leave, place)) => {
+            Some((permit, place)) => {
                 failpoint::here(failpoint::BEFORE_EFFECT);
                 let outcome = destination.attempt(&row.event(self.outbox.schema())).await;
-                self.telemetry.attempt(&name, report(leave, &outcome));
+                self.telemetry.attempt(&name, report(permit, &outcome));
                 drop(place);
                 match outcome {
                     Ok(()) => {

@@ -8,13 +8,14 @@
 mod sequence;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use hookgate_message::Received;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::backoff::{Backoff, CONFLICTS};
+use crate::clock;
 use crate::destination::{Deliver, Destination, Destinations, report};
 use crate::event::Event;
 use crate::failpoint;
@@ -95,7 +96,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         hold: &impl WorkLease,
     ) -> Result<WorkOutcome, WorkError> {
         if self
-            .insist(event, hold, || self.parking.follow(event, wall_ms()))
+            .insist(event, hold, || self.parking.follow(event, clock::wall_ms()))
             .await?
         {
             failpoint::here(failpoint::AFTER_PARK);
@@ -152,7 +153,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         failed: FailureRecord,
         done: Vec<String>,
     ) -> Result<(), ParkingError> {
-        let now = wall_ms();
+        let now = clock::wall_ms();
         let parked = ParkedEvent {
             event: event.clone(),
             parked_at: now,
@@ -242,7 +243,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         if is_finished(&done) {
             return Ok(DeliveryResult::Done(done));
         }
-        let now = wall_ms();
+        let now = clock::wall_ms();
         let never = |error: String| FailureRecord {
             error,
             first_at: now,
@@ -295,18 +296,18 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         event: &Received<'_>,
         hold: &impl WorkLease,
     ) -> Result<(), Option<FailureRecord>> {
-        let first_at = wall_ms();
+        let first_at = clock::wall_ms();
         let (mut attempts, mut conflicts) = (0, 0);
         loop {
             let turn = hold.over().run_until_cancelled(destination.turn()).await;
-            let (leave, place) = turn.ok_or(None)?;
+            let (permit, place) = turn.ok_or(None)?;
             // A process that was frozen may get its turn before the token is cancelled.
             if !hold.lasts().await {
                 return Err(None);
             }
             failpoint::here(failpoint::BEFORE_EFFECT);
             let outcome = destination.attempt(event).await;
-            let result = report(leave, &outcome);
+            let result = report(permit, &outcome);
             drop(place);
             self.telemetry.attempt(name, result);
             let Err(failure) = outcome else {
@@ -347,7 +348,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                     destination: name.to_owned(),
                     attempts,
                     first_at,
-                    last_at: wall_ms(),
+                    last_at: clock::wall_ms(),
                 }));
             }
             hold.over()
@@ -381,21 +382,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
     }
 }
 
-/// Returns the time in ms since 1970.
+/// Returns the time in milliseconds since the Unix epoch.
+#[deprecated(note = "use `std::time::SystemTime`")]
 pub fn wall_ms() -> u64 {
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "records tell operators when something was"
-    )]
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.unwrap_or(Duration::ZERO);
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+    clock::wall_ms()
 }
-
-/// Former name of [`WorkError`].
-#[deprecated(note = "renamed to `WorkError`")]
-pub use WorkError as Left;
-
-/// Former name of [`WorkOutcome`].
-#[deprecated(note = "renamed to `WorkOutcome`")]
-pub use WorkOutcome as Ended;

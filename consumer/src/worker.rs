@@ -1,10 +1,10 @@
 //! A worker put together: queue, parking, admin listener and engine. The program and the library both start here.
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use hookgate_process::admin::AdminAccess;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -14,15 +14,17 @@ use crate::backoff::Backoff;
 use crate::broker::sqs::{QueueSettings, Sqs};
 use crate::destination::{Deliver, Destinations};
 use crate::engine::{Engine, Limits};
+use crate::parking::Parking;
 use crate::parking::dynamodb::{DynamoParking, TableSettings};
 use crate::parking::file::FileParking;
 use crate::parking::postgres::PostgresParking;
-use crate::parking::{Parking, ParkingError};
 use crate::postgres::DatabaseSettings;
 use crate::postgres::processed::Processed;
 use crate::prune::Pruner;
 use crate::route::Route;
 use crate::work::Work;
+
+pub use crate::error::StartError;
 
 /// The file in the parking's directory by which commands find the admin listener of the worker that has it open.
 pub(crate) const ADMIN_FILE: &str = "admin-address";
@@ -40,26 +42,6 @@ pub enum ParkingSettings {
 
 /// The default directory of the parking.
 pub(crate) const PARKING: &str = "parking";
-
-/// The reason why a worker cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// A setting is out of its bounds.
-    #[error("{0}: {1}")]
-    Setting(&'static str, &'static str),
-    /// The rows of `processed_events` would be pruned too soon.
-    #[error("processed_ttl: {0}")]
-    Ttl(String),
-    /// The parking cannot be opened.
-    #[error(transparent)]
-    Parking(#[from] ParkingError),
-    /// The admin listener cannot be opened.
-    #[error("cannot listen on {0}: {1}\nhint: choose another `admin.listen`")]
-    Listen(SocketAddr, io::Error),
-    /// Signals cannot be received.
-    #[error("cannot wait for signals: {0}")]
-    Signals(io::Error),
-}
 
 /// All that a worker is made of.
 pub struct Worker<D> {
@@ -90,6 +72,17 @@ impl<D: Deliver> Worker<D> {
         stop: CancellationToken,
         listens: impl FnOnce(SocketAddr),
     ) -> Result<(), StartError> {
+        self.run_with_access(AdminAccess::default(), stop, listens)
+            .await
+    }
+
+    /// Like [`Self::run`], with `admin.hosts` and `admin.token`.
+    pub(crate) async fn run_with_access(
+        self,
+        access: AdminAccess,
+        stop: CancellationToken,
+        listens: impl FnOnce(SocketAddr),
+    ) -> Result<(), StartError> {
         match self.parking.clone() {
             ParkingSettings::File(directory) => {
                 let parking = FileParking::open(&directory)?;
@@ -100,16 +93,16 @@ impl<D: Deliver> Worker<D> {
                     listens(at);
                 };
                 // The parking stays locked until the note is removed, or that could be the next worker's.
-                let ran = Box::pin(self.run_with(parking.clone(), stop, listens)).await;
+                let ran = Box::pin(self.run_with(parking.clone(), access, stop, listens)).await;
                 let _ = std::fs::remove_file(directory.join(ADMIN_FILE));
                 ran
             }
             ParkingSettings::Table(table) => {
                 let parking = Box::pin(DynamoParking::new(table)).await;
-                Box::pin(self.run_with(parking, stop, listens)).await
+                Box::pin(self.run_with(parking, access, stop, listens)).await
             }
             ParkingSettings::Database(database) => {
-                Box::pin(self.run_with(PostgresParking::new(database), stop, listens)).await
+                Box::pin(self.run_with(PostgresParking::new(database), access, stop, listens)).await
             }
         }
     }
@@ -133,6 +126,7 @@ impl<D: Deliver> Worker<D> {
     async fn run_with(
         self,
         parking: impl Parking,
+        access: AdminAccess,
         stop: CancellationToken,
         listens: impl FnOnce(SocketAddr),
     ) -> Result<(), StartError> {
@@ -163,7 +157,7 @@ impl<D: Deliver> Worker<D> {
             let admin = Admin {
                 work: engine.work(),
             };
-            tasks.spawn(admin.serve(listener));
+            tasks.spawn(admin.serve_with_access(listener, access));
         }
         engine.run().await;
         // They share the parking, which is free for the next worker only after this.

@@ -5,7 +5,8 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 
-use crate::clock::SharedClock;
+use hookgate_process::clock::SharedClock;
+
 use crate::delivery::Message;
 use crate::queue::memory::MemoryQueue;
 use crate::queue::{Browse, EventQueue};

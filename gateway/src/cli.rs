@@ -11,8 +11,8 @@ mod events;
 mod health;
 mod help;
 mod init;
+mod json_lines;
 mod listen;
-pub mod log;
 mod output;
 pub mod plugin;
 mod providers;
@@ -26,13 +26,14 @@ mod source;
 mod table;
 
 use std::io::Write;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory as _, Parser, Subcommand};
+use hookgate_process::log::LogFormat;
 
 use output::IgnoreBrokenPipe;
-pub use output::JsonLines;
+
+pub use json_lines::{JsonLines, wants_json};
 
 /// Everything went well.
 pub const OK: u8 = 0;
@@ -45,21 +46,12 @@ pub const CONFIG: u8 = 78;
 #[derive(Debug, Parser)]
 #[command(name = "hookgate", version, max_term_width = 100, after_help = help::HOOKGATE)]
 pub struct Cli {
-    /// How log lines look; what is logged is set by RUST_LOG (default: info)
+    /// Log format; set the level with RUST_LOG or HOOKGATE_LOG (default: info)
     #[arg(long, value_enum, default_value_t = LogFormat::Text, global = true)]
     pub log_format: LogFormat,
     /// What to do
     #[command(subcommand)]
     pub command: Command,
-}
-
-/// How log lines look.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// For people
-    Text,
-    /// For machines: one JSON object a line
-    Json,
 }
 
 /// The commands.
@@ -116,10 +108,10 @@ pub enum Command {
     Plugin(plugin::PluginCommand),
     /// Print what a shell needs to complete these commands
     #[command(after_help = help::COMPLETIONS)]
-    Completions(hookgate_process::Completions),
+    Completions(hookgate_process::shell::Completions),
     /// Print the manual page, or write those of all commands
     #[command(after_help = help::MAN)]
-    Man(hookgate_process::Manual),
+    Man(hookgate_process::shell::Manual),
 }
 
 /// The configuration to use.
@@ -128,16 +120,6 @@ pub struct ConfigFile {
     /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for a variable that holds its text
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     pub config: PathBuf,
-}
-
-/// Returns where a listener of this machine is reached. One on every interface is on this machine's own.
-fn here(listen: SocketAddr) -> SocketAddr {
-    let ip: IpAddr = match listen.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
-    (ip, listen.port()).into()
 }
 
 /// Runs a command and returns its exit code. A reader of the output that leaves before the end changes neither.

@@ -30,12 +30,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
+use hookgate_process::clock::millis;
+use hookgate_process::clock::{Deadline, SharedClock};
 use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::{AcceptRequest, AcceptResult, AtomicAccept};
-use crate::clock::millis;
-use crate::clock::{Deadline, SharedClock};
 use crate::delivery::Message;
 use crate::inspect::{Inspect, Inspection, QueueFacts};
 use crate::queue::consume::QueuePolicy;

@@ -1,11 +1,6 @@
-//! Places where tests kill this process, as a power cut or the kernel would: no destructor, no flush. Or where
-//! they stop it, as a paused virtual machine or container is.
-//!
-//! `FAILPOINTS="NAME=3*off->return"` kills it the fourth time it comes by NAME; `"NAME=1*return(stop)"` stops it
-//! the first time, until it is continued (SIGCONT). Absent from release builds.
+//! The names of the gateway's fail points. See [`hookgate_process::failpoint`] for how tests use them.
 
-#[cfg(all(feature = "failpoints", not(debug_assertions)))]
-compile_error!("fail points have no place in a release build: build without --features failpoints");
+pub use hookgate_process::failpoint::{here, setup};
 
 /// Before a batch's transaction begins.
 pub const BEFORE_COMMIT: &str = "before-commit";
@@ -31,37 +26,3 @@ pub const BEFORE_RELEASE: &str = "before-release";
 pub const BEFORE_ANSWER: &str = "before-answer";
 /// With some bytes of the answer sent.
 pub const INSIDE_ANSWER: &str = "inside-answer";
-
-/// Kills or stops the process if a test says so.
-#[cfg(feature = "failpoints")]
-pub fn here(name: &str) {
-    use rustix::process::{Signal, getpid, kill_process};
-    fail::eval(name, |argument| {
-        if argument.as_deref() == Some("stop") {
-            // To this thread, which goes no further until it is continued. A signal to the process may be taken
-            // by another thread, and this one still come past the check that the stop is to fall before.
-            let _ = nix::sys::signal::raise(nix::sys::signal::Signal::SIGSTOP);
-            return;
-        }
-        let _ = kill_process(getpid(), Signal::KILL);
-        loop {
-            std::thread::park();
-        }
-    });
-}
-
-/// Reads what tests ask for from the environment.
-#[cfg(feature = "failpoints")]
-pub fn setup() {
-    // Kept for as long as the process lives.
-    std::mem::forget(fail::FailScenario::setup());
-}
-
-/// Nothing, in a build without fail points.
-#[cfg(not(feature = "failpoints"))]
-#[inline]
-pub fn here(_: &str) {}
-
-/// Nothing, in a build without fail points.
-#[cfg(not(feature = "failpoints"))]
-pub fn setup() {}

@@ -10,7 +10,6 @@ mod peers;
 pub mod recorder;
 mod response_body;
 pub mod sqs;
-pub mod tls;
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -33,11 +32,11 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use crate::telemetry::SharedTelemetry;
-
 use activity::{CloseReason, ConnectionActivity, ConnectionRegistry, WatchedStream};
+use peers::PeerConnections;
+
 pub use budget::MemoryAccount;
 pub use ingress::{Ingress, route};
-use peers::PeerConnections;
 
 /// Streams that an HTTP/2 connection may have at once.
 const MAX_STREAMS: u32 = 128;

@@ -7,6 +7,8 @@ use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
+use hookgate_net::aws::CallFailure;
+
 /// A store or a queue that can be looked at while it is in use.
 pub trait Inspect: Send + Sync {
     /// Looks at it. That it cannot be reached is a finding too, one that may pass.
@@ -141,5 +143,14 @@ impl fmt::Display for Finding {
             write!(f, "\nhint: {}", self.hint)?;
         }
         Ok(())
+    }
+}
+
+/// Returns what could not be done, and what to do about it.
+pub fn aws_call_failed(what: &str, failure: &CallFailure) -> Finding {
+    let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
+    match failure.passes() {
+        true => finding.passing(),
+        false => finding,
     }
 }

@@ -80,24 +80,19 @@
 //! 9. Memory is bounded by configuration; excess is refused early.
 //! 10. Expiry is computed in conditions, never left to a store's deletion.
 
-pub mod aws;
 pub mod backend;
 pub mod cli;
-pub mod clock;
 pub mod config;
-pub mod crypto;
 pub mod delivery;
 pub mod embedded;
-pub mod encoding;
 pub mod failpoint;
 pub mod http;
 pub mod inspect;
-pub mod keys;
 pub mod outcome;
 pub mod pipeline;
-pub mod plugin;
 pub mod plugin_tools;
 pub mod pressure;
+pub mod providers;
 pub mod queue;
 pub mod readiness;
 pub mod rejects;

@@ -1,13 +1,14 @@
 //! The gateway's program: parse, set up the log, run, exit.
 
-use std::io::{self, IsTerminal, Write as _};
+use std::io::{self, Write as _};
 use std::panic;
 use std::process::ExitCode;
 
 use clap::Parser;
-use hookgate::cli::{self, Cli, JsonLines, LogFormat, log};
+use hookgate::cli::{self, Cli, JsonLines};
+use hookgate::telemetry::target;
+use hookgate_process::log::{LogFormat, LogSettings};
 use mimalloc::MiMalloc;
-use tracing_subscriber::prelude::*;
 
 /// Measured against the system's (glibc): a fifth less CPU time for each delivery.
 #[global_allocator]
@@ -35,7 +36,7 @@ fn main() -> ExitCode {
 
 /// Says what is wrong with the command line; help and version are no mistakes.
 fn refuse(error: &clap::Error) -> ExitCode {
-    if error.use_stderr() && log::wants_json(std::env::args_os()) {
+    if error.use_stderr() && cli::wants_json(std::env::args_os()) {
         write_json(&error.render().to_string());
     } else {
         let _ = error.print();
@@ -51,21 +52,19 @@ fn write_json(text: &str) {
 }
 
 fn start_log(format: LogFormat) {
-    let (filter, wrong) = log::filter(std::env::var("RUST_LOG"));
-    let log = tracing_subscriber::registry().with(log::LogFilter::from(filter));
-    let lines = tracing_subscriber::fmt::layer()
-        .log_internal_errors(true)
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
-    match format {
-        LogFormat::Text => log.with(lines.event_format(log::TextFormat)).init(),
-        LogFormat::Json => {
-            log.with(lines.json().event_format(log::JsonFormat)).init();
-            // A panic's own words would be no JSON.
-            panic::set_hook(Box::new(|what| write_json(&format!("error: {what}"))));
-        }
+    let settings = LogSettings {
+        format,
+        // Released configurations that set both variables expect the gateway to use `RUST_LOG`.
+        variables: ["RUST_LOG", "HOOKGATE_LOG"],
+        default_filter: "info",
+        show_target: true,
+        modules: target::MODULES,
+    };
+    if let Some(warning) = settings.init() {
+        tracing::warn!("{warning}");
     }
-    if let Some(wrong) = wrong {
-        tracing::warn!("{wrong}");
+    if format == LogFormat::Json {
+        // The default panic message would not be JSON.
+        panic::set_hook(Box::new(|what| write_json(&format!("error: {what}"))));
     }
 }

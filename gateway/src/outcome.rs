@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use hookgate_plugin_host::Manifest;
 
 use crate::delivery::{RejectKind, Response};
-use crate::plugin::Manifest;
 use crate::telemetry::OutcomeLabel;
 
 /// What became of a delivery.

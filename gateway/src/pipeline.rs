@@ -4,7 +4,7 @@
 //! while it waits, and its end cancels nothing: the work goes on in a task of its own. Generic over the seams:
 //! nothing here knows a plugin's runtime, a backend or an HTTP server. The parts of the story are one file each.
 //!
-//! Log lines here name no tenant, source or delivery: [`About`](crate::telemetry::LogContext) adds those to each.
+//! Log lines here name no tenant, source or delivery: [`About`](hookgate_process::log::LogContext) adds those to each.
 
 mod atomic;
 mod authenticate;
@@ -25,12 +25,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hookgate_net::circuit_breaker::CircuitBreaker;
+use hookgate_process::clock::SharedClock;
+use hookgate_process::clock::millis;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 use crate::backend::Backend;
-use crate::clock::SharedClock;
-use crate::clock::{Rest, millis};
 use crate::delivery::message::{Envelope, Flags};
 use crate::delivery::{
     CarriedSecret, Delivery, Event, EventKey, Fingerprint, MAX_MESSAGE, Message, MessageError,
@@ -88,7 +89,7 @@ pub struct Gateway<B> {
     /// True if the queue answered the last send.
     queue_answers: AtomicBool,
     /// The claim store, for sources that do without it where it is out of reach.
-    store_rest: Rest,
+    store_breaker: CircuitBreaker<Duration>,
     /// Deliveries' work, settling included.
     tasks: TaskTracker,
 }
@@ -183,7 +184,7 @@ impl<B: Backend> Gateway<B> {
             unsettled: PendingSettlements::default(),
             telemetry,
             queue_answers: AtomicBool::new(true),
-            store_rest: Rest::default(),
+            store_breaker: CircuitBreaker::new(1, Duration::from_secs(1)),
             tasks: TaskTracker::new(),
         }
     }

@@ -8,7 +8,7 @@ pub mod recordings;
 pub mod scaffold;
 pub mod vectors;
 
-use crate::crypto::KeyForm;
+use hookgate_plugin_host::crypto::KeyForm;
 
 /// The forms that secrets are tried in, with their names; the commonest first.
 const SECRET_FORMS: [(KeyForm, &str); 7] = [

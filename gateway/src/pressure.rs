@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dashmap::DashMap;
+use hookgate_process::clock::SharedClock;
 
-use crate::clock::SharedClock;
 use crate::delivery::Name;
 use crate::queue::{QueueDepth, QueueError};
 use crate::telemetry::SharedTelemetry;
@@ -309,7 +309,7 @@ impl Pressure {
     }
 
     fn now(&self) -> u64 {
-        crate::clock::millis(self.clock.monotonic())
+        hookgate_process::clock::millis(self.clock.monotonic())
     }
 }
 

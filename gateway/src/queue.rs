@@ -7,9 +7,9 @@ pub mod sqs;
 
 use std::future::Future;
 
+use hookgate_process::clock::Deadline;
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Deadline;
 use crate::delivery::Message;
 
 /// What a queue says of a message that it holds.

@@ -18,22 +18,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use hookgate_plugin_host::SandboxError;
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_process::admin::AdminAccess;
+use hookgate_process::clock::{SharedClock, SystemClock};
+use hookgate_process::signals::StopSignals;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
-use crate::clock::{SharedClock, SystemClock};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
 use crate::config::{LoadedConfig, Problems, Severity};
-use crate::http::admin::{AdminAccess, AdminHandler};
+use crate::http::admin::AdminHandler;
 use crate::http::{self, Ingress};
-use crate::keys::KeyCache;
 use crate::pipeline::Gateway;
-use crate::plugin::SandboxError;
-use crate::plugin::registry::Registry;
+use crate::providers::registry::Registry;
 use crate::readiness::Readiness;
 use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use crate::tenants::Tenants;
@@ -219,7 +221,7 @@ impl Service {
         };
         let mut fetched = AwsEnvironment::text_of(file);
         let (parts, refused) = first_parts(file, &given, &mut fetched)?;
-        fetched.keep(parts.loaded.settings.secrets());
+        fetched.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
         let settings = &parts.loaded.settings;
@@ -303,7 +305,7 @@ impl Service {
         let consumers = consumers.open(consumed, clock, telemetry).await;
         let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
         let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
-        let signals = Signals::new().map_err(|error| ServiceError::because(&error))?;
+        let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
         tell(&Addresses {
             ingress: at(&ingress),
             admin: at(&admin),
@@ -332,7 +334,7 @@ impl Service {
         [ingress, admin]: [TcpListener; 2],
         limits: http::ConnectionLimits,
         access: AdminAccess,
-        mut signals: Signals,
+        mut signals: StopSignals,
     ) -> Result<(), ServiceError> {
         let readiness = Arc::clone(&self.readiness);
         let settings = self.live.load().loaded.settings.clone();
@@ -409,25 +411,4 @@ fn at(listener: &TcpListener) -> String {
 /// Resolves once the sender is gone.
 async fn closed(mut channel: watch::Receiver<()>) {
     while channel.changed().await.is_ok() {}
-}
-
-struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    fn new() -> std::io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
 }

@@ -14,9 +14,9 @@ use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
+use hookgate_process::clock::Deadline;
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Deadline;
 use crate::delivery::Response;
 
 /// The record's format. Version 1, of release 0.1.0, has the same fields; its `body_sha256` is the raw body's digest.
@@ -318,7 +318,7 @@ pub mod rules {
         Claim, ClaimRequest, ClaimResult, ClaimState, ClaimToken, Grant, RECORD_VERSION,
         ReopenRequest,
     };
-    use crate::clock::millis;
+    use hookgate_process::clock::millis;
 
     /// Returns what a claim finds, and the record to write, if any.
     pub fn claim(

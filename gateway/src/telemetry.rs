@@ -2,183 +2,37 @@
 //!
 //! What a delivery touches is looked up once, when its source is made, and then costs one atomic addition.
 
-mod about;
 mod consumers;
+mod labels;
 mod log_limit;
-pub(crate) mod target;
+mod registry;
+mod source;
+pub mod target;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use prometheus_client::encoding::EncodeLabelSet;
+use hookgate_plugin_host::keys::FetchObserver;
+use hookgate_process::log::{LogPermit, LogRateLimit};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::Registry;
 
 use crate::delivery::Name;
 use crate::queue::QueueDepth;
+use labels::{
+    BackendLabels, DeliveryLabels, DepthLabels, FaultLabels, KeyLabels, RejectLabels, ResultLabels,
+    SourceLabels,
+};
 use log_limit::{LogBudget, RejectionLimiters};
+use source::SourceSteps;
 
-pub use about::LogContext;
-pub use log_limit::{LogLimiter, LogPermit};
-
-/// What a delivery ended as, in metrics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(
-    missing_docs,
-    reason = "the variants are the outcomes of the module `outcome`"
-)]
-pub enum OutcomeLabel {
-    Accepted,
-    Duplicate,
-    InFlight,
-    Handshake,
-    Rejected,
-    TooLarge,
-    TooSlow,
-    Unavailable,
-    PluginFault,
-    Overloaded,
-}
-
-impl OutcomeLabel {
-    const ALL: [Self; 10] = [
-        Self::Accepted,
-        Self::Duplicate,
-        Self::InFlight,
-        Self::Handshake,
-        Self::Rejected,
-        Self::TooLarge,
-        Self::TooSlow,
-        Self::Unavailable,
-        Self::PluginFault,
-        Self::Overloaded,
-    ];
-
-    /// Returns the outcome's name in metrics and the log.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Accepted => "accepted",
-            Self::Duplicate => "duplicate",
-            Self::InFlight => "in-flight",
-            Self::Handshake => "handshake",
-            Self::Rejected => "rejected",
-            Self::TooLarge => "too-large",
-            Self::TooSlow => "too-slow",
-            Self::Unavailable => "unavailable",
-            Self::PluginFault => "plugin-fault",
-            Self::Overloaded => "overloaded",
-        }
-    }
-}
-
-/// A step of a delivery.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the variants are the protocol's steps")]
-pub enum Step {
-    Read,
-    Authenticate,
-    Claim,
-    Enqueue,
-    Settle,
-    /// Claim and message in one transaction.
-    Accept,
-}
-
-impl Step {
-    const ALL: [Self; 6] = [
-        Self::Read,
-        Self::Authenticate,
-        Self::Claim,
-        Self::Enqueue,
-        Self::Settle,
-        Self::Accept,
-    ];
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Authenticate => "authenticate",
-            Self::Claim => "claim",
-            Self::Enqueue => "enqueue",
-            Self::Settle => "settle",
-            Self::Accept => "accept",
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DeliveryLabels {
-    tenant: String,
-    source: String,
-    outcome: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct StepLabels {
-    step: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct RejectLabels {
-    tenant: String,
-    source: String,
-    reason: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct FaultLabels {
-    plugin: String,
-    kind: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ResultLabels {
-    result: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct SourceLabels {
-    tenant: String,
-    source: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DepthLabels {
-    state: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct BackendLabels {
-    backend: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct KeyLabels {
-    tenant: String,
-    source: String,
-    secret: String,
-    /// The matching value's place among the active ones.
-    place: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct SourceStepLabels {
-    tenant: String,
-    source: String,
-    step: &'static str,
-}
-
-/// How often each step of a source's deliveries was taken, and how long that took in all. Two numbers instead
-/// of a histogram: there may be tens of thousands of sources.
-#[derive(Clone, Default)]
-struct SourceSteps {
-    count: Family<SourceStepLabels, Counter>,
-    seconds: Family<SourceStepLabels, Counter<f64, AtomicU64>>,
-}
+pub use labels::{OutcomeLabel, Step};
+pub use log_limit::LogLimiter;
+pub use source::{SourceMetrics, unstable_ids_of};
 
 /// From when on an answer is a slow one: more than one in a hundred is a 99th percentile above it, which can be
 /// alarmed on where histograms cannot.
@@ -224,241 +78,7 @@ pub struct Telemetry {
     key_lines: LogLimiter,
 }
 
-impl Default for Telemetry {
-    fn default() -> Self {
-        // From 10 us, a sandbox's call, to 10 s, more than any answer takes.
-        const BUCKETS: [f64; 15] = [
-            1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 5e-2, 0.1, 0.5, 1.0,
-            10.0,
-        ];
-        let steps: Family<StepLabels, Histogram, fn() -> Histogram> =
-            Family::new_with_constructor(|| Histogram::new(BUCKETS));
-        let lines = Arc::<LogBudget>::default();
-        let mut all = Self {
-            registry: Registry::with_prefix("hookgate"),
-            deliveries: Family::default(),
-            rejected: Family::default(),
-            faults: Family::default(),
-            keys: Family::default(),
-            fetches: Family::default(),
-            reloads: Family::default(),
-            reload_refused: Gauge::default(),
-            refresh_troubles: Gauge::default(),
-            slow_answers: Counter::default(),
-            same_id: Family::default(),
-            unclaimed: Family::default(),
-            redelivered: Family::default(),
-            unstable_ids: Family::default(),
-            depth: Family::default(),
-            depth_stale: Gauge::default(),
-            pressure: Gauge::default(),
-            skew: Family::default(),
-            ttl_missing: Gauge::default(),
-            age: Histogram::new([
-                -300.0, -60.0, -5.0, 0.0, 1.0, 5.0, 30.0, 60.0, 300.0, 3600.0, 86_400.0,
-            ]),
-            unroutable: Counter::default(),
-            unsettled: Counter::default(),
-            unreplicated: Counter::default(),
-            running: Gauge::default(),
-            bytes: Gauge::default(),
-            connections: Gauge::default(),
-            connections_refused: Counter::default(),
-            sources_unavailable: Gauge::default(),
-            sources_forgeable: Gauge::default(),
-            steps: Step::ALL
-                .map(|step| steps.get_or_create_owned(&StepLabels { step: step.name() })),
-            source_steps: SourceSteps::default(),
-            consumers: consumers::ConsumerMetrics::default(),
-            unroutable_lines: LogLimiter::of(&lines),
-            connection_lines: RejectionLimiters::of(&lines),
-            key_lines: LogLimiter::of(&lines),
-            lines,
-        };
-        all.registry.register_with_unit(
-            "step",
-            "Time that each step of a delivery took",
-            Unit::Seconds,
-            steps,
-        );
-        let of_sources = all.source_steps.clone();
-        all.registry.register(
-            "source_steps",
-            "Steps that the deliveries of a source took",
-            of_sources.count,
-        );
-        all.registry.register_with_unit(
-            "source_step",
-            "Time that they took in all",
-            Unit::Seconds,
-            of_sources.seconds,
-        );
-        all.register();
-        all.register_changes();
-        all.register_listeners();
-        all.register_backends();
-        all.consumers.clone().register(&mut all.registry);
-        all
-    }
-}
-
 impl Telemetry {
-    fn register_changes(&mut self) {
-        let to = &mut self.registry;
-        to.register(
-            "reloads",
-            "Changes of the configuration and the plugins, by what became of them",
-            self.reloads.clone(),
-        );
-        to.register(
-            "reload_refused",
-            "1 while the files have a mistake, and what was before them holds",
-            self.reload_refused.clone(),
-        );
-        to.register(
-            "refresh_troubles",
-            "Troubles with the configuration in S3 and with secrets at AWS; `/readyz` names them",
-            self.refresh_troubles.clone(),
-        );
-    }
-
-    fn register(&mut self) {
-        let to = &mut self.registry;
-        to.register(
-            "deliveries",
-            "Deliveries by outcome",
-            self.deliveries.clone(),
-        );
-        to.register(
-            "rejected",
-            "Refused deliveries by reason",
-            self.rejected.clone(),
-        );
-        to.register(
-            "plugin_faults",
-            "Calls that a plugin did not finish",
-            self.faults.clone(),
-        );
-        to.register(
-            "key_matches",
-            "Verified deliveries by the key that matched",
-            self.keys.clone(),
-        );
-        to.register(
-            "key_fetches",
-            "Keys and certificates by URL that were asked for, by result",
-            self.fetches.clone(),
-        );
-        to.register(
-            "slow_answers",
-            "Answers to deliveries that took longer than a second, from the head of the request on",
-            self.slow_answers.clone(),
-        );
-        to.register(
-            "same_id_other_body",
-            "Events whose id another content had before",
-            self.same_id.clone(),
-        );
-        to.register_with_unit(
-            "signed_age",
-            "Age of signatures when their delivery arrived; negative from the future",
-            Unit::Seconds,
-            self.age.clone(),
-        );
-        to.register(
-            "unroutable",
-            "Deliveries to unknown sources",
-            self.unroutable.clone(),
-        );
-        to.register(
-            "unsettled",
-            "Accepted events whose claim could not be settled",
-            self.unsettled.clone(),
-        );
-        to.register(
-            "unreplicated",
-            "Accepted events whose claim fewer replicas confirmed than were to: a failover may forget it",
-            self.unreplicated.clone(),
-        );
-        to.register(
-            "running_deliveries",
-            "Events being worked on",
-            self.running.clone(),
-        );
-        to.register_with_unit(
-            "in_flight",
-            "Memory that deliveries hold",
-            Unit::Bytes,
-            self.bytes.clone(),
-        );
-    }
-
-    fn register_listeners(&mut self) {
-        let to = &mut self.registry;
-        to.register("connections", "Open connections", self.connections.clone());
-        to.register(
-            "connections_refused",
-            "Connections closed because their address has as many as it may",
-            self.connections_refused.clone(),
-        );
-        to.register(
-            "sources_unavailable",
-            "Sources without their plugin or a secret",
-            self.sources_unavailable.clone(),
-        );
-        to.register(
-            "sources_forgeable",
-            "Sources that lack an option without which others than their own provider's customer are believed",
-            self.sources_forgeable.clone(),
-        );
-    }
-
-    fn register_backends(&mut self) {
-        let to = &mut self.registry;
-        to.register(
-            "unclaimed",
-            "Events sent without a claim while the claim store was out of reach",
-            self.unclaimed.clone(),
-        );
-        to.register(
-            "redelivered",
-            "Events sent once more because somebody asked the provider for them",
-            self.redelivered.clone(),
-        );
-        to.register(
-            "unstable_ids",
-            "Accepted events whose body came under another id minutes before: the id may change with each retry",
-            self.unstable_ids.clone(),
-        );
-        to.register(
-            "queue_depth",
-            "Messages in the queue by state, at the last reading",
-            self.depth.clone(),
-        );
-        to.register(
-            "queue_depth_stale",
-            "1 where that reading is too old to count",
-            self.depth_stale.clone(),
-        );
-        to.register(
-            "pressure",
-            "Whose new events are taken: 0 everybody's, 1 of tenants within their fair share, 2 nobody's",
-            self.pressure.clone(),
-        );
-        to.register_with_unit(
-            "clock_skew",
-            "How far a backend's clock certainly is ahead; negative behind",
-            Unit::Seconds,
-            self.skew.clone(),
-        );
-        to.register_with_unit(
-            "claim_ttl_missing",
-            "What the claim TTL lacks to outlive the queue's and its dead-letter queue's messages",
-            Unit::Seconds,
-            self.ttl_missing.clone(),
-        );
-    }
-
     /// An event was sent without a claim.
     pub fn unclaimed(&self, source: &SourceMetrics) {
         self.unclaimed.get_or_create(&source.labels()).inc();
@@ -540,11 +160,6 @@ impl Telemetry {
         LogLimiter::of(&self.lines)
     }
 
-    /// Returns the right to log a key by URL that could not be had: any stranger may ask for one.
-    pub fn key_line(&self) -> Option<LogPermit> {
-        self.key_lines.line()
-    }
-
     /// Counts a connection that was ended before it made a request. Returns the right to log it.
     pub fn connection_line(&self, kind: &'static str) -> Option<LogPermit> {
         self.connection_lines.line(kind)
@@ -574,11 +189,6 @@ impl Telemetry {
                 kind,
             })
             .inc();
-    }
-
-    /// A key or certificate by URL was asked for.
-    pub fn key_fetched(&self, result: &'static str) {
-        self.fetches.get_or_create(&ResultLabels { result }).inc();
     }
 
     /// An answer took this long, from the head of the request on.
@@ -676,54 +286,16 @@ impl Telemetry {
     }
 }
 
-/// Returns what stands before a source's count of unstable ids in the encoded metrics.
-pub fn unstable_ids_of(tenant: &Name, source: &Name) -> String {
-    format!("hookgate_unstable_ids_total{{tenant=\"{tenant}\",source=\"{source}\"}} ")
+/// Limits the log lines about keys that could not be fetched.
+impl LogRateLimit for Telemetry {
+    fn permit(&self) -> Option<LogPermit> {
+        self.key_lines.line()
+    }
 }
 
-/// The counters of one source, looked up once.
-pub struct SourceMetrics {
-    outcomes: [Counter<u64, AtomicU64>; OutcomeLabel::ALL.len()],
-    /// Made when first taken: most sources never take some.
-    steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
-    all_steps: SourceSteps,
-    lines: Arc<LogBudget>,
-    refusals: RejectionLimiters,
-    tenant: String,
-    source: String,
-}
-
-impl SourceMetrics {
-    fn labels(&self) -> SourceLabels {
-        SourceLabels {
-            tenant: self.tenant.clone(),
-            source: self.source.clone(),
-        }
-    }
-
-    fn step(&self, step: Step, took: Duration) {
-        let (count, seconds) = self.steps[step as usize].get_or_init(|| {
-            let labels = SourceStepLabels {
-                tenant: self.tenant.clone(),
-                source: self.source.clone(),
-                step: step.name(),
-            };
-            let count = self.all_steps.count.get_or_create_owned(&labels);
-            (count, self.all_steps.seconds.get_or_create_owned(&labels))
-        });
-        count.inc();
-        seconds.inc_by(took.as_secs_f64());
-    }
-
-    /// A delivery ended.
-    pub fn ended(&self, outcome: OutcomeLabel) {
-        self.outcomes[outcome as usize].inc();
-        self.lines.ended(outcome);
-    }
-
-    /// Counts a refusal of this kind for the minute's line. Returns the right to log it.
-    pub fn refused(&self, kind: &'static str) -> Option<LogPermit> {
-        self.refusals.line(kind)
+impl FetchObserver for Telemetry {
+    fn key_fetched(&self, result: &'static str) {
+        self.fetches.get_or_create(&ResultLabels { result }).inc();
     }
 }
 

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use hookgate_plugin_host::{Plugin, SourceSetup};
 use http::HeaderName;
 use serde::Deserialize;
 
 use crate::delivery::{EventPart, Name, Ordering};
-use crate::plugin::{Plugin, SourceSetup};
 use crate::telemetry::SourceMetrics;
 
 /// Every source by tenant and name.

@@ -4,8 +4,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
+
 use crate::delivery::{Delivery, Event, Name, Ordering, Verdict, Verification};
-use crate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use crate::telemetry::Telemetry;
 use crate::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,

@@ -99,17 +99,17 @@ for name, label in re.findall(r'"(hookgate_worker_\w+)", "\w+", merge\(local\.se
         problems.append(f"modules/worker/alarms.tf: `{name}` has no label `{label}`")
 
 # Outcomes and steps.
-telemetry = text("gateway/src/telemetry.rs")
+telemetry = text("gateway/src/telemetry/labels.rs")
 names = set(re.findall(r'Self::\w+ => "([a-z-]+)"', telemetry))
 dashboard = text("infra/modules/observability/dashboard.tf")
 for local in ["outcomes", "steps"]:
     listed = re.search(rf"{local}\s*= \[(.*?)\]", dashboard).group(1)
-    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "gateway/src/telemetry.rs")
+    same(f"dashboard.tf {local}", set(re.findall(r'"([a-z-]+)"', listed)), names, "gateway/src/telemetry/labels.rs")
 same(
     "alarms",
     set(re.findall(r'(?:outcome|step) = "([a-z-]+)"', text("infra/modules/observability/main.tf"))),
     names,
-    "gateway/src/telemetry.rs",
+    "gateway/src/telemetry/labels.rs",
 )
 
 # Keys of the configuration.
@@ -182,7 +182,7 @@ for field in ["destinations", "routes", "queue", "retry", "thresholds"]:
 sources_of_worker = [file for file in (root / "consumer/src").rglob("*.rs") if "tests" not in file.parts and file.stem != "tests"]
 # Only a relay sends to a queue, and the module runs none.
 worker_code = "".join(file.read_text() for file in sources_of_worker if not file.match("destination/sqs.rs"))
-log_variable = re.search(r'try_from_env[(]"(.*?)"[)]', worker_code)
+log_variable = re.search(r'variables: \["(.*?)"', worker_code)
 if not log_variable or f'name = "{log_variable[1]}"' not in text("infra/modules/worker/main.tf"):
     problems.append("modules/worker/main.tf: the worker reads what it logs from another variable")
 

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_net::address::connectable;
+use http::header::AUTHORIZATION;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
@@ -14,8 +16,7 @@ use tokio::time::timeout;
 
 use super::{CommandError, failed};
 use crate::admin::COMMAND_HEADER;
-use crate::config::AdminEndpoint;
-use crate::destination::address::reached;
+use crate::config::admin::AdminEndpoint;
 use crate::worker::ADMIN_FILE;
 
 /// How long the worker may take to say how it is: less than health checks wait by default (5 s).
@@ -32,13 +33,17 @@ pub(super) async fn ask(
     body: Vec<u8>,
     within: Duration,
 ) -> Result<(StatusCode, Bytes), CommandError> {
-    let at = reached(admin(worker)?);
+    let at = connectable(admin(worker)?);
     let asked = async {
         let stream = TcpStream::connect(at).await?;
         let handshake = http1::handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) = handshake.map_err(io::Error::other)?;
         tokio::spawn(connection);
-        let request = Request::builder()
+        let mut request = Request::builder();
+        if let Some(token) = &worker.token {
+            request = request.header(AUTHORIZATION, token.authorization());
+        }
+        let request = request
             .method(method)
             .uri(path)
             .header("host", at.to_string())

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_config::problem::{KeyPath, Problem, Problems};
 
 use super::source::ConfigSource;
 use super::{CONFIG, CommandError, failed, runtime};
@@ -25,23 +25,11 @@ pub(super) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    let Loaded {
-        settings,
-        mut problems,
-        document,
-    } = source.load_either()?;
-    if !offline {
-        let runtime = runtime()?;
-        match &settings {
-            Program::Worker(worker) => {
-                problems.add_all(runtime.block_on(ask(worker)));
-                problems.add_all(runtime.block_on(ask_databases(worker)));
-                problems.add_all(runtime.block_on(ask_others(&worker.destinations)));
-            }
-            Program::Relay(relay) => problems.add_all(runtime.block_on(ask_relay(relay))),
-        }
-        document.locate(&mut problems);
-    }
+    let problems = match source.load_either(offline)? {
+        Ok(loaded) if offline => loaded.problems,
+        Ok(loaded) => check_backends(loaded)?,
+        Err(problems) => problems,
+    };
     if problems.has_errors() {
         return Err((CONFIG, problems.to_string()));
     }
@@ -49,6 +37,20 @@ pub(super) fn run(
         writeln!(err, "{problems}").map_err(failed)?;
     }
     writeln!(out, "ok").map_err(failed)
+}
+
+fn check_backends(loaded: Loaded<Program>) -> Result<Problems, CommandError> {
+    let (runtime, mut problems) = (runtime()?, loaded.problems);
+    match &loaded.settings {
+        Program::Worker(worker) => {
+            problems.add_all(runtime.block_on(ask(worker)));
+            problems.add_all(runtime.block_on(ask_databases(worker)));
+            problems.add_all(runtime.block_on(ask_others(&worker.destinations)));
+        }
+        Program::Relay(relay) => problems.add_all(runtime.block_on(ask_relay(relay))),
+    }
+    loaded.document.locate(&mut problems);
+    Ok(problems)
 }
 
 async fn ask(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {

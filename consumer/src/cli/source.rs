@@ -3,10 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use hookgate_config::problem::Problems;
+use hookgate_process::admin::AdminAccess;
 
 use super::{CONFIG, CommandError};
+use crate::config::admin::AdminEndpoint;
 use crate::config::gateway::{self, DestinationFlags};
-use crate::config::{self, AdminEndpoint, Loaded, Program};
+use crate::config::{self, Loaded, Program};
+use crate::destination::ConfiguredDestination;
+use crate::worker::Worker;
 use crate::worker::{PARKING, ParkingSettings};
 
 pub(super) const WORKER: &str = "worker.toml";
@@ -53,39 +58,38 @@ impl ConfigSource {
         Ok(path)
     }
 
-    /// Reads a worker's configuration or a relay's.
-    pub fn load_either(&self) -> Result<Loaded<Program>, CommandError> {
-        if self.to.is_none() {
-            return config::load_either(self.path()?)
-                .map_err(|problems| (CONFIG, problems.to_string()));
-        }
-        let Loaded {
-            settings,
-            problems,
-            document,
-        } = self.load()?;
-        Ok(Loaded {
-            settings: Program::Worker(settings.into()),
-            problems,
-            document,
+    /// Reads a worker's or a relay's configuration for `check`. The inner error lists its problems.
+    pub fn load_either(
+        &self,
+        offline: bool,
+    ) -> Result<Result<Loaded<Program>, Problems>, CommandError> {
+        let path = self.path()?;
+        Ok(match self.flags() {
+            Some(flags) => gateway::load_with(path, &flags, offline)
+                .map(|loaded| loaded.map(|worker| Program::Worker(worker.into()))),
+            None => config::load_either(path, offline),
         })
     }
 
-    pub fn load(&self) -> Result<Loaded, CommandError> {
+    pub fn load(
+        &self,
+    ) -> Result<Loaded<(Worker<ConfiguredDestination>, AdminAccess)>, CommandError> {
         let path = self.path()?;
-        let loaded = match &self.to {
-            Some(url) => gateway::load(
-                path,
-                &DestinationFlags {
-                    url,
-                    function: self.function.as_deref(),
-                    secrets: &self.secret,
-                    allow_private: self.allow_private,
-                },
-            ),
-            None => config::load(path),
+        let loaded = match self.flags() {
+            Some(flags) => gateway::load(path, &flags)
+                .map(|loaded| loaded.map(|worker| (worker, AdminAccess::default()))),
+            None => config::load_worker(path),
         };
         loaded.map_err(|problems| (CONFIG, problems.to_string()))
+    }
+
+    fn flags(&self) -> Option<DestinationFlags<'_>> {
+        Some(DestinationFlags {
+            url: self.to.as_deref()?,
+            function: self.function.as_deref(),
+            secrets: &self.secret,
+            allow_private: self.allow_private,
+        })
     }
 }
 
@@ -122,13 +126,15 @@ impl ConfigFile {
         config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
     }
 
-    pub fn listener(&self) -> Result<AdminEndpoint, CommandError> {
+    pub fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
         let Some(path) = self.path()? else {
             return Ok(AdminEndpoint {
                 admin: gateway::ADMIN,
                 directory: Some(PARKING.into()),
+                token: None,
             });
         };
-        config::load_listener(path).map_err(|problems| (CONFIG, problems.to_string()))
+        config::admin::load_endpoint(path, with_token)
+            .map_err(|problems| (CONFIG, problems.to_string()))
     }
 }

@@ -144,14 +144,25 @@ pub(super) struct Parking {
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Admin {
-    /// The address and port. Default `"127.0.0.1:8090"`. It authenticates nobody: keep it from the public.
+    /// The address and port. Default `"127.0.0.1:8090"`. Without `token`, anyone who can connect can run commands, so
+    /// do not expose it to the internet.
     pub listen: SocketAddr,
+    /// The host names that clients use for this listener, without a port. If set, `/destinations` and commands
+    /// return 403 unless the `Host` header is one of these names, an IP address or `localhost`. Default: any name is
+    /// accepted.
+    pub hosts: Vec<String>,
+    /// A secret reference to a token of at least 16 characters, which requests must send as
+    /// `Authorization: Bearer TOKEN`. Requests without the token get 401, except for `/healthz` and `/readyz`. The
+    /// worker's commands read the token from this file. Default: no token is required.
+    pub token: Option<SecretRef>,
 }
 
 impl Default for Admin {
     fn default() -> Self {
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 8090)),
+            hosts: Vec::new(),
+            token: None,
         }
     }
 }

@@ -10,6 +10,8 @@ use std::time::Duration;
 use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_net::address::connectable;
+use hookgate_net::aws::AwsSettings;
 use serde::Deserialize;
 
 use super::file::Destination;
@@ -19,7 +21,7 @@ use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
-use crate::destination::address::{is_local, reached};
+use crate::destination::address::is_local;
 use crate::engine::Limits;
 use crate::postgres;
 use crate::route::Route;
@@ -108,7 +110,7 @@ impl GatewayListener {
         } else {
             "http"
         };
-        let at = reached(self.address());
+        let at = connectable(self.address());
         ["events", "events-dead"].map(|name| format!("{scheme}://{at}/000000000000/{name}.fifo"))
     }
 
@@ -154,7 +156,21 @@ pub(crate) fn usual_queue_keys() -> QueueKeys {
 
 /// Reads the gateway's configuration, and makes a worker for its queue.
 pub fn load(path: &Path, to: &DestinationFlags<'_>) -> Result<Loaded, Problems> {
+    load_with(path, to, false)
+}
+
+/// Like [`load`]. With `offline`, secrets in AWS are skipped.
+pub(crate) fn load_with(
+    path: &Path,
+    to: &DestinationFlags<'_>,
+    offline: bool,
+) -> Result<Loaded, Problems> {
     Loader::load(path, |GatewayFile { queue, aws }, reading| {
+        reading.is_offline = offline;
+        reading.aws = AwsSettings {
+            region: aws.region.clone(),
+            endpoint: aws.endpoint.clone(),
+        };
         let flag = |key: &str| {
             KeyPath::new(&[match key {
                 "secrets" => "--secret",

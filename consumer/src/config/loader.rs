@@ -3,8 +3,12 @@
 use std::path::Path;
 
 use hookgate_config::document::{Document, Shape};
+use hookgate_config::problem::Severity;
 use hookgate_config::problem::{KeyPath, Problem, Problems};
+use hookgate_config::secret::AwsSecret;
 use hookgate_config::secret::{ProcessEnvironment, SecretRef, SecretValue};
+use hookgate_net::aws::AwsSettings;
+use hookgate_net::aws::secret_cache::SecretCache;
 
 use super::Loaded;
 use crate::aws::AccessKey;
@@ -13,11 +17,17 @@ use crate::aws::AccessKey;
 pub(super) struct Loader<'a> {
     /// The directory that paths start at.
     pub directory: &'a Path,
+    /// Where secret references to AWS are resolved. By default the environment decides.
+    pub aws: AwsSettings,
+    /// Set to skip secrets in AWS, with a note for each. The settings are then incomplete and must not be run.
+    pub is_offline: bool,
+    aws_secrets: SecretCache,
     problems: Problems,
 }
 
 impl Loader<'_> {
-    /// Reads a file and makes settings of it. `make` returns `None` only after it has noted an error.
+    /// Reads a file and makes settings of it. `make` returns `None` only after it has noted an error, or
+    /// skipped a secret because it is offline.
     pub fn load<F: Shape, T>(
         path: &Path,
         make: impl FnOnce(F, &mut Loader<'_>) -> Option<T>,
@@ -29,6 +39,9 @@ impl Loader<'_> {
         };
         let mut reading = Loader {
             directory: path.parent().unwrap_or(Path::new("")),
+            aws: AwsSettings::default(),
+            is_offline: false,
+            aws_secrets: SecretCache::default(),
             problems: problems.none(),
         };
         let settings = make(file, &mut reading);
@@ -45,8 +58,11 @@ impl Loader<'_> {
     }
 
     pub fn error(&mut self, at: KeyPath, what: impl Into<String>) {
-        // A database is read for each of its users.
-        let problem = Problem::error(at, what);
+        self.add(Problem::error(at, what));
+    }
+
+    fn add(&mut self, problem: Problem) {
+        // A database is read once for each section that uses it.
         if !self.problems.iter().any(|known| *known == problem) {
             self.problems.add(problem);
         }
@@ -71,7 +87,20 @@ impl Loader<'_> {
 
     /// Reads a secret, and warns of what an editor or a shell has added to it.
     pub fn secret(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
-        let value = self.take(at, place.below(self.directory).read(&ProcessEnvironment))?;
+        let value = match place.at_aws() {
+            Some(_) if self.is_offline => {
+                let problem =
+                    Problem::warning(at.clone(), format!("{place} is not read with `--offline`"));
+                self.add(Problem {
+                    severity: Severity::Note,
+                    ..problem
+                });
+                return None;
+            }
+            Some(secret) => self.fetch(place, secret),
+            None => place.below(self.directory).read(&ProcessEnvironment),
+        };
+        let value = self.take(at, value)?;
         if let Some(oddity) = value.oddity() {
             let hint = "save the secret alone, as UTF-8";
             self.warn(
@@ -80,6 +109,18 @@ impl Loader<'_> {
             );
         }
         Some(value)
+    }
+
+    fn fetch(&mut self, place: &SecretRef, secret: &AwsSecret) -> Result<SecretValue, String> {
+        let (cache, aws) = (&mut self.aws_secrets, &self.aws);
+        // During an outage, wait for one timeout instead of one for each secret.
+        if cache.get(secret).is_none() && !cache.is_unreachable() {
+            // A library user may call from an asynchronous task, where the cache cannot block on its own runtime.
+            std::thread::scope(|scope| drop(scope.spawn(|| cache.fetch(aws, None, [place]))));
+        }
+        let skipped = || Err("AWS was unreachable for an earlier secret".into());
+        let value = cache.get(secret).unwrap_or_else(skipped);
+        value.map_err(|reason| format!("cannot read {place}: {reason}"))
     }
 
     pub fn access_key(&mut self, at: &KeyPath, id: &str, place: &SecretRef) -> Option<AccessKey> {

@@ -73,6 +73,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
             timeout: written.timeout,
         });
     }
+    let access = super::admin::access(&file.admin, reading);
     let backoff = backoff(&file.retry, reading);
     let missing = "it is missing\nhint: name the one of [databases] that has the outbox";
     let named = reading.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
@@ -82,6 +83,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
         poll: outbox.poll,
         backoff,
         admin: file.admin.listen,
+        access,
         destinations,
         lanes,
         telemetry: Telemetry::default(),

@@ -1,21 +1,17 @@
-//! Which addresses a destination may have. An event must not be sent into this network by a name that somebody else
-//! controls: private, local and special addresses are refused unless the destination allows them.
+//! The addresses that a destination may have. Private, loopback and special-purpose addresses are rejected unless the
+//! destination allows them.
 
-use std::future::Future;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::pin::Pin;
+use std::net::IpAddr;
 use std::task::{Context, Poll};
 
+use hookgate_net::address::FilteringResolver;
 use hyper_util::client::legacy::connect::dns::Name;
 use tower_service::Service;
 
-/// Returns whether an address is one of the public internet.
+/// Returns whether an address belongs to the public internet.
 pub fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => is_public_v4(address),
-        IpAddr::V6(address) => is_public_v6(address),
-    }
+    hookgate_net::address::is_public(address)
 }
 
 /// Returns whether a URL names this machine, without looking anything up (RFC 6761).
@@ -34,136 +30,24 @@ pub(crate) fn is_local_host(host: &str) -> bool {
     }
 }
 
-/// Returns where a listener on all addresses is reached from this machine.
-pub(crate) fn reached(listener: SocketAddr) -> SocketAddr {
-    let address = match listener {
-        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    };
-    match listener.ip().is_unspecified() {
-        true => SocketAddr::new(address, listener.port()),
-        false => listener,
-    }
-}
-
-fn is_public_v4(address: Ipv4Addr) -> bool {
-    let [a, b, c, _] = address.octets();
-    !(address.is_private()
-        || address.is_loopback()
-        || address.is_link_local()
-        || address.is_multicast()
-        || address.is_documentation()
-        || a == 0
-        || a >= 240
-        // Shared address space, protocol assignments, benchmarks (RFC 6598, 6890, 2544).
-        || (a == 100 && (64..128).contains(&b))
-        || (a, b, c) == (192, 0, 0)
-        || (a == 198 && (18..20).contains(&b)))
-}
-
-fn is_public_v6(address: Ipv6Addr) -> bool {
-    if let Some(inner) = address.to_ipv4_mapped() {
-        return is_public_v4(inner);
-    }
-    let segments = address.segments();
-    let inner = |high: u16, low: u16| {
-        let [a, b] = high.to_be_bytes();
-        let [c, d] = low.to_be_bytes();
-        is_public_v4(Ipv4Addr::new(a, b, c, d))
-    };
-    match segments {
-        // Translated (RFC 6052) and 6to4 (RFC 3056): what is behind decides.
-        [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => inner(high, low),
-        // All of the global unicast addresses but Teredo, documentation and the like.
-        [first, second, ..] => {
-            first & 0xe000 == 0x2000 && !(first == 0x2001 && (second < 0x200 || second == 0xdb8))
-        }
-    }
-}
-
-/// Looks names up, and gives out only addresses that are allowed.
+/// A DNS resolver that returns only the addresses that a destination may have.
 #[derive(Debug, Clone)]
 pub struct Resolver {
-    /// Whether addresses that are not public are given out too.
+    /// Whether private addresses are returned too.
     pub allows_private: bool,
 }
 
-type Looked = Pin<Box<dyn Future<Output = io::Result<std::vec::IntoIter<SocketAddr>>> + Send>>;
-
 impl Service<Name> for Resolver {
-    type Response = std::vec::IntoIter<SocketAddr>;
+    type Response = <FilteringResolver as Service<Name>>::Response;
     type Error = io::Error;
-    type Future = Looked;
+    type Future = <FilteringResolver as Service<Name>>::Future;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), io::Error>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, name: Name) -> Looked {
-        let allows_private = self.allows_private;
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let allowed: Vec<SocketAddr> = found
-                .filter(|at| allows_private || is_public(at.ip()))
-                .collect();
-            if allowed.is_empty() {
-                return Err(io::Error::other(
-                    "the name has no public address, and `allow_private` is not set",
-                ));
-            }
-            Ok(allowed.into_iter())
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_addresses_of_the_internet_are_public() {
-        for public in [
-            "1.1.1.1",
-            "203.0.112.1",
-            "2606:4700::1111",
-            "64:ff9b::101:101",
-        ] {
-            assert!(is_public(public.parse().unwrap()), "{public}");
-        }
-        for other in [
-            "127.0.0.1",
-            "10.1.2.3",
-            "172.16.0.1",
-            "192.168.1.1",
-            "169.254.169.254",
-            "100.64.0.1",
-            "0.0.0.0",
-            "255.255.255.255",
-            "198.18.0.1",
-            "192.0.0.8",
-            "224.0.0.1",
-            "::1",
-            "::",
-            "fe80::1",
-            "fd00::1",
-            "ff02::1",
-            "::ffff:10.0.0.1",
-            "64:ff9b::a00:1",
-            "2002:a00:1::",
-            "2001:db8::1",
-            "2001::1",
-        ] {
-            assert!(!is_public(other.parse().unwrap()), "{other}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_name_of_this_machine_is_given_out_only_where_that_is_allowed() {
-        let looked = |allows_private| {
-            let name: Name = "localhost".parse().unwrap();
-            Resolver { allows_private }.call(name)
-        };
-        assert!(looked(true).await.is_ok());
-        assert!(looked(false).await.is_err());
+    fn call(&mut self, name: Name) -> Self::Future {
+        let rejection = "the name has no public address, and `allow_private` is not set";
+        FilteringResolver::new(self.allows_private, rejection).call(name)
     }
 }

@@ -12,12 +12,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_message::Received;
+use hookgate_net::client::{ClientOptions, PooledClient};
+use hookgate_net::tls;
 use http::{HeaderValue, Method, Request, Uri};
 use http_body_util::Full;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use ring::hmac;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -26,7 +24,6 @@ use super::Deliver;
 use super::address::{Resolver, is_public};
 use super::pace::Pace;
 use crate::outcome::{Failure, chain};
-use crate::tls;
 
 /// How long a connection is kept for the next event.
 const IDLE: Duration = Duration::from_secs(30);
@@ -97,25 +94,20 @@ impl Secret {
     }
 }
 
-pub(super) type HttpClient = Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>;
+pub(super) type HttpClient = PooledClient<Full<Bytes>, Resolver>;
 
-/// Makes a client that keeps its connections.
-pub(super) fn caller(connect_timeout: Duration, allow_private: bool) -> HttpClient {
-    let mut connector = HttpConnector::new_with_resolver(Resolver {
+/// Creates a client that trusts the system's certificate authorities.
+pub(super) fn http_client(connect_timeout: Duration, allow_private: bool) -> HttpClient {
+    let options = ClientOptions {
+        tls: tls::client_config(tls::system_roots()),
+        https_only: false,
+        connect_timeout: Some(connect_timeout),
+        idle_timeout: IDLE,
+        user_timeout: None,
+    };
+    options.build(Resolver {
         allows_private: allow_private,
-    });
-    connector.enforce_http(false);
-    connector.set_nodelay(true);
-    connector.set_connect_timeout(Some(connect_timeout));
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config(tls::trusting(tls::system_roots()))
-        .https_or_http()
-        .enable_http1()
-        .wrap_connector(connector);
-    Client::builder(TokioExecutor::new())
-        .pool_timer(TokioTimer::new())
-        .pool_idle_timeout(IDLE)
-        .build(connector)
+    })
 }
 
 /// A destination over HTTP.
@@ -139,7 +131,7 @@ impl Http {
         }
         Ok(Self {
             pace: Pace::new(settings.max_concurrent, settings.max_per_second),
-            client: caller(settings.connect_timeout, settings.allow_private),
+            client: http_client(settings.connect_timeout, settings.allow_private),
             settings,
             secrets,
         })

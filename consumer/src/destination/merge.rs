@@ -20,9 +20,10 @@ use tokio::time::{sleep, timeout};
 
 use super::Deliver;
 use super::pace::Pace;
+use crate::clock::wall_ms;
 use crate::outcome::Failure;
 use crate::postgres::Database;
-use crate::work::wall_ms;
+
 pub(crate) use duckdb::DuckDb;
 pub(crate) use stage::{Location, Stage, StageSettings};
 pub(crate) use statements::{Dialect, Statements, table_name};

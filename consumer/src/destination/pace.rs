@@ -34,17 +34,17 @@ impl Pace {
     ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
         let place = self.places.acquire().await.ok();
         let Some(apart) = self.apart else {
-            return (breaker.leave().await, place);
+            return (breaker.acquire().await, place);
         };
         let mut line = self.line.lock().await;
         let ticks = line.get_or_insert_with(|| interval(apart));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await;
         let was_open = breaker.is_open();
-        let leave = breaker.leave().await;
+        let permit = breaker.acquire().await;
         if was_open {
             ticks.reset();
         }
-        (leave, place)
+        (permit, place)
     }
 }

@@ -9,10 +9,11 @@ use tokio::time::sleep;
 
 use super::Engine;
 use crate::broker::{Broker, Pulled, REST};
+use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::parking::{self, FailureRecord, Parking, ParkingError, is_finished};
-use crate::work::{WorkOutcome, wall_ms};
+use crate::work::WorkOutcome;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate_consumer::engine::dead";

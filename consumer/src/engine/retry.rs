@@ -12,9 +12,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::Engine;
 use crate::broker::{Broker, REST};
+use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::parking::{self, KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
-use crate::work::{WorkError, WorkLease, wall_ms};
+use crate::work::{WorkError, WorkLease};
 
 /// The pause between two looks at the parked keys.
 const LOOK: Duration = Duration::from_millis(500);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_config::problem::io_reason;
+use hookgate_net::tls;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
@@ -142,10 +143,10 @@ impl DatabaseSettings {
 
     pub(super) fn tls(&self) -> ClientConfig {
         let is_off = |host: &Config| host.get_ssl_mode() == SslMode::Disable;
-        crate::tls::trusting(
+        tls::client_config(
             match self.roots.is_empty() && !self.hosts.iter().all(is_off) {
-                true => crate::tls::system_roots(),
-                false => self.roots.clone(),
+                true => tls::system_roots(),
+                false => tls::roots(self.roots.clone()),
             },
         )
     }

@@ -3,7 +3,8 @@
 //! The predecessor of an early event stands after it in the queue, so waiting for it is of no use. The key is parked at
 //! once, and its events are kept by their sequence. One that goes to the front has the key retried.
 
-use super::{Work, wall_ms};
+use super::Work;
+use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::parking::command::Change;

@@ -11,16 +11,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
-
 use zeroize::Zeroizing;
 
 use crate::problem::{file_hint, io_reason};
+
 pub use aws::{AwsSecret, SecretService};
 
 /// The end of what is said of a text that is no reference. The text may be the secret itself: it is not repeated.
 const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
     hint: a secret itself never stands here, only where it is\n\
-    the gateway also takes `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
+    for AWS, write `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
 
 /// The environment and the files around the process.
 pub trait Environment {
@@ -37,11 +37,9 @@ pub trait Environment {
 
     /// Returns the value of a secret that AWS keeps.
     fn aws_secret(&self, _secret: &AwsSecret) -> Result<SecretValue, String> {
-        Err(
-            "only the gateway reads secrets from AWS, those of its configuration\n\
+        Err("secrets in AWS can be named only in a configuration file\n\
              hint: hand it over as `env:NAME` or `file:PATH`"
-                .into(),
-        )
+            .into())
     }
 }
 

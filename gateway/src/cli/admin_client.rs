@@ -5,16 +5,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use hookgate_net::address::connectable;
+use hookgate_process::admin::AdminToken;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{CONFIG, FAILED, OK, here};
+use super::{CONFIG, FAILED, OK};
 use crate::config;
 use crate::config::admin::token;
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
 use crate::config::secret::{ProcessEnvironment, SecretRef};
-use crate::crypto::Key;
 use crate::http::client::{self, ClientError};
 
 /// The time that a health check gives AWS for the admin token.
@@ -37,7 +38,7 @@ pub struct AdminAddress {
 /// An admin listener that can be asked.
 pub(super) struct AdminClient {
     pub address: SocketAddr,
-    pub token: Option<Key>,
+    pub token: Option<AdminToken>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -120,7 +121,7 @@ impl AdminAddress {
         match loaded.settings.admin_listen {
             address if address.port() == 0 => Err(AdminClientError::AnyPort(self.config.clone())),
             address => Ok(AdminClient {
-                address: here(address),
+                address: connectable(address),
                 token,
             }),
         }

@@ -10,15 +10,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
 use data_encoding::BASE64URL_NOPAD;
+use hookgate_process::admin::AdminToken;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::timeout;
 
 use super::{CONFIG, FAILED, OK, help};
 use crate::backend::Backend as _;
-use crate::clock::{Clock as _, SystemClock};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Problems, Settings};
-use crate::crypto::Key;
 use crate::delivery::identity::identity_of;
 use crate::delivery::{EventKey, Name};
 use crate::http::admin::FORGET_HEADER;
@@ -145,7 +145,7 @@ async fn directly(
 
 async fn through_gateway(
     admin: SocketAddr,
-    token: Option<&Key>,
+    token: Option<&AdminToken>,
     key: &str,
     forgets: bool,
 ) -> Result<ClaimReport, ClaimsError> {

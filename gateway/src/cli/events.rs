@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
 use hookgate_message::{attribute, escape};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,7 +15,6 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
 use super::{help, table};
-use crate::clock::{Clock as _, SystemClock};
 use crate::queue::{LimitsStatus, QueueSummary};
 
 /// Events that are asked for at once: as many as the admin listener tells.

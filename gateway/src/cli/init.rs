@@ -6,7 +6,7 @@ use std::path::Path;
 use hookgate_config::starter::{self, FileOutcome};
 
 use super::{FAILED, OK};
-use crate::crypto::sigv4::new_secret;
+use crate::http::sqs::access_secret::new_secret;
 
 const TEXT: &str = include_str!("init/hookgate.toml.txt");
 

@@ -7,6 +7,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use hookgate_message::{Message, Received, escape};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use http::{HeaderMap, HeaderValue, Method};
 use serde::Deserialize;
 use tokio::time::sleep;
@@ -15,7 +16,6 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
 use super::source;
-use crate::clock::{Clock as _, SystemClock};
 use crate::http::client::{self, ClientError, Endpoint};
 
 /// Events that are in memory at once: each may be as large as the queue takes.

@@ -4,28 +4,30 @@
 //! exit code. A plugin is built, shown and tested by itself: only recorded deliveries need a configuration.
 
 mod bench;
+mod error;
 mod export;
+mod inspect;
+mod load;
 mod preset;
 mod recorded;
+mod verify;
 
-use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use data_encoding::HEXLOWER;
-use hookgate_message::escape;
-use hookgate_plugin_build::BuildError;
+use hookgate_plugin_host::Plugin;
+use hookgate_plugin_host::crypto;
 
-use super::source::SourceError;
 use super::{ConfigFile, help};
-use crate::crypto;
-use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
+use crate::plugin_tools::scaffold::{self};
+use crate::plugin_tools::vectors::{self};
+use inspect::inspect;
+use load::{PluginFile, read};
+use verify::VectorTest;
 
-use crate::plugin::registry::{self, LoadError, PresetError};
-use crate::plugin::{Manifest, Plugin, Sandbox, SandboxError, SandboxLimits, WasmPlugin, shipped};
-use crate::plugin_tools::scaffold::{self, ScaffoldError};
-use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport, VectorsError};
+pub use error::PluginCommandError;
 
 /// Makes, builds, shows, tests and measures provider plugins.
 #[derive(Debug, clap::Subcommand)]
@@ -157,72 +159,6 @@ impl CommandOutcome {
     }
 }
 
-/// Why a command could not be carried out. Each says what was being done to what, and ends with a hint where
-/// there is one.
-#[derive(Debug, thiserror::Error)]
-pub enum PluginCommandError {
-    /// No plugin was built.
-    #[error(transparent)]
-    Build(#[from] BuildError),
-    /// The file cannot be read.
-    #[error("reading {}: {source}\nhint: `hookgate plugin build DIR` writes plugins to target/plugins; `hookgate providers` lists the shipped", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// The file is no plugin.
-    #[error("loading {}: {source}", path.display())]
-    Refused {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: SandboxError,
-    },
-    /// The file is no preset, or its plugin is not there.
-    #[error("loading {}: {source}{}", path.display(), preset_hint(source))]
-    RefusedPreset {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: Box<LoadError>,
-    },
-    /// There is no sandbox to run it in.
-    #[error(transparent)]
-    Sandbox(SandboxError),
-    /// No crate was made.
-    #[error(transparent)]
-    Scaffold(#[from] ScaffoldError),
-    /// No preset was made.
-    #[error(transparent)]
-    Preset(#[from] preset::PresetCommandError),
-    /// Not all files were written.
-    #[error(transparent)]
-    Export(#[from] export::ExportError),
-    /// Nothing can be measured.
-    #[error("{0}")]
-    Bench(String),
-    /// The vectors or options cannot be used.
-    #[error(transparent)]
-    Vectors(#[from] VectorsError),
-    /// A recorded delivery has no source.
-    #[error("recorded deliveries are verified with the secrets of their source in `--config`: {0}")]
-    Recorded(#[from] SourceError),
-    /// The output is gone.
-    #[error("writing the output: {0}")]
-    Output(#[from] io::Error),
-}
-
-fn preset_hint(reason: &LoadError) -> &'static str {
-    match reason {
-        LoadError::Preset(PresetError::NoPlugin(_)) => {
-            "\nhint: `--plugins DIR` names the directory where that is"
-        }
-        _ => "",
-    }
-}
-
 /// Carries out a command. `out` gets what was asked for, `err` progress and warnings.
 pub fn run(
     command: PluginCommand,
@@ -322,77 +258,6 @@ fn say_next(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {
     )
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, PluginCommandError> {
-    std::fs::read(file).map_err(|source| PluginCommandError::Unreadable {
-        path: file.into(),
-        source,
-    })
-}
-
-fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
-    let limits = SandboxLimits {
-        concurrent_calls: 1,
-        ..SandboxLimits::of(of.runtimes)
-    };
-    Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
-}
-
-/// The plugin or preset that a command is about.
-struct PluginFile {
-    path: PathBuf,
-    bytes: Vec<u8>,
-    /// Where a preset's plugin may be; `None` for a shipped one.
-    directory: Option<PathBuf>,
-}
-
-impl PluginFile {
-    /// Reads a file or, where there is none of that name, takes the shipped provider.
-    fn read(file: &Path) -> Result<Self, PluginCommandError> {
-        let shipped = file.to_str().filter(|_| !file.exists());
-        Ok(match shipped.and_then(shipped::find) {
-            Some(shipped) => Self {
-                path: shipped.file().into(),
-                bytes: shipped.bytes().into(),
-                directory: None,
-            },
-            None => Self {
-                path: file.into(),
-                bytes: read(file)?,
-                directory: file.parent().map(PathBuf::from),
-            },
-        })
-    }
-
-    fn is_preset(&self) -> bool {
-        crate::plugin::file::is_preset(&self.path)
-    }
-
-    fn load(&self, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
-        let loaded = sandbox(of)?.load(&self.bytes);
-        loaded.map_err(|source| PluginCommandError::Refused {
-            path: self.path.clone(),
-            source,
-        })
-    }
-
-    /// Loads a component, or a preset upon its own.
-    fn load_any(
-        &self,
-        upon: &BasePluginArgs,
-        of: RuntimeLimits,
-    ) -> Result<WasmPlugin, PluginCommandError> {
-        if !self.is_preset() {
-            return self.load(of);
-        }
-        let directory = upon.plugins.as_deref().or(self.directory.as_deref());
-        let loaded = registry::load_preset(&sandbox(of)?, &self.bytes, directory);
-        loaded.map_err(|source| PluginCommandError::RefusedPreset {
-            path: self.path.clone(),
-            source: source.into(),
-        })
-    }
-}
-
 fn build_plugins(
     directory: &Path,
     to: &Path,
@@ -408,213 +273,6 @@ fn build_plugins(
         writeln!(out, "{}: {path}, {bytes} bytes", plugin.name)?;
     }
     Ok(CommandOutcome::Good)
-}
-
-fn inspect(
-    plugin: &WasmPlugin,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<CommandOutcome, PluginCommandError> {
-    let manifest = plugin.manifest();
-    show(manifest, out)?;
-    let unknown: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
-    if !unknown.is_empty() {
-        let keys = unknown.join(", ");
-        writeln!(
-            err,
-            "warning: this gateway does not know the manifest's {keys}"
-        )?;
-    }
-    Ok(CommandOutcome::Good)
-}
-
-/// Returns one line for each thing that the manifest says, and nothing for what it leaves out.
-fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
-    let one = one_by_one(manifest);
-    let secrets = manifest.secrets.iter().map(|spec| ("secret", secret(spec)));
-    let options = manifest.options.iter().map(|spec| ("option", option(spec)));
-    let rows = one.into_iter().chain(secrets).chain(options);
-    rows.filter(|(_, value)| !value.is_empty())
-        .try_for_each(|(name, value)| writeln!(out, "{name:18}{}", escape::line(&value)))
-}
-
-fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
-    let retries_on = manifest.retries_on.as_deref().unwrap_or_default();
-    let signed_time = manifest.signed_time.map(|time| match time {
-        SignedTime::Attempt => "the attempt's: every retry is signed anew",
-        SignedTime::Event => "the event's: a retry is as old as the event",
-    });
-    let public_url = "public_url: the scheme signs the URL";
-    let needs = manifest.needs_public_url.then_some(public_url);
-    let mut facts = vec![
-        ("name", manifest.name.clone()),
-        ("version", manifest.version.clone()),
-        ("documentation", manifest.documentation.clone()),
-        ("schemes", manifest.schemes.join(", ")),
-        (
-            "known by",
-            manifest.evidence.map_or("", Evidence::name).to_owned(),
-        ),
-        ("handshake", manifest.handshake.clone().unwrap_or_default()),
-        (
-            "batch",
-            if manifest.batch {
-                "several events in one delivery, one message"
-            } else {
-                ""
-            }
-            .into(),
-        ),
-        (
-            "signature header",
-            manifest.signature_header.clone().unwrap_or_default(),
-        ),
-        ("signed time", signed_time.unwrap_or_default().into()),
-        ("answer within", unit(manifest.timeout_ms, "ms")),
-        (
-            "first retry",
-            unit(manifest.first_retry_ms, "ms after the failure"),
-        ),
-        ("retries for", unit(manifest.retry_window_s, "s")),
-        ("retries on", retries_on.join(", ")),
-        ("attempts", unit(manifest.max_attempts, "at most")),
-        ("accepted with", unit(manifest.accepted_status, "")),
-        ("promises", promises(manifest).join(", ")),
-        ("known by", manifest.known_by()),
-        ("keys from", manifest.key_hosts.join(", ")),
-        ("needs", needs.unwrap_or_default().into()),
-    ];
-    facts.extend(manifest.notes.iter().map(|note| ("note", note.clone())));
-    facts
-}
-
-fn unit(value: Option<impl Display>, unit: &str) -> String {
-    value.map_or_else(String::new, |value| {
-        format!("{value} {unit}").trim_end().to_owned()
-    })
-}
-
-fn promises(manifest: &Manifest) -> Vec<&'static str> {
-    let promises = [(manifest.every_delivery_has_id, "every delivery has an id")];
-    let kept = promises.into_iter().filter(|(holds, _)| *holds);
-    kept.map(|(_, promise)| promise).collect()
-}
-
-fn secret(spec: &SecretSpec) -> String {
-    let kind = match spec.kind {
-        SecretKind::Mac => "mac",
-        SecretKind::Token => "token",
-        SecretKind::PublicKey => "public key",
-    };
-    let form = format!("{:?}", spec.form).to_lowercase();
-    let required = if spec.required {
-        "required"
-    } else {
-        "optional"
-    };
-    let head = format!("{} ({kind}, {form}, {required})", spec.name);
-    described(head, &spec.description)
-}
-
-fn option(spec: &OptionSpec) -> String {
-    let need = match (&spec.default, spec.required) {
-        (Some(default), _) => format!("default {default:?}"),
-        (None, true) => "required".into(),
-        (None, false) => String::new(),
-    };
-    let facts = [need, spec.grammar.to_string()];
-    let facts: Vec<_> = facts.into_iter().filter(|fact| !fact.is_empty()).collect();
-    let head = match facts.join("; ") {
-        facts if facts.is_empty() => spec.name.clone(),
-        facts => format!("{} ({facts})", spec.name),
-    };
-    described(head, &spec.description)
-}
-
-fn described(head: String, description: &str) -> String {
-    match description {
-        "" => head,
-        _ => format!("{head}: {description}"),
-    }
-}
-
-/// A plugin, and what it is held to.
-struct VectorTest<'a> {
-    plugin: &'a WasmPlugin,
-    vectors: &'a [vectors::Vector],
-    presets: &'a OptionsFile,
-}
-
-impl VectorTest<'_> {
-    fn run(&self, is_preset: bool) -> io::Result<VectorReport> {
-        let provider = is_preset.then_some(&*self.plugin.manifest().name);
-        let plugin = recorded::KeyFetchingPlugin(self.plugin, super::admin_client::runtime()?);
-        Ok(vectors::run_of(
-            provider,
-            &plugin,
-            self.vectors,
-            self.presets,
-        ))
-    }
-
-    fn why(&self, line: &vectors::VectorResult) -> Vec<String> {
-        let vector = self.vectors.get(line.place - 1);
-        let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expectation::Valid;
-        let failed = vector.filter(is_valid).filter(|_| !line.passed);
-        failed.map_or_else(Vec::new, |vector| {
-            vectors::explain(self.plugin, vector, self.presets)
-        })
-    }
-
-    fn tell(
-        &self,
-        report: &VectorReport,
-        explain: bool,
-        out: &mut dyn Write,
-    ) -> Result<CommandOutcome, PluginCommandError> {
-        let name = &self.plugin.manifest().name;
-        for line in &report.lines {
-            writeln!(out, "{line}")?;
-            for why in explain.then(|| self.why(line)).into_iter().flatten() {
-                writeln!(out, "         {why}")?;
-            }
-        }
-        if report.of_others > 0 {
-            writeln!(
-                out,
-                "{} skipped, of other providers than `{name}`",
-                report.of_others
-            )?;
-        }
-        writeln!(out, "{}", skipped(report))?;
-        writeln!(
-            out,
-            "{} passed, {} failed",
-            report.passed(),
-            report.failed()
-        )?;
-        Ok(if report.is_success() {
-            CommandOutcome::Good
-        } else {
-            CommandOutcome::Bad
-        })
-    }
-}
-
-fn skipped(report: &VectorReport) -> String {
-    let schemes = report.skipped.iter();
-    let schemes: Vec<_> = schemes.map(|(name, n)| format!("{name} ({n})")).collect();
-    let count: usize = report.skipped.values().sum();
-    match (count, report.lines.is_empty()) {
-        (0, true) if report.of_others > 0 => "nothing was run".into(),
-        (0, true) => "nothing was run: there are no vectors".into(),
-        (0, false) => "0 skipped".into(),
-        (_, none) => {
-            let run = if none { "nothing was run; " } else { "" };
-            let schemes = schemes.join(", ");
-            format!("{run}{count} skipped, of schemes that the manifest does not name: {schemes}")
-        }
-    }
 }
 
 #[cfg(test)]

@@ -4,14 +4,14 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_plugin_host::manifest::Evidence;
+use hookgate_plugin_host::{Manifest, Sandbox, SandboxLimits};
 use serde_json::{Value, json};
 
 use super::{CONFIG, FAILED, OK};
 use crate::config;
 use crate::config::settings::PluginDirectory;
-use crate::plugin::manifest::Evidence;
-use crate::plugin::registry::{Loader, PinnedDigests, Registry};
-use crate::plugin::{Manifest, Sandbox, SandboxLimits};
+use crate::providers::registry::{Loader, PinnedDigests, Registry};
 
 /// How far a column is padded: the few longer schemes move the rest of their own rows.
 const WIDEST: usize = 75;

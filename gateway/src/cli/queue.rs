@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use hookgate_config::starter::store_secret;
+use hookgate_net::address::connectable;
 
-use super::{CONFIG, ConfigFile, FAILED, OK, help, here};
+use super::{CONFIG, ConfigFile, FAILED, OK, help};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::secret::SecretRef;
 use crate::config::settings::QUEUE_LISTEN;
 use crate::config::{self, Settings};
-use crate::crypto::sigv4::new_secret;
+use crate::http::sqs::access_secret::new_secret;
 use crate::http::sqs::{key_id, queue_url};
 use crate::queue::consume::QueueId;
 
@@ -152,8 +153,10 @@ fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
 /// Prints the environment of a consumer. Any region does; boto3 reads another variable for it than the other SDKs.
 fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> io::Result<()> {
     let endpoint = match &settings.consumers {
-        Some(listener) if listener.tls.is_some() => format!("https://{}", here(listener.listen)),
-        Some(listener) => format!("http://{}", here(listener.listen)),
+        Some(listener) if listener.tls.is_some() => {
+            format!("https://{}", connectable(listener.listen))
+        }
+        Some(listener) => format!("http://{}", connectable(listener.listen)),
         None => format!("http://{QUEUE_LISTEN}"),
     };
     for (name, value) in [

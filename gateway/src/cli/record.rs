@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use hookgate_config::problem::io_reason;
 use hookgate_message::escape;
+use hookgate_net::address::connectable;
 
 use super::admin_client::runtime;
 use super::source::{self, SourceError};
-use super::{CONFIG, ConfigFile, FAILED, here};
+use super::{CONFIG, ConfigFile, FAILED};
 use crate::config::{self, Settings};
 use crate::http::recorder::{Exchange, Recorder, RecorderEvent};
 use crate::http::{self, ListenError, route};
@@ -76,7 +77,7 @@ impl RecordCommand {
     async fn run(&self, settings: &Settings, out: &mut dyn Write) -> Result<(), RecordError> {
         let providers = self.providers(settings)?;
         let to = source::gateway(self.to.as_deref(), settings)?;
-        if to.addresses.contains(&here(self.listen)) {
+        if to.addresses.contains(&connectable(self.listen)) {
             return Err(RecordError::Round(self.listen));
         }
         let listener = http::listen(self.listen, "--listen").await?;

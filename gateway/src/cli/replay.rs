@@ -4,18 +4,18 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use hookgate_message::escape;
+use hookgate_plugin_host::sample::{self, SampleError, SampleRequest};
+use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::admin_client::runtime;
 use super::send::{post, show};
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{CONFIG, ConfigFile, FAILED, OK};
-use crate::clock::{Clock as _, SystemClock};
 use crate::config::{self, LoadedConfig};
 use crate::delivery::RejectKind;
 use crate::http::client::{BufferedResponse, ClientError};
 use crate::http::route;
 use crate::outcome::Outcome;
-use crate::plugin::sample::{self, SampleError, SampleRequest};
 use crate::plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 
 /// What to send again, and where to.

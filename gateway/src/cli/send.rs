@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use hookgate_message::escape;
+use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
+use hookgate_process::clock::{Clock, SystemClock};
 
 use super::admin_client::runtime;
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{ConfigFile, FAILED, OK};
-use crate::clock::{Clock, SystemClock};
 use crate::config;
 use crate::http::client::{self, BufferedResponse, ClientError, Endpoint};
-use crate::plugin::sample::{self, SampleError, SampleRequest, SampleValues};
 
 /// What to send, and where to.
 #[derive(Debug, clap::Args)]

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::clock::{SharedClock, SystemClock};
+use hookgate_net::tls::server as tls;
+use hookgate_plugin_host::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
+use hookgate_process::clock::{SharedClock, SystemClock};
+
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::problem::nearest;
 use crate::config::{LoadedConfig, Problems, Settings};
 use crate::http::client::{Endpoint, UrlError};
-use crate::http::tls;
-use crate::plugin::registry::Registry;
-use crate::plugin::{Sandbox, SandboxError, SourceSetup, WasmPlugin};
+use crate::providers::registry::Registry;
 use crate::tenants::{SourcePolicy, Tenants};
 
 /// The most sources that are named to somebody who named one that is none.
@@ -66,7 +67,13 @@ pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint,
     } else {
         let own = own.map_err(|error| SourceError::Tls(error.to_string()))?;
         let scheme = if own.is_some() { "https" } else { "http" };
-        (format!("{scheme}://{}", super::here(settings.listen)), own)
+        (
+            format!(
+                "{scheme}://{}",
+                hookgate_net::address::connectable(settings.listen)
+            ),
+            own,
+        )
     };
     match Endpoint::of_url(&url, own) {
         Ok((destination, target)) if target == "/" => Ok(destination),

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use hookgate_net::aws::AwsSettings;
 use serde::Deserialize;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::units::Time;
-use crate::aws::AwsSettings;
 
 /// Where AWS is, for `"dynamodb"`, `"sqs"` and secrets. Credentials are never written here: they come from the
 /// environment, a profile, the container or the instance, as for every program that uses AWS.

@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_plugin_host::keys::https::HttpsFetcher;
+use hookgate_process::clock::SharedClock;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::LoadedConfig;
 use super::problem::{KeyPath, Problem, Problems};
-use crate::clock::SharedClock;
-use crate::keys::KeyCache;
-use crate::keys::https::HttpsFetcher;
 use crate::telemetry::SharedTelemetry;
 
 impl LoadedConfig {
@@ -63,15 +63,12 @@ fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
 }
 
 fn system() -> (RootCertStore, Vec<Problem>) {
-    let mut roots = RootCertStore::empty();
-    let found = rustls_native_certs::load_native_certs();
-    match roots.add_parsable_certificates(found.certs) {
-        (0, _) => {
-            let what = "the system has no certificate authorities: no key can be fetched";
-            let problem = Problem::warning(at(), what)
-                .hint("install ca-certificates, or name a file of your own here");
-            (roots, vec![problem])
-        }
-        _ => (roots, Vec::new()),
+    let roots = hookgate_net::tls::system_roots();
+    if !roots.is_empty() {
+        return (roots, Vec::new());
     }
+    let what = "the system has no certificate authorities: no key can be fetched";
+    let problem = Problem::warning(at(), what)
+        .hint("install ca-certificates, or name a file of your own here");
+    (roots, vec![problem])
 }

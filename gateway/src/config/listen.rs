@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use hookgate_net::tls::server::{self as tls, TlsFiles};
 use tokio_rustls::TlsAcceptor;
 
 use super::problem::{KeyPath, Problem, Problems};
@@ -14,9 +15,8 @@ use super::queue::{Listen, SQS_MOST};
 use super::secret::{Environment, SecretRef};
 use super::units::shown;
 use super::{Config, LoadedConfig};
-use crate::crypto::sigv4::AccessSecret;
+use crate::http::sqs::access_secret::AccessSecret;
 use crate::http::sqs::{AccessKeys, key_id};
-use crate::http::tls::{self, TlsFiles};
 use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
 
 /// Where consumers call, and who they are.

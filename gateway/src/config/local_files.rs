@@ -1,11 +1,11 @@
 //! What a configuration names on this machine beside plugins and secrets: its certificate, and its databases' directories.
 
+use hookgate_net::tls::server as tls;
 use tokio_rustls::TlsAcceptor;
 
 use super::LoadedConfig;
 use super::problem::{KeyPath, Problem, Problems};
 use crate::embedded;
-use crate::http::tls;
 
 impl LoadedConfig {
     /// Reads the certificate and its key; `None` where there is no TLS or, with a problem at the key of the file that is

@@ -7,14 +7,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hookgate_plugin_host::Manifest;
+use hookgate_plugin_host::manifest::{Sample, SignedTime};
+
 use super::problem::{KeyPath, Problem};
 use super::settings::{SourceSettings, TOLERANCE};
 use super::units::{LONGEST, shown};
 use crate::delivery::EventPart;
 use crate::delivery::url::Url;
 use crate::pipeline::Timing;
-use crate::plugin::Manifest;
-use crate::plugin::manifest::{Sample, SignedTime};
 use crate::tenants::{
     IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
 };

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
 use hookgate_config::document::in_s3;
+use hookgate_plugin_host::crypto;
 
 use super::problem::io_reason;
-use crate::crypto;
 
 /// The variable that names the directory of copies. No key can: a copy is for when no key can be read.
 const DIRECTORY: &str = "HOOKGATE_CONFIG_CACHE";

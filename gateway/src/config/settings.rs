@@ -7,20 +7,22 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_net::aws::AwsSettings;
+use hookgate_net::tls::server::TlsFiles;
+use hookgate_plugin_host::SandboxLimits;
+use hookgate_plugin_host::SignedBody;
+use hookgate_plugin_host::crypto::KeyForm;
+use hookgate_plugin_host::keys::HostPattern;
+
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 use super::secret::SecretRef;
-use crate::aws::AwsSettings;
-use crate::crypto::KeyForm;
 use crate::delivery::{Name, Ordering};
-use crate::http::tls::TlsFiles;
-use crate::keys::HostPattern;
 use crate::pipeline::Timing;
-use crate::plugin::SignedBody;
-use crate::plugin::registry::PinnedDigests;
+use crate::providers::registry::PinnedDigests;
 use crate::queue::consume::QueuePolicy;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
-use crate::{http, plugin, pressure};
+use crate::{http, pressure};
 
 pub use super::queue::{QUEUE_LISTEN, QueueSettings};
 pub use super::store::{RedisServers, StoreSettings};
@@ -52,7 +54,7 @@ pub struct Settings {
     /// The time between looks for changed files; `None` if the gateway never looks.
     pub watch: Option<Duration>,
     /// The limits of a plugin, and the directory of compiled ones.
-    pub plugin: plugin::SandboxLimits,
+    pub plugin: SandboxLimits,
     /// The claim store and the queue.
     pub backend: BackendSettings,
     /// When new events are refused because too much waits.

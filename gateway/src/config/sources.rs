@@ -11,18 +11,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use hookgate_plugin_host::keys::{HostPattern, KeyCache, RemoteKeys};
+use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec};
+use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
+
 use super::LoadedConfig;
 use super::policy::{self, ProviderFacts};
 use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
-use crate::keys::{HostPattern, KeyCache, RemoteKeys};
-use crate::plugin::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec};
-use crate::plugin::{Manifest, Plugin, SourceSetup};
 use crate::telemetry::Telemetry;
 use crate::tenants::{ReadySource, Source, SourcePolicy, Tenants, UnavailableSource};
-pub use plugins::PluginCatalog;
 use secrets::SourceSecrets;
+
+pub use plugins::PluginCatalog;
 
 impl LoadedConfig {
     /// Returns the live snapshot, and every problem of its sources. A source with an error is in it as unavailable.
@@ -151,7 +153,7 @@ fn ready(
         remote,
         signed_body: source.signed_body.unwrap_or(plugin.manifest().signed_body),
         challenge,
-        lines: Some(about.telemetry.place()),
+        lines: Some(Box::new(about.telemetry.place())),
     };
     ReadySource {
         plugin,

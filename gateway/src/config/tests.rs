@@ -6,16 +6,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits};
+
 use super::secret::Environment;
 use super::settings::{BackendSettings, QueueSettings, StoreSettings};
 use super::sources::PluginCatalog;
 use super::*;
+use crate::delivery::Ordering;
 use crate::delivery::{RejectKind, Rejection, Verdict};
 use crate::inspect::Retention;
-use crate::plugin::{Plugin, Sandbox, SandboxLimits};
 use crate::queue::consume::QueuePolicy;
 use crate::telemetry::Telemetry;
 use crate::tenants::Tenants;
+use crate::tenants::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 use crate::testing::FakePlugin;
 
 const FILE: &str = "hookgate.toml";

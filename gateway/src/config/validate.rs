@@ -11,14 +11,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
+use hookgate_net::tls::server::{self as tls, TlsFiles};
+use hookgate_plugin_host::SandboxLimits;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::{FetchSettings, PluginDirectory, Settings};
 use super::units::Ttl;
 use super::{Config, listen, queue, sizes};
-use crate::http::tls::{self, TlsFiles};
-use crate::plugin::registry::PinnedDigests;
-use crate::{http, plugin};
+use crate::http;
+use crate::providers::registry::PinnedDigests;
 
 /// Returns the settings that the file asks for. Where problems were added they are not to be used.
 pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problems) -> Settings {
@@ -221,9 +222,9 @@ fn http_limits(config: &Config) -> http::ConnectionLimits {
     }
 }
 
-fn plugin_limits(config: &Config, directory: &Path) -> plugin::SandboxLimits {
+fn plugin_limits(config: &Config, directory: &Path) -> SandboxLimits {
     let plugins = &config.plugins;
-    plugin::SandboxLimits {
+    SandboxLimits {
         fuel: plugins.fuel,
         memory: plugins.memory.0,
         output: plugins.output.0,
@@ -231,6 +232,6 @@ fn plugin_limits(config: &Config, directory: &Path) -> plugin::SandboxLimits {
         concurrent_calls: plugins.concurrent_calls,
         cache: plugins.cache.as_ref().map(|cache| directory.join(cache)),
         max_body: config.server.max_body(),
-        ..plugin::SandboxLimits::of(plugins.runtimes)
+        ..SandboxLimits::of(plugins.runtimes)
     }
 }

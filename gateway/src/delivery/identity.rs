@@ -5,9 +5,8 @@
 
 use data_encoding::BASE64URL_NOPAD;
 use hookgate_message::{EventId, Fingerprint, Identity, MAX_BROKER_ID, Name};
+use hookgate_plugin_host::crypto::{self, Sha256};
 use serde::{Deserialize, Serialize};
-
-use crate::crypto::{self, Sha256};
 
 /// Returns the event id that a provider gave, or the digest of one that SQS would not carry; `None` for empty text, which
 /// is no id.
@@ -21,32 +20,6 @@ pub fn event_id(id: &str) -> Option<EventId> {
 /// Returns the identity that an operator writes, as consumers see it or as the provider gave it.
 pub fn identity_of(text: &str) -> Option<Identity> {
     Identity::parse(text).or_else(|| event_id(text).map(Identity::Id))
-}
-
-impl EventPart {
-    /// Returns the name that manifests and messages have for it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Id => "id",
-            Self::Type => "type",
-            Self::Ordering => "ordering",
-            Self::Body => "body",
-        }
-    }
-}
-
-/// What of an event a signature may not cover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EventPart {
-    /// Its id.
-    Id,
-    /// Its type.
-    Type,
-    /// Its ordering key.
-    Ordering,
-    /// Parts of its body.
-    Body,
 }
 
 /// How a source's events are ordered in the queue.

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use hookgate_plugin_host::crypto;
+use hookgate_process::clock::Deadline;
 use redb::ReadableTable;
 
 use super::index::{MessageIndex, MessageState};
@@ -13,8 +15,6 @@ use super::processing::InFlightClaims;
 use super::record::{EncodedMessage, RecordError, Tables, encode_claim};
 use super::{WriteOperation, WriteResult};
 use crate::backend::{AcceptRequest, AcceptResult};
-use crate::clock::Deadline;
-use crate::crypto;
 use crate::queue::SendResult;
 use crate::queue::consume::QueueId;
 use crate::store::{Claim, ClaimState, ReopenRequest, Settlement, rules};

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hookgate_process::clock::millis;
 use redb::{Database, ReadableDatabase, ReadableTable};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -16,7 +17,6 @@ use super::batch::WriteBatch;
 use super::index::{MessageIndex, MessageState, ReceiveSelection};
 use super::record::{self, EncodedMessage, RecordError};
 use super::{Embedded, WriteOperation, WriteResult, ended};
-use crate::clock::millis;
 use crate::queue::consume::{
     Consume, HandleError, MoveTask, QueueId, QueuePolicy, ReceiptHandle, ReceiveRequest,
 };

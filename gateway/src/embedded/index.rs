@@ -10,13 +10,15 @@ mod queue;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::clock::millis;
+use hookgate_process::clock::millis;
+
 use crate::queue::consume::{
     HandleError, MOST_HIDDEN, QueueId, QueuePolicy, QueueState, ReceiptHandle,
 };
 use crate::queue::{LimitsStatus, QueueDepth};
-pub(super) use queue::MessageState;
 use queue::QueueIndex;
+
+pub(super) use queue::MessageState;
 
 /// The longest time for which a delete can be repeated: far longer than an SDK retries.
 const RECEIPT_KEPT: Duration = Duration::from_mins(5);

@@ -8,10 +8,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use hookgate_process::clock::{Deadline, SharedClock};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::process::{Resource, getrlimit};
-
-use crate::clock::{Deadline, SharedClock};
 
 const FILE: &str = "RESERVE";
 

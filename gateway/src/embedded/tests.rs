@@ -3,16 +3,16 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hookgate_process::clock::ManualClock;
 use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
 
 use super::*;
-use crate::clock::ManualClock;
 use crate::delivery::{Message, Response};
 use crate::queue::Browse as _;
 use crate::store::{ClaimState, ClaimToken, ContentDigests, RECORD_VERSION, whole_seconds_up};
-
 use crate::testing::NOON;
+
 const WINDOW: Duration = Duration::from_secs(300);
 const TTL_MS: u64 = 1_000_000;
 

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use hookgate_process::clock::millis;
+use hookgate_process::clock::{Deadline, SharedClock};
 use redb::{Database, Durability, WriteTransaction};
 use tokio::sync::mpsc;
 
@@ -21,8 +23,6 @@ use super::processing::InFlightClaims;
 use super::record::{RecordError, Tables};
 use super::reserve::{DiskReserve, lacks_room};
 use super::{Opener, SharedDatabase, WriteOperation, WriteRequest, WriteResult};
-use crate::clock::millis;
-use crate::clock::{Deadline, SharedClock};
 use crate::failpoint;
 use crate::store::StoreError;
 

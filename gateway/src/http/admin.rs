@@ -7,14 +7,13 @@ mod events;
 mod query;
 mod rejects;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_process::admin::{self, AccessDenied, AdminAccess};
 use http::request::Parts;
-use http::uri::Authority;
-use http::{Method, Request, Response, StatusCode, Uri, header};
+use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use percent_encoding::percent_decode_str;
@@ -24,7 +23,6 @@ use uuid::Uuid;
 
 use super::{MemoryAccount, RequestHandler, closing};
 use crate::backend::Backend;
-use crate::crypto::{self, Key};
 use crate::pipeline::Gateway;
 use crate::queue::Browse;
 use crate::readiness::Readiness;
@@ -37,67 +35,6 @@ pub const FORGET_HEADER: &str = "hookgate-forget";
 
 /// How long the claim store may take for an operator.
 const LOOK: Duration = Duration::from_secs(5);
-
-/// Who is answered.
-#[derive(Debug, Default)]
-pub struct AdminAccess {
-    /// The names that the listener is asked by, beside addresses and `localhost`.
-    pub hosts: Vec<String>,
-    /// The token that is wanted, if any.
-    pub token: Option<Key>,
-}
-
-impl AdminAccess {
-    /// Returns why a request about events is refused, if it is: a web page whose name leads here could read them.
-    fn refuses(&self, head: &Parts) -> Option<&'static str> {
-        // A browser sends it with all but plain GETs of its own page, and a script cannot leave it out.
-        if head.headers.contains_key(header::ORIGIN) {
-            return Some(
-                "refused: the request comes from a web page (it has an Origin header), and this \
-                 listener is not for those\n",
-            );
-        }
-        let named = head.headers.get_all(header::HOST).iter();
-        let mut named = named.map(|host| host.to_str().ok()).chain(
-            head.uri
-                .authority()
-                .map(|authority| Some(authority.as_str())),
-        );
-        // Without any name it is no browser's.
-        let is_known = named.all(|host| host.is_some_and(|host| self.knows(host)));
-        (!is_known).then_some(
-            "refused: the Host of the request is no IP address, nor localhost, nor one of \
-             `admin.hosts` in the gateway's configuration\n",
-        )
-    }
-
-    fn knows(&self, host: &str) -> bool {
-        let Ok(authority) = host.parse::<Authority>() else {
-            return false;
-        };
-        let host = authority.host();
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
-        bare.parse::<IpAddr>().is_ok()
-            || host.eq_ignore_ascii_case("localhost")
-            || self
-                .hosts
-                .iter()
-                .any(|known| known.eq_ignore_ascii_case(host))
-    }
-
-    /// Returns whether the request has the token, or needs none.
-    fn is_authorized(&self, head: &Parts) -> bool {
-        let Some(token) = &self.token else {
-            return true;
-        };
-        let given = head.headers.get(header::AUTHORIZATION);
-        let given = given.and_then(|given| given.as_bytes().split_at_checked(7));
-        given.is_some_and(|(scheme, given)| {
-            scheme.eq_ignore_ascii_case(b"bearer ")
-                && crypto::verify_token(std::slice::from_ref(token), given).is_some()
-        })
-    }
-}
 
 /// The operators' listener.
 pub struct AdminHandler<B> {
@@ -212,27 +149,8 @@ impl<B: Backend> AdminHandler<B> {
     }
 }
 
-fn unauthorized() -> Response<Full<Bytes>> {
-    let why =
-        "refused: the token of `admin.token` is wanted, as in `Authorization: Bearer TOKEN`\n";
-    let mut response = text(StatusCode::UNAUTHORIZED, "text/plain", why.into());
-    let scheme = http::HeaderValue::from_static("Bearer");
-    response
-        .headers_mut()
-        .insert(header::WWW_AUTHENTICATE, scheme);
-    response
-}
-
 fn reply(status: StatusCode, body: &Value) -> Response<Full<Bytes>> {
-    text(status, "application/json", body.to_string())
-}
-
-fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::from(body));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert("content-type", http::HeaderValue::from_static(content_type));
-    response
+    admin::response(status, "application/json", body.to_string())
 }
 
 impl<B: Backend> RequestHandler for AdminHandler<B> {
@@ -252,19 +170,24 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
 }
 
 impl<B: Backend> AdminHandler<B> {
-    async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
-        let tells_of_events = ["/events", "/claims/", "/rejects"]
+    fn authorize(&self, head: &Parts) -> Result<bool, AccessDenied> {
+        // Probes and scrapes may use any host name: their responses contain nothing that a web page could use.
+        let exposes_events = ["/events", "/claims/", "/rejects"]
             .iter()
             .any(|path| head.uri.path().starts_with(path));
-        // Probes and scrapes come by any name, and learn nothing that a web page could use.
-        if let Some(why) = self.access.refuses(&head).filter(|_| tells_of_events) {
-            return text(StatusCode::FORBIDDEN, "text/plain", why.into());
+        if exposes_events {
+            AdminAccess::check_origin(head)?;
+            self.access.check_host(head)?;
         }
-        let is_authorized = self.access.is_authorized(&head);
+        self.access.check_token(head)
+    }
+
+    async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
+        let is_authorized = match self.authorize(&head) {
+            Ok(is_authorized) => is_authorized,
+            Err(denied) => return denied.response(),
+        };
         let request = Request::from_parts(head, ());
-        if !is_authorized && !["/healthz", "/readyz"].contains(&request.uri().path()) {
-            return unauthorized();
-        }
         if let Some(key) = request.uri().path().strip_prefix("/claims/") {
             let key = percent_decode_str(key).decode_utf8_lossy().into_owned();
             // A browser sends such a header to no listener that does not ask for it first.
@@ -273,37 +196,29 @@ impl<B: Backend> AdminHandler<B> {
             return self.claim(&key, forgets).await;
         }
         if ![Method::GET, Method::HEAD].contains(request.method()) {
-            return text(
-                StatusCode::METHOD_NOT_ALLOWED,
-                "text/plain",
-                "method not allowed\n".into(),
-            );
+            return admin::text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
         }
         match request.uri().path() {
-            "/healthz" => text(StatusCode::OK, "text/plain", "ok\n".into()),
+            "/healthz" => admin::healthy(),
             "/readyz" => self.readyz(is_authorized),
             "/metrics" => {
                 self.gateway.pressure.export();
-                text(
-                    StatusCode::OK,
-                    "application/openmetrics-text; version=1.0.0; charset=utf-8",
-                    self.gateway.telemetry.encode(),
-                )
+                admin::metrics(self.gateway.telemetry.encode())
             }
-            "/events" => self.apart(request.uri(), Self::events).await,
-            "/rejects" => self.apart(request.uri(), Self::rejects).await,
+            "/events" => self.blocking(request.uri(), Self::events).await,
+            "/rejects" => self.blocking(request.uri(), Self::rejects).await,
             path => match path.strip_prefix("/rejects/") {
                 Some(delivery) => {
                     let (status, found) = rejects::show(&self.gateway.rejects, delivery);
                     reply(status, &found)
                 }
-                None => text(StatusCode::NOT_FOUND, "text/plain", "not found\n".into()),
+                None => admin::not_found(),
             },
         }
     }
 
     /// Answers a query that reads a disk or writes megabytes: not on the threads that answer providers.
-    async fn apart(
+    async fn blocking(
         self: &Arc<Self>,
         uri: &Uri,
         answer: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
@@ -311,6 +226,6 @@ impl<B: Backend> AdminHandler<B> {
         let (admin, query) = (Arc::clone(self), uri.query().unwrap_or_default().to_owned());
         let answered = tokio::task::spawn_blocking(move || answer(&admin, Query(&query))).await;
         let failed = StatusCode::INTERNAL_SERVER_ERROR;
-        answered.unwrap_or_else(|_| text(failed, "text/plain", "failed\n".into()))
+        answered.unwrap_or_else(|_| admin::text(failed, "failed\n"))
     }
 }

@@ -8,6 +8,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hookgate_process::admin::AdminToken;
 use http::{HeaderMap, Method, Request, StatusCode, Uri, request};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
@@ -17,8 +18,6 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-
-use crate::crypto::{self, Key};
 
 /// A gateway's listeners, and where each is said to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +92,7 @@ pub async fn get(address: SocketAddr, target: &str) -> Result<(StatusCode, Bytes
 
 /// Returns the status and body of a `GET` to the admin listener, with its token where it wants one.
 pub async fn get_as(
-    token: Option<&Key>,
+    token: Option<&AdminToken>,
     address: SocketAddr,
     target: &str,
 ) -> Result<(StatusCode, Bytes), ClientError> {
@@ -102,25 +101,16 @@ pub async fn get_as(
     Ok((reply.status, reply.body))
 }
 
-fn with_token(request: request::Builder, token: Option<&Key>) -> request::Builder {
-    let Some(token) = token else {
-        return request;
-    };
-    let value = [b"Bearer ".to_vec(), crypto::show_token(token)].concat();
-    let value = http::HeaderValue::from_bytes(&value).map(|mut value| {
-        value.set_sensitive(true);
-        value
-    });
-    match value {
-        Ok(value) => request.header(http::header::AUTHORIZATION, value),
-        // What is no header was refused when the token was read.
-        Err(_) => request,
+fn with_token(request: request::Builder, token: Option<&AdminToken>) -> request::Builder {
+    match token {
+        Some(token) => request.header(http::header::AUTHORIZATION, token.authorization()),
+        None => request,
     }
 }
 
 /// Returns the status and body of a `POST` to the admin listener, with a header that says what it is for.
 pub async fn post_as(
-    token: Option<&Key>,
+    token: Option<&AdminToken>,
     address: SocketAddr,
     target: &str,
     header: &'static str,
@@ -176,7 +166,7 @@ impl Endpoint {
         let url: Uri = url.trim().parse().map_err(|_| UrlError::Form)?;
         let (tls, usual_port) = match url.scheme_str() {
             Some("http") => (None, 80),
-            Some("https") => (Some(Arc::new(tls::config(own)?)), 443),
+            Some("https") => (Some(Arc::new(tls::config(own))), 443),
             _ => return Err(UrlError::Form),
         };
         let authority = url.authority().filter(|it| !it.as_str().contains('@'));

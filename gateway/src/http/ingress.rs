@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_process::log::LogContext;
 use http::request::Parts;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
@@ -20,7 +21,7 @@ use crate::delivery::Delivery;
 use crate::failpoint;
 use crate::outcome::{HttpResponse, Outcome};
 use crate::pipeline::Gateway;
-use crate::telemetry::{LogContext, Step};
+use crate::telemetry::Step;
 use crate::tenants::Source;
 use early_reject::EarlyReject;
 

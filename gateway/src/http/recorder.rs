@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use http::header::{self, HeaderName};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
@@ -16,7 +17,6 @@ use tokio::time::timeout;
 use super::client::{self, BufferedResponse, ClientError, Endpoint};
 use super::response_body::{ResponseBody, response};
 use super::{ConnectionLimits, MemoryAccount, RequestHandler, closing};
-use crate::clock::{Clock as _, SystemClock};
 use crate::outcome::Outcome;
 
 /// The most requests that are in memory at once. Others wait.

@@ -5,6 +5,7 @@
 //! gateway's alone. What a request may hold is bounded before it is read, and a receive that waits ends when the gateway
 //! stops. This file authenticates and dispatches; what each operation does stands in `operations`.
 
+pub mod access_secret;
 mod error;
 mod message;
 mod operations;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use hookgate_process::clock::SharedClock;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -25,13 +27,13 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{MemoryAccount, RequestHandler, closing};
-use crate::clock::SharedClock;
 use crate::queue::consume::Consume;
 use crate::telemetry::SharedTelemetry;
 use error::SqsError;
 use operations::SqsCall;
-pub use operations::queue_url;
 use signature::Signer;
+
+pub use operations::queue_url;
 pub use signature::{AccessKeys, key_id};
 
 /// The largest body of a request, in bytes: ten receipt handles or the names of all attributes are far smaller.

@@ -5,12 +5,13 @@ mod disconnects;
 mod rejected;
 mod starvation;
 
+use hookgate_net::tls::server as tls;
+use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 
 use super::*;
 use crate::backend::{Backend, MemoryPair};
-use crate::clock::{SharedClock, SystemClock};
 use crate::delivery::{Delivery, Event, Ordering as Order, Verdict};
 use crate::pipeline::{Gateway, Timing};
 use crate::telemetry::Telemetry;

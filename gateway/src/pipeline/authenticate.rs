@@ -5,15 +5,15 @@ mod rejection;
 
 use std::sync::Arc;
 
+use hookgate_plugin_host::keys::{DocumentKey, FetchError};
+use hookgate_plugin_host::{CallResult, PluginFault, misconfigured};
+use hookgate_process::clock::millis;
 use tokio::time::Instant;
 
 use super::Gateway;
 use crate::backend::Backend;
-use crate::clock::millis;
 use crate::delivery::{Delivery, Event, RejectKind, Verdict, Verification};
-use crate::keys::{DocumentKey, FetchError};
 use crate::outcome::Outcome;
-use crate::plugin::{CallResult, PluginFault, misconfigured};
 use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::{Step, target};
 use crate::tenants::{ReadySource, Source};

@@ -8,9 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use hookgate_process::log::LogContext;
 use tokio::runtime::Handle;
-
-use crate::telemetry::LogContext;
 
 /// The work, until its end. A panic in it ends it, as it would end a task.
 pub(super) struct DetachOnDrop(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use hookgate_plugin_host::crypto::{self, Sha256};
+use hookgate_plugin_host::json;
+use hookgate_process::clock::millis;
 use tokio::time::Instant;
 
 use super::{DeliveryResource, Gateway, PendingEvent};
 use crate::backend::Backend;
-use crate::clock::millis;
-use crate::crypto::{self, Sha256};
 use crate::delivery::identity::event_id;
 use crate::delivery::message::Flags;
 use crate::delivery::url::in_told_order;
@@ -21,7 +22,6 @@ use crate::delivery::{
     Verification, redact,
 };
 use crate::outcome::Outcome;
-use crate::plugin::json;
 use crate::store::{Claim, ContentDigests};
 use crate::telemetry::target;
 use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};

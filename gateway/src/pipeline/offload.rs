@@ -11,14 +11,14 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use dashmap::DashMap;
+use hookgate_plugin_host::{CallResult, PluginFault};
+use hookgate_process::log::LogContext;
 use http::header::CONTENT_ENCODING;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::delivery::{Delivery, Name};
 use crate::outcome::Outcome;
-use crate::plugin::{CallResult, PluginFault};
-use crate::telemetry::LogContext;
 use crate::tenants::ReadySource;
 
 /// From this size on a body is read apart: its digest alone takes much longer than to change threads.
@@ -130,10 +130,10 @@ mod tests {
 
     use super::*;
     use crate::delivery::Verdict;
-    use crate::plugin::{Manifest, Plugin, SourceSetup};
     use crate::telemetry::Telemetry;
     use crate::tenants::{IdentityRules, Tenants};
     use crate::testing::{FakePlugin, event, policy, source};
+    use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
 
     /// Computes over a large body until it is told to end. Tells on which threads it ran.
     struct Computes {

@@ -95,7 +95,7 @@ impl<B: Backend> Gateway<B> {
         let settled = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
         let kept =
             settled.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())))?;
-        self.store_rest.end();
+        self.store_breaker.record_success();
         if kept == Replication::ByTooFew {
             self.telemetry.unreplicated();
         }

@@ -2,14 +2,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use hookgate_plugin_host::PluginFault;
+use hookgate_process::clock::{Clock as _, Deadline, ManualClock};
 use http::{HeaderMap, Method};
 
 use super::*;
 use crate::backend::MemoryPair;
-use crate::clock::{Clock as _, Deadline, ManualClock};
 use crate::delivery::{EventPart, RejectKind, Rejection, Verdict};
 use crate::embedded::Embedded;
-use crate::plugin::PluginFault;
 use crate::queue::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
 use crate::rejects::RejectedDelivery;
 use crate::store::memory::MemoryStore;
@@ -26,7 +26,7 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1"}"#;
 
 /// Returns what makes a plain delivery of this body, as records have it.
 fn content_of(body: &str) -> ContentDigests {
-    let digest = crate::crypto::sha256(body.as_bytes());
+    let digest = hookgate_plugin_host::crypto::sha256(body.as_bytes());
     ContentDigests {
         digest: Fingerprint(digest).hex(),
         of_version_1: None,

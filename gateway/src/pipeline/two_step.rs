@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use hookgate_process::clock::Deadline;
+use hookgate_process::clock::millis;
 use tokio::time::{Instant, timeout};
 
 use super::identify::Recurrence;
@@ -13,8 +15,6 @@ use super::singleflight::LeaderGuard;
 use super::timing::{Backoff, DeadlineExceeded};
 use super::{Gateway, PendingEvent, StepResult, overloaded, store_failed};
 use crate::backend::Backend;
-use crate::clock::Deadline;
-use crate::clock::millis;
 use crate::delivery::Message;
 use crate::failpoint;
 use crate::outcome::Outcome;
@@ -104,7 +104,7 @@ impl<B: Backend> Gateway<B> {
     ) -> Result<Lease, StepResult> {
         let forwards = work.source.policy.claim_outage == ClaimOutage::Forward;
         self.settle_first(store, work).await?;
-        if forwards && self.store_rest.lasts(self.clock.monotonic()) {
+        if forwards && self.store_breaker.should_skip(self.clock.monotonic()) {
             let error = StoreError::Refused("not asked, a moment after it was out of reach".into());
             return Ok(self.forward(queue.name(), work, &error, None));
         }
@@ -118,7 +118,7 @@ impl<B: Backend> Gateway<B> {
             Ok(lease) => Ok(lease),
             Err(ClaimFailure::Ended(flow)) => Err(flow),
             Err(ClaimFailure::Outage(error, known)) if forwards => {
-                self.store_rest.begin(self.clock.monotonic());
+                self.store_breaker.trip(self.clock.monotonic());
                 Ok(self.forward(queue.name(), work, &error, known.as_deref()))
             }
             Err(ClaimFailure::Outage(error, _)) => Err(StepResult::Ended(store_failed(&error))),
@@ -194,7 +194,7 @@ impl<B: Backend> Gateway<B> {
             let claimed =
                 claimed.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())));
             if claimed.is_ok() {
-                self.store_rest.end();
+                self.store_breaker.record_success();
             }
             match claimed {
                 Ok(ClaimResult::Owner(mut grant)) => {

@@ -6,9 +6,10 @@
 mod captured;
 mod preset;
 
+use hookgate_plugin_host::crypto::{self, Hash, Key, Mac, MessagePart};
+use hookgate_plugin_host::encoding::Encoding;
+
 use super::SECRET_FORMS;
-use crate::crypto::{self, Hash, Key, Mac, MessagePart};
-use crate::encoding::Encoding;
 
 pub use captured::{CapturedError, CapturedRequest};
 pub use preset::write;

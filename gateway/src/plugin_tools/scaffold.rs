@@ -7,12 +7,12 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hookgate_plugin_host::crypto::{self, Hash, Key, KeyForm, Mac, MessagePart};
+use hookgate_plugin_host::encoding::Encoding;
 use include_dir::{Dir, include_dir};
 use serde_json::{Value, json};
 
-use crate::crypto::{self, Hash, Key, KeyForm, Mac, MessagePart};
 use crate::delivery::Name;
-use crate::encoding::Encoding;
 
 static SDK: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../plugins/sdk/src");
 const WIT: &str = include_str!("../../../wit/provider.wit");
@@ -290,13 +290,15 @@ mod tests {
         assert!(text("sdk/src/bindings.rs").contains("path: \"wit\""));
         assert!(text("sdk/Cargo.toml").contains("wit-bindgen = {"));
         assert!(text("manifest.json").contains("X-acme-Signature"));
-        crate::plugin::Manifest::parse(&text("manifest.json")).unwrap();
+        hookgate_plugin_host::Manifest::parse(&text("manifest.json")).unwrap();
         for model in MODELS {
             let new = at.path().join(model.name);
             write(&new, "acme", Some(model.name)).unwrap();
             let manifest = fs::read_to_string(new.join("manifest.json")).unwrap();
             assert_eq!(
-                crate::plugin::Manifest::parse(&manifest).unwrap().name,
+                hookgate_plugin_host::Manifest::parse(&manifest)
+                    .unwrap()
+                    .name,
                 "acme"
             );
             assert!(new.join("src/lib.rs").exists());

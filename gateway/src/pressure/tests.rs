@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
+use hookgate_process::clock::ManualClock;
+
 use super::*;
-use crate::clock::ManualClock;
 use crate::telemetry::Telemetry;
 
 struct TestPressure {

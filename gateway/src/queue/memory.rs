@@ -8,10 +8,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_process::clock::millis;
+use hookgate_process::clock::{Deadline, SharedClock};
 
 use super::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
-use crate::clock::millis;
-use crate::clock::{Deadline, SharedClock};
 use crate::delivery::Message;
 use crate::inspect::{Inspect, Inspection};
 

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
+use hookgate_net::aws::{AwsHttpClient, AwsSettings, SkewMonitor};
+use hookgate_process::clock::Deadline;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{EventQueue, QueueError, SendResult};
-use crate::aws::{AwsHttpClient, AwsSettings, SkewMonitor};
-use crate::clock::Deadline;
 use crate::delivery::Message;
 use batch::{BatchSender, PendingMessage};
 

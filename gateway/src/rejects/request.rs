@@ -6,11 +6,11 @@
 use std::sync::OnceLock;
 
 use data_encoding::HEXLOWER;
+use hookgate_plugin_host::crypto;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use serde::{Serialize, Serializer};
 
-use crate::crypto;
 use crate::delivery::url::Url;
 use crate::delivery::{Delivery, redact};
 use crate::tenants::{ReadySource, Source};

@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
-use crate::aws;
+use hookgate_net::aws;
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
+
 use crate::backend::Backend;
-use crate::clock::skew::ClockSkew;
-use crate::clock::{Deadline, SharedClock, SystemClock};
 use crate::config::secret::{Environment, SecretRef, password};
 use crate::config::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
 use crate::delivery::Message;

@@ -1,9 +1,10 @@
 //! Whether a changed configuration may take the place of the one before it.
 
+use hookgate_plugin_host::SandboxError;
+
 use super::start::{ProblemPolicy, StartStage};
 use crate::config::{Problems, Severity, s3_cache};
-use crate::plugin::SandboxError;
-use crate::plugin::registry::{Registry, RejectedPlugin};
+use crate::providers::registry::{Registry, RejectedPlugin};
 use crate::tenants::{Source, Tenants};
 
 /// A change is refused for any new mistake: what was broken before holds nothing up.

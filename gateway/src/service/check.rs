@@ -6,18 +6,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_plugin_host::SandboxError;
+use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::time::timeout;
 
 use super::backends::Backends;
 use super::monitor;
 use super::start::{self, ProblemPolicy, StartInputs, StartStage};
-use crate::clock::{SharedClock, SystemClock};
 use crate::config::aws_environment::{AwsEnvironment, OFFLINE};
 use crate::config::problem::KeyPath;
 use crate::config::{self, LoadedConfig, Problem, Problems, Severity};
 use crate::http::client;
-use crate::plugin::SandboxError;
-use crate::plugin::registry::Registry;
+use crate::providers::registry::Registry;
 use crate::telemetry::{self, SharedTelemetry, Telemetry};
 use crate::tenants::Tenants;
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use hookgate_plugin_host::Sandbox;
 use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -24,7 +25,6 @@ use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Settings};
 use crate::http::sqs::AccessKeys;
 use crate::pipeline::Gateway;
-use crate::plugin::Sandbox;
 use crate::readiness::Readiness;
 use crate::telemetry::target;
 use crate::tenants::Tenants;
@@ -222,6 +222,7 @@ impl Reloader {
         let settings = &self.live.load_full().loaded.settings;
         remote
             .fetched
+            .secrets
             .keep(settings.secrets().chain(tried.settings.secrets()));
         outcome
     }

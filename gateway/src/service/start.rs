@@ -7,17 +7,17 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_plugin_host::keys::KeyCache;
+use hookgate_plugin_host::{Sandbox, SandboxError};
+use hookgate_process::admin::AdminToken;
+use hookgate_process::clock::SharedClock;
 use tokio_rustls::TlsAcceptor;
 
 use super::ActiveConfig;
 use super::consumers::ConsumerListenerConfig;
-use crate::clock::SharedClock;
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, LoadedConfig, Problems};
-use crate::crypto::Key;
-use crate::keys::KeyCache;
-use crate::plugin::registry::Registry;
-use crate::plugin::{Sandbox, SandboxError};
+use crate::providers::registry::Registry;
 use crate::telemetry::SharedTelemetry;
 use crate::tenants::Tenants;
 
@@ -82,7 +82,7 @@ pub(super) struct GatewayParts {
     /// The TLS acceptor of the listener for providers.
     pub tls: Option<TlsAcceptor>,
     /// The token that the admin listener demands.
-    pub admin_token: Option<Key>,
+    pub admin_token: Option<AdminToken>,
     /// The consumers' listener, not opened yet.
     pub consumers: ConsumerListenerConfig,
     /// The sandbox that compiles and runs plugins.

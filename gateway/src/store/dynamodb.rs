@@ -18,13 +18,13 @@ use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::ReturnValuesOnConditionCheckFailure;
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use hookgate_net::aws::{self, AwsHttpClient, AwsSettings, CallFailure, SkewMonitor};
+use hookgate_process::clock::SharedClock;
 
 use super::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError, rules,
 };
-use crate::aws::{self, AwsHttpClient, AwsSettings, CallFailure, SkewMonitor};
-use crate::clock::SharedClock;
 use record::{Item, number, text};
 
 /// How often a claim follows a record that changes under it before it asks to be called later.

@@ -6,11 +6,12 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hookgate_process::clock::SharedClock;
+
 use super::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError, rules,
 };
-use crate::clock::SharedClock;
 use crate::inspect::{Inspect, Inspection};
 
 /// Claims in memory.
@@ -144,8 +145,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::clock::ManualClock;
     use crate::store::ContentDigests;
+    use hookgate_process::clock::ManualClock;
 
     #[tokio::test]
     async fn a_store_that_keeps_so_many_claims_forgets_the_oldest() {

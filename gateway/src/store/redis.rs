@@ -24,15 +24,15 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_process::clock::millis;
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use redis::{Cmd, Value};
 
 use super::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, ContentDigests, IMPOSSIBLE_LEASE,
     RECORD_VERSION, Release, ReopenRequest, Replication, Settlement, StoreError,
 };
-use crate::clock::millis;
-use crate::clock::skew::ClockSkew;
-use crate::clock::{Clock as _, SystemClock};
 use crate::inspect::{Finding, FindingSeverity, Inspect, Inspection};
 use cluster::Cluster;
 use connect::{ConnectOptions, ServerAddress, ServerTarget};

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use hookgate_process::log::{LogPermit, LogRateLimit};
 
 use super::OutcomeLabel;
 
@@ -98,13 +99,6 @@ impl LogBudget {
     }
 }
 
-/// The right to write one line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogPermit {
-    /// How many of its kind were left out before it; `None` where none were.
-    pub left_out: Option<u64>,
-}
-
 /// A place that lines of one kind come from.
 pub struct LogLimiter {
     rate: DefaultDirectRateLimiter,
@@ -144,6 +138,12 @@ impl LogLimiter {
         Some(LogPermit {
             left_out: (left_out > 0).then_some(left_out),
         })
+    }
+}
+
+impl LogRateLimit for LogLimiter {
+    fn permit(&self) -> Option<LogPermit> {
+        self.line()
     }
 }
 

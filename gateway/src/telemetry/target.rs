@@ -3,6 +3,8 @@
 //! Operators' queries and `RUST_LOG` filters name a line's target, so a line keeps its target when its code moves. These are
 //! the targets of release 0.1.0.
 
+use hookgate_process::log::FilterModules;
+
 /// A delivery, from authentication to settlement.
 pub const PIPELINE: &str = "hookgate::pipeline";
 /// The start and the drain.
@@ -12,5 +14,22 @@ pub const MONITOR: &str = "hookgate::cli::monitor";
 /// Changes of configuration, plugins and secrets.
 pub const RELOAD: &str = "hookgate::cli::reload";
 
-/// The beginnings of the paths of the modules that log under those targets.
-pub const MODULES: [&str; 2] = ["hookgate::pipeline::", "hookgate::service"];
+/// The modules that log under these targets. A log filter can name them too, by their released paths.
+pub const MODULES: FilterModules = FilterModules {
+    prefixes: &["hookgate::pipeline::", "hookgate::service"],
+    renamed: &[
+        (
+            "hookgate::pipeline::authenticate::refusal",
+            "hookgate::pipeline::authenticate::rejection",
+        ),
+        (
+            "hookgate::pipeline::later",
+            "hookgate::pipeline::reject_log",
+        ),
+        ("hookgate::pipeline::split", "hookgate::pipeline::two_step"),
+        (
+            "hookgate::service::process",
+            "hookgate::service::process_limits",
+        ),
+    ],
+};

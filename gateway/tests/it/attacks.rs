@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate::crypto::Key;
 use hookgate::delivery::{Delivery, RejectKind, Verdict};
-use hookgate::plugin::manifest::SecretKind;
-use hookgate::plugin::sample;
-use hookgate::plugin::{Plugin as _, SourceSetup, WasmPlugin};
+use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::sample;
+use hookgate_plugin_host::{Plugin as _, SourceSetup, WasmPlugin};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;
 use ring::hmac;

@@ -23,13 +23,13 @@ mod store;
 
 use std::time::Duration;
 
-use hookgate::clock::{Deadline, SharedClock};
 use hookgate::delivery::{Message, Response};
 use hookgate::queue::{EventQueue, SendResult};
 use hookgate::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore, ClaimToken, ContentDigests, Grant,
     RECORD_VERSION, ReopenRequest, Settlement,
 };
+use hookgate_process::clock::{Deadline, SharedClock};
 
 pub const LEASE: Duration = Duration::from_millis(200);
 pub const TTL: Duration = Duration::from_secs(60);

@@ -5,8 +5,8 @@
 //! in a body that holds all of them and times as well.
 
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin::WasmPlugin;
-use hookgate::plugin::sample;
+use hookgate_plugin_host::WasmPlugin;
+use hookgate_plugin_host::sample;
 use http::{HeaderName, HeaderValue};
 
 use crate::authentic::{Signed, of_vectors, under_own_key};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate::crypto::{Key, KeyForm};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin::{Plugin, SourceSetup, WasmPlugin};
+use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::{Plugin, SourceSetup, WasmPlugin};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use proptest::prelude::*;
 use ring::{digest, hmac};

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hookgate::crypto::Key;
 use hookgate::delivery::{Delivery, Event, EventPart, Verdict};
-use hookgate::plugin::sample;
-use hookgate::plugin::{Plugin as _, SourceSetup};
+use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::sample;
+use hookgate_plugin_host::{Plugin as _, SourceSetup};
 use http::HeaderValue;
 use serde_json::Value;
 

@@ -13,9 +13,9 @@ mod schemes;
 use std::sync::Arc;
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate::crypto::{Key, KeyForm};
 use hookgate::delivery::{Delivery, Event, RejectKind, Verdict};
-use hookgate::plugin::{Plugin, PluginFault, SignedBody, SourceSetup};
+use hookgate_plugin_host::crypto::{Key, KeyForm};
+use hookgate_plugin_host::{Plugin, PluginFault, SignedBody, SourceSetup};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use ring::hmac;
 
@@ -378,7 +378,8 @@ fn no_retry_of_a_signed_event_is_too_old_by_default() {
     let mut tried = 0;
     for name in crate::presets::SHIPPED.names() {
         let manifest = shipped(name).manifest();
-        let of_event = manifest.signed_time == Some(hookgate::plugin::manifest::SignedTime::Event);
+        let of_event =
+            manifest.signed_time == Some(hookgate_plugin_host::manifest::SignedTime::Event);
         if let (true, Some(window)) = (of_event, manifest.retry_window_s) {
             let age = manifest.max_age_s.unwrap_or(300);
             assert!(age >= window, "{name}: {age} s for retries over {window} s");

@@ -11,12 +11,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::clock::{Deadline, ManualClock, SharedClock};
 use hookgate::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate::store::{
     Claim, ClaimRequest, ClaimResult, ClaimState, ClaimStore as _, ClaimToken, Grant,
     IMPOSSIBLE_LEASE, Release,
 };
+use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use proptest::prelude::*;
 
 use crate::contract::{

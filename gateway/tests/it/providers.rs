@@ -6,10 +6,10 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use hookgate::crypto::Key;
 use hookgate::delivery::{Delivery, Event};
-use hookgate::plugin::sample::{self, SampleError, SampleValues};
-use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
+use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
+use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use proptest::prelude::*;
 use rustix::time::{ClockId, clock_gettime};
 

@@ -13,9 +13,9 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::clock::skew::ClockSkew;
 use hookgate::store::redis::{RedisSettings, RedisStore, RedisTimeouts};
 use hookgate_backends::redis::Redis;
+use hookgate_process::clock::skew::ClockSkew;
 
 /// Short, so that what is never answered costs little.
 const CALL: Duration = Duration::from_millis(300);

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hookgate::crypto::{Key, KeyForm, PublicKey};
 use hookgate::delivery::Verdict;
-use hookgate::plugin::manifest::SecretKind;
-use hookgate::plugin::sample::{self, SampleError, SampleValues};
-use hookgate::plugin::{Plugin, SourceSetup, WasmPlugin};
+use hookgate_plugin_host::crypto::{Key, KeyForm, PublicKey};
+use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::sample::{self, SampleError, SampleValues};
+use hookgate_plugin_host::{Plugin, SourceSetup, WasmPlugin};
 
 use crate::plugins::{plugin, plugins_with_vectors};
 use crate::presets::{self, SHIPPED};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hookgate::plugin::Manifest;
+use hookgate_plugin_host::Manifest;
 use serde_json::{Map, Value};
 
 use crate::plugins::workspace;

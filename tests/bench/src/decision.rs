@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate::crypto::{Key, KeyForm, Keyring};
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
+use hookgate_plugin_host::crypto::{Key, KeyForm, Keyring};
+use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
 use http::{HeaderMap, Method};
 use ring::hmac;
 

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hookgate::plugin::{SourceSetup, WasmPlugin};
+use hookgate_plugin_host::{SourceSetup, WasmPlugin};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;

@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 use aws_sdk_sqs::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_sqs::types::DeleteMessageBatchRequestEntry;
 use aws_sdk_sqs::{Client, Config};
-use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::embedded::Embedded;
 use hookgate::queue::EventQueue as _;
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 

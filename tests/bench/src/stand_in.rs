@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use hookgate::aws::{self, AwsSettings};
-use hookgate::clock::SystemClock;
-use hookgate::clock::skew::ClockSkew;
 use hookgate::store::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_backends::redis::Redis;
+use hookgate_net::aws::{self, AwsSettings};
+use hookgate_process::clock::SystemClock;
+use hookgate_process::clock::skew::ClockSkew;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;

@@ -5,9 +5,10 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::component;
 use hookgate::delivery::Delivery;
-use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, SourceSetup};
+use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, SourceSetup};
+
+use crate::component;
 
 static GUESTS: LazyLock<[Vec<u8>; 5]> = LazyLock::new(|| {
     [

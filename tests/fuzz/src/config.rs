@@ -7,12 +7,13 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
-use crate::component;
 use hookgate::config::secret::Environment;
 use hookgate::config::sources::PluginCatalog;
 use hookgate::config::{self, Problems};
-use hookgate::plugin::{Plugin, Sandbox, SandboxLimits, WasmPlugin};
 use hookgate::telemetry::Telemetry;
+use hookgate_plugin_host::{Plugin, Sandbox, SandboxLimits, WasmPlugin};
+
+use crate::component;
 
 /// A part of the secret that nothing else holds.
 const PART: &str = "pl4nted";

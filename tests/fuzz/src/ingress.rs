@@ -8,16 +8,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{gateway, policy, runtime};
 use hookgate::delivery::{
     Delivery, Event, Ordering, RejectKind, Rejection, Response, Verdict, Verification,
 };
 use hookgate::http::{self, ConnectionLimits, Ingress};
-use hookgate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use hookgate::tenants::SameIdPolicy;
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
+
+use crate::{gateway, policy, runtime};
 
 /// Takes any branch behind the listener that the body's first byte asks for. There are 256 event ids, so
 /// that what is kept stays small.

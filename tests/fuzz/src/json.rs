@@ -5,7 +5,7 @@
 
 use std::thread;
 
-use hookgate::plugin::json::{self, JsonValue, LookupError, LookupResult};
+use hookgate_plugin_host::json::{self, JsonValue, LookupError, LookupResult};
 
 /// Less than one frame for each level of the deepest input.
 const STACK: usize = 128 << 10;

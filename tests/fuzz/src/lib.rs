@@ -14,15 +14,15 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use hookgate::backend::MemoryPair;
-use hookgate::clock::{SharedClock, SystemClock};
 use hookgate::delivery::{Name, Ordering};
 use hookgate::pipeline::{Gateway, Timing};
-use hookgate::plugin::Plugin;
 use hookgate::telemetry::Telemetry;
 use hookgate::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,
     Source, SourcePolicy, Tenants,
 };
+use hookgate_plugin_host::Plugin;
+use hookgate_process::clock::{SharedClock, SystemClock};
 
 const WORLD: &str = include_str!("../../guests/world.wat");
 

@@ -8,17 +8,18 @@ use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
 
-use crate::{component, gateway, policy, runtime};
 use arbitrary::{Arbitrary, Unstructured};
 use hookgate::backend::{Backend, MemoryPair};
 use hookgate::delivery::{Delivery, Ordering, Verdict};
 use hookgate::outcome::Outcome;
 use hookgate::pipeline::Gateway;
-use hookgate::plugin::{
-    CallResult, Manifest, Plugin, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
-};
 use hookgate::tenants::SameIdPolicy;
 use hookgate_message::{MAX_BROKER_ID, MAX_MESSAGE};
+use hookgate_plugin_host::{
+    CallResult, Manifest, Plugin, PluginFault, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
+};
+
+use crate::{component, gateway, policy, runtime};
 
 /// Where the guest has its verdict, and where its strings' addresses count from.
 const BASE: u32 = 0x8000;

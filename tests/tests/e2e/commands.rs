@@ -191,7 +191,7 @@ async fn providers_are_told_to_scripts() {
     assert_eq!(said.code, Some(0), "{}", said.err);
     let told: Value = serde_json::from_str(&said.out).unwrap();
     let all = told["providers"].as_array().unwrap();
-    assert_eq!(all.len(), hookgate::plugin::shipped::all().count());
+    assert_eq!(all.len(), hookgate::providers::shipped::all().count());
     let own: Vec<_> = all.iter().filter(|one| !one["file"].is_null()).collect();
     assert_eq!(own.len(), 2, "{own:?}");
     assert_eq!(own[0]["name"], "github");

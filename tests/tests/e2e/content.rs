@@ -7,7 +7,7 @@
 )]
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate::clock::{Clock as _, SystemClock};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Connection, Signed};
 use ring::{digest, hmac};

@@ -13,8 +13,8 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
-use hookgate::clock::{Clock as _, SystemClock};
 use hookgate::http::client;
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};

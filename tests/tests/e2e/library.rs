@@ -13,12 +13,14 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hookgate::clock::{Clock as _, SystemClock};
-use hookgate::crypto::Key;
-use hookgate::plugin::manifest::{SecretKind, SignedTime};
-use hookgate::plugin::registry::Registry;
-use hookgate::plugin::sample::{self, SampleRequest, SampleValues};
-use hookgate::plugin::{Manifest, Plugin as _, Sandbox, SandboxLimits, SourceSetup, WasmPlugin};
+use hookgate::providers::registry::Registry;
+use hookgate_plugin_host::crypto::Key;
+use hookgate_plugin_host::manifest::{SecretKind, SignedTime};
+use hookgate_plugin_host::sample::{self, SampleRequest, SampleValues};
+use hookgate_plugin_host::{
+    Manifest, Plugin as _, Sandbox, SandboxLimits, SourceSetup, WasmPlugin,
+};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use serde_json::Value;
@@ -159,7 +161,9 @@ impl Provider {
     }
 }
 
-fn secrets(manifest: &Manifest) -> impl Iterator<Item = &hookgate::plugin::manifest::SecretSpec> {
+fn secrets(
+    manifest: &Manifest,
+) -> impl Iterator<Item = &hookgate_plugin_host::manifest::SecretSpec> {
     let all = manifest.secrets.iter();
     all.filter(|spec| spec.kind != SecretKind::PublicKey)
 }

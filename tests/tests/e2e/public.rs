@@ -20,7 +20,7 @@ mod secrets;
 mod shapes;
 
 use data_encoding::BASE64;
-use hookgate::clock::{Clock as _, SystemClock};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::Gateway;
 use hookgate_tests::provider::{Answer, Connection, Signed};
 use hookgate_tests::sign::hmac_sha256_hex;

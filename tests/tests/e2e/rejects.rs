@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use data_encoding::HEXLOWER;
-use hookgate::crypto::sha256;
+use hookgate_plugin_host::crypto::sha256;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::{raw, sign};
 use serde_json::{Value, json};

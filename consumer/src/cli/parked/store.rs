@@ -12,13 +12,13 @@ use super::print::count;
 use crate::cli::admin_client::{LATER, ask};
 use crate::cli::source::ConfigFile;
 use crate::cli::{CommandError, failed};
-use crate::config::AdminEndpoint;
+use crate::clock::wall_ms;
+use crate::config::admin::AdminEndpoint;
 use crate::parking::command::{Audit, Command, Report};
 use crate::parking::dynamodb::DynamoParking;
 use crate::parking::file::FileParking;
 use crate::parking::postgres::PostgresParking;
 use crate::parking::{Parking as _, ParkingError};
-use crate::work::wall_ms;
 use crate::worker::ParkingSettings;
 
 /// The time between two lines of progress.
@@ -50,7 +50,7 @@ impl ParkingAccess {
             }
         };
         match opened {
-            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.listener()?)),
+            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.endpoint(true)?)),
             opened => opened.map(Self::File).map_err(failed),
         }
     }

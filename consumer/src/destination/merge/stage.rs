@@ -7,20 +7,17 @@ use std::time::Duration;
 use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
 use aws_sdk_sqs::config::{Credentials, ProvideCredentials as _};
-use aws_sigv4::http_request::{
-    PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
-    UriPathNormalizationMode, sign,
-};
-use aws_sigv4::sign::v4::SigningParams;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use http::Request;
+use hookgate_net::aws::sigv4::{self, SigningScope};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request};
 use http_body_util::{BodyExt as _, Full, Limited};
 use ring::digest::{SHA256, digest};
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::aws::{AccessKey, ClientSettings};
-use crate::destination::http::{HttpClient, caller, now};
+use crate::destination::http::{HttpClient, http_client, now};
 use crate::outcome::{Failure, chain};
 
 /// The time for a connection, and for finding credentials.
@@ -87,7 +84,7 @@ pub(crate) struct Stage {
     settings: StageSettings,
     environment: OnceCell<SdkConfig>,
     credentials: Mutex<Option<Credentials>>,
-    caller: HttpClient,
+    client: HttpClient,
 }
 
 impl Stage {
@@ -103,7 +100,7 @@ impl Stage {
             environment: OnceCell::new(),
             credentials: Mutex::default(),
             // The store may be behind an endpoint of the private network.
-            caller: caller(CONNECT, true),
+            client: http_client(CONNECT, true),
         }
     }
 
@@ -158,7 +155,7 @@ impl Stage {
             .request(lines.concat().into(), region, credentials)
             .map_err(|error| refused(chain(&*error)))?;
         let answer = self
-            .caller
+            .client
             .request(request)
             .await
             .map_err(|error| refused(chain(&error)))?;
@@ -207,28 +204,15 @@ impl Stage {
             &hash[..32]
         );
 
-        let mut settings = SigningSettings::default();
-        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
-        settings.percent_encoding_mode = PercentEncodingMode::Single;
-        settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
-        let identity = credentials.into();
-        let parameters = SigningParams::builder()
-            .identity(&identity)
-            .region(region)
-            .name("s3")
-            .time(now)
-            .settings(settings);
-        let signable = SignableRequest::new(
-            "PUT",
-            &url,
-            std::iter::empty(),
-            SignableBody::Precomputed(hash),
-        )?;
-        let (signature, _) = sign(signable, &parameters.build()?.into())?.into_parts();
-        let mut request = Request::put(&url).header("content-type", "application/x-ndjson");
-        for (name, value) in signature.headers() {
-            request = request.header(name, value);
-        }
-        Ok(request.body(Full::new(body))?)
+        let mut request = Request::put(url).body(body)?;
+        let scope = SigningScope {
+            time: now,
+            region,
+            service: "s3",
+        };
+        sigv4::sign(&mut request, credentials, scope, sigv4::s3_settings())?;
+        let ndjson = HeaderValue::from_static("application/x-ndjson");
+        request.headers_mut().insert(CONTENT_TYPE, ndjson);
+        Ok(request.map(Full::new))
     }
 }

@@ -5,9 +5,9 @@ use std::time::UNIX_EPOCH;
 use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
 use serde::{Deserialize, Serialize};
 
+use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::route::fits;
-use crate::work::wall_ms;
 
 /// The keys that are meant: those that fit all that is given.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]

@@ -132,7 +132,7 @@ pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
 }
 
 pub(super) fn done_item(known_by: &str, done: &[String]) -> Result<Item, ParkingError> {
-    let now = crate::work::wall_ms() / 1000;
+    let now = crate::clock::wall_ms() / 1000;
     let mut item = done_at(known_by);
     item.insert("done".into(), text(serde_json::to_string(done)?));
     item.insert("expires_at".into(), number(now + REMEMBERED.as_secs()));

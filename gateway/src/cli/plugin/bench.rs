@@ -5,12 +5,13 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hookgate_plugin_host::crypto::{Hash, Key, KeyForm, Mac, MessagePart, sign, verify_mac};
+use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::sample::{self, SampleValues};
+use hookgate_plugin_host::{Manifest, Plugin, SourceSetup, WasmPlugin};
+
 use super::{CommandOutcome, PluginCommandError};
-use crate::crypto::{Hash, Key, KeyForm, Mac, MessagePart, sign, verify_mac};
 use crate::delivery::Delivery;
-use crate::plugin::manifest::SecretKind;
-use crate::plugin::sample::{self, SampleValues};
-use crate::plugin::{Manifest, Plugin, SourceSetup, WasmPlugin};
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
 /// Calls of each kind in a round, and rounds by turns.

@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use hookgate_plugin_host::file;
+
 use super::{CommandOutcome, PluginCommandError};
-use crate::plugin::file;
-use crate::plugin::shipped::{self, ShippedProvider};
+use crate::providers::shipped::{self, ShippedProvider};
 
 /// What to write, and where to.
 #[derive(Debug, clap::Args)]

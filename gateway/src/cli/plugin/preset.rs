@@ -6,12 +6,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use hookgate_plugin_host::Plugin as _;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, PluginFile, RuntimeLimits};
 use crate::config::secret::{ProcessEnvironment, SecretRef};
 use crate::delivery::{Name, Verdict};
-use crate::plugin::Plugin as _;
 use crate::plugin_tools::discover::{self, CapturedError, CapturedRequest, Proof};
 use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};

@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, WasmPlugin};
 use tokio::runtime::Runtime;
 
 use crate::cli::source::{ConfiguredSources, SourceError};
 use crate::config::{self, LoadedConfig};
 use crate::delivery::Delivery;
 use crate::http::route;
-use crate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup, WasmPlugin};
 use crate::plugin_tools::vectors::{ConfiguredSource, Vector};
 
 /// The most keys by URL that are fetched for one delivery.

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use hookgate_test_guests::{ACCEPT, Guest};
+
 use super::*;
-use crate::plugin::guests::{ACCEPT, Guest};
 
 const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation":"https://acme.example/hooks",
     "schemes":["acme","acme-v2"],"signature_header":"X-Acme-Signature","timeout_ms":5000,

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use hookgate_plugin_host::grammar::Grammar;
+use hookgate_plugin_host::{HANDSHAKE_OPTIONS, Manifest, TrialResult};
+
 use super::missing;
 use crate::config::problem::{KeyPath, Problem, Severity, nearest};
 use crate::config::settings::SourceSettings;
-use crate::plugin::grammar::Grammar;
-use crate::plugin::{HANDSHAKE_OPTIONS, Manifest, TrialResult};
 use crate::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
 
 /// Tells of options that the plugin needs and the source lacks.

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_plugin_host::{Plugin, Sandbox};
+
 use crate::config::LoadedConfig;
 use crate::config::problem::{KeyPath, Problem, Problems, file_hint, io_reason, nearest};
-use crate::plugin::registry::{LoadError, Loader, Registry, UnavailableReason};
-use crate::plugin::{Plugin, Sandbox, shipped};
+use crate::providers::registry::{LoadError, Loader, Registry, UnavailableReason};
+use crate::providers::shipped;
 
 /// The plugins at hand.
 pub trait PluginCatalog {

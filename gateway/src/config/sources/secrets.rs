@@ -1,11 +1,12 @@
 //! A source's secrets, from where they are to keys. Their values pass through here and are told to nobody.
 
+use hookgate_plugin_host::Manifest;
+use hookgate_plugin_host::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
+use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
+
 use crate::config::problem::{KeyPath, Problem};
 use crate::config::secret::{Environment, SecretRef, SecretValue};
 use crate::config::settings::SourceSettings;
-use crate::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
-use crate::plugin::Manifest;
-use crate::plugin::manifest::{SecretKind, SecretSpec};
 
 /// The keys that can be had.
 pub(super) struct SourceSecrets {

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use hookgate_plugin_host::keys::HostPattern;
+
 use super::{fixed, public_url};
 use crate::config::problem::{KeyPath, Problem, Problems};
 use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
 use crate::config::{Config, Redelivery, SecretRefs, Source};
 use crate::delivery::Name;
-use crate::keys::HostPattern;
 
 pub(super) fn sources(
     config: &Config,

@@ -1,14 +1,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::clock::{Deadline, ManualClock, SharedClock};
 use crate::delivery::Message;
 use crate::queue::consume::MoveStatus;
 use crate::queue::{Browse as _, EventQueue};
-
 use crate::testing::NOON;
 
 fn open(directory: &Path, clock: &Arc<ManualClock>) -> Embedded {

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::clock::millis;
+use hookgate_process::clock::millis;
+
 use crate::queue::consume::{ATTEMPT_KEPT, HandleError, ReceiptHandle};
 
 /// The state of a message, beside its record.

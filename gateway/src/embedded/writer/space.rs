@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hookgate_process::clock::Deadline;
 use redb::Database;
 
 use super::Writer;
-use crate::clock::Deadline;
 use crate::embedded::compaction::StoredBytes;
 use crate::embedded::record::{self, RecordError};
 

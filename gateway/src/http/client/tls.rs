@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use hookgate_net::tls;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 /// Whom a client takes for a gateway.
 #[derive(Debug)]
@@ -22,23 +21,19 @@ struct GatewayCertVerifier {
 }
 
 /// Returns the client's side of TLS, for a gateway with this certificate and for any that the system's authorities vouch for.
-pub fn config(own: Option<CertificateDer<'static>>) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+pub fn config(own: Option<CertificateDer<'static>>) -> ClientConfig {
+    let (provider, roots) = (tls::provider(), tls::system_roots());
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
     let known = GatewayCertVerifier {
         own,
         // It fails where there are no authorities at all.
         authorities: verifier.build().ok(),
-        provider: Arc::clone(&provider),
+        provider,
     };
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let builder = builder
+    let builder = tls::client_builder()
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(known));
-    Ok(builder.with_no_client_auth())
+    builder.with_no_client_auth()
 }
 
 impl ServerCertVerifier for GatewayCertVerifier {

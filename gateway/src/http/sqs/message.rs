@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 use data_encoding::HEXLOWER;
+use hookgate_plugin_host::crypto::sha256;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
-use crate::crypto::sha256;
 use crate::queue::consume::{QueueId, ReceivedMessage};
 
 /// The system attributes that there are (SQS API reference, ReceiveMessage).

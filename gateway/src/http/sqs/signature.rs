@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sigv4::http_request::{SignableBody, SignableRequest};
+use hookgate_net::aws::sigv4::SigningScope;
 use http::header;
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery};
 
+use super::access_secret::AccessSecret;
 use super::error::SqsError;
-use crate::crypto::sigv4::{AccessSecret, SigningScope};
 
 /// The access keys by their ids.
 pub type AccessKeys = BTreeMap<String, AccessSecret>;
@@ -225,7 +226,7 @@ mod tests {
     use http::Request;
 
     use super::*;
-    use crate::crypto::sha256;
+    use hookgate_plugin_host::crypto::sha256;
 
     const SECRET: &str = "a-secret-of-some-length";
     /// 2023-11-14T22:13:20Z.

@@ -1,8 +1,10 @@
 //! Who the admin listener answers: not a web page, whatever name it was rebound to, and nobody without the token.
 
+use hookgate_process::admin::AdminAccess;
+use hookgate_process::admin::AdminToken;
+
 use super::*;
-use crate::crypto::{Key, KeyForm};
-use crate::http::admin::{AdminAccess, AdminHandler, FORGET_HEADER};
+use crate::http::admin::{AdminHandler, FORGET_HEADER};
 use crate::store::{Claim, ClaimRequest, ClaimResult, ClaimStore as _, ClaimToken, ContentDigests};
 
 const TOKEN: &str = "0123456789abcdef-of-the-tests";
@@ -141,7 +143,7 @@ async fn addresses_localhost_and_configured_names_are_answered() {
 
 #[tokio::test]
 async fn without_the_token_nothing_is_told_but_life_and_readiness() {
-    let key = Key::decode(KeyForm::Raw, TOKEN.as_bytes(), false).unwrap();
+    let key = AdminToken::new(TOKEN.as_bytes()).unwrap();
     let operators = operators(AdminAccess {
         hosts: Vec::new(),
         token: Some(key),
@@ -186,7 +188,7 @@ async fn without_the_token_nothing_is_told_but_life_and_readiness() {
     assert_eq!(status(&ask("GET /events", &right).await), "200");
     assert!(ask("GET /readyz", &right).await.contains("troubles"));
     let (told, _) = client::get_as(
-        Some(&Key::decode(KeyForm::Raw, TOKEN.as_bytes(), false).unwrap()),
+        Some(&AdminToken::new(TOKEN.as_bytes()).unwrap()),
         operators.address,
         "/metrics",
     )

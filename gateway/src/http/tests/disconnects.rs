@@ -1,10 +1,10 @@
 //! Providers that hang up while their event is being worked on, with copies of it waiting: whatever the step and
 //! the way, the event ends up in the queue once and every copy gets its answer.
 
+use hookgate_process::clock::Deadline;
 use tokio::sync::Semaphore;
 
 use super::*;
-use crate::clock::Deadline;
 use crate::delivery::Message;
 use crate::queue::{Browse, EventQueue, QueueError, SendResult};
 use crate::store::{

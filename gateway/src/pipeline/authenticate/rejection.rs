@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use hookgate_plugin_host::{Explanation, PluginFault};
 use http::HeaderName;
 
 use super::{age, tolerates};
@@ -15,7 +16,6 @@ use crate::delivery::url::Url;
 use crate::delivery::{Delivery, RejectKind};
 use crate::outcome::Outcome;
 use crate::pipeline::Gateway;
-use crate::plugin::{Explanation, PluginFault};
 use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::target;
 use crate::tenants::{ReadySource, Source};

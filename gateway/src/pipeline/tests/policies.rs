@@ -2,8 +2,9 @@
 
 use std::sync::atomic::AtomicBool;
 
+use hookgate_plugin_host::Manifest;
+
 use super::*;
-use crate::plugin::Manifest;
 use crate::pressure::PressureLimits;
 use crate::queue::QueueDepth;
 

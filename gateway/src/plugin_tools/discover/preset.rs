@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use hookgate_plugin_host::file::json_text;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{CapturedRequest, MacScheme, Proof, is_common};
-use crate::plugin::file::json_text;
 
 /// Members of a body that hold an event's own id, and its type, by what providers commonly call them.
 const IDS: [&str; 8] = [

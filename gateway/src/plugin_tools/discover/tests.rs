@@ -1,7 +1,8 @@
 //! Requests that are signed here in many ways, found again, and turned into a preset.
 
+use hookgate_plugin_host::crypto::KeyForm;
+
 use super::*;
-use crate::crypto::KeyForm;
 
 const SECRET: &str = "a secret of the tests";
 const BODY: &str = r#"{"event_id":"evt_1","type":"order.paid","customer":"ann@example.com"}"#;

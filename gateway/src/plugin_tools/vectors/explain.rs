@@ -7,11 +7,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use hookgate_plugin_host::crypto::{self, Key, KeyForm};
+use hookgate_plugin_host::mismatch::variants::{BODIES, MacRequest, Variant, pieces};
+use hookgate_plugin_host::{SignedSegment, WasmPlugin, without_coding};
+
 use super::{OptionsFile, Vector, any_setup, delivery};
 use crate::config::secret::SecretValue;
-use crate::crypto::{self, Key, KeyForm};
-use crate::plugin::variants::{BODIES, MacRequest, Variant, pieces};
-use crate::plugin::{SignedSegment, WasmPlugin, without_coding};
 use crate::plugin_tools::SECRET_FORMS;
 
 /// How many explanations are told.
@@ -20,7 +21,7 @@ const MOST: usize = 3;
 /// Returns what would make a signature of this vector fit, best first; a sentence where nothing was found.
 pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> Vec<String> {
     let mut notes = Vec::new();
-    let manifest = crate::plugin::Plugin::manifest(plugin);
+    let manifest = hookgate_plugin_host::Plugin::manifest(plugin);
     let setup = any_setup(manifest, vector, presets, &mut notes);
     let Ok(setup) = setup else {
         return Vec::new();
@@ -124,8 +125,8 @@ fn bodies(vector: &Vector) -> Vec<Variant<Cow<'_, [u8]>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::{Hash, Mac, MessagePart};
-    use crate::encoding::Encoding;
+    use hookgate_plugin_host::crypto::{Hash, Mac, MessagePart};
+    use hookgate_plugin_host::encoding::Encoding;
 
     fn tried(form: KeyForm, text: &str, message: &[SignedSegment], vector: &str) -> Vec<String> {
         let vector: Vector = serde_json::from_str(vector).unwrap();

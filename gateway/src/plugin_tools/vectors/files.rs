@@ -3,8 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hookgate_plugin_host::file::{NotUtf8, json_text};
+
 use super::{OptionsFile, Vector};
-use crate::plugin::file::{NotUtf8, json_text};
 
 /// Why a file of vectors or presets cannot be used.
 #[derive(Debug, thiserror::Error)]

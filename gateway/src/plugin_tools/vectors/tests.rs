@@ -1,7 +1,11 @@
 //! Vectors against a plugin of this process that does as each test says, and sees what it is told.
 
+use std::collections::BTreeMap;
+
+use hookgate_plugin_host::PluginFault;
+
 use super::*;
-use crate::plugin::PluginFault;
+use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::testing::FakePlugin;
 
 /// Answers every delivery alike.

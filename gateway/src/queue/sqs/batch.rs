@@ -10,13 +10,13 @@ use aws_sdk_sqs::config::interceptors::BeforeTransmitInterceptorContextRef;
 use aws_sdk_sqs::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_sqs::operation::send_message_batch::SendMessageBatchOutput;
 use aws_sdk_sqs::types::BatchResultErrorEntry;
+use hookgate_net::aws::{self, CallFailure};
+use hookgate_process::clock::Deadline;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::MAX_ENTRIES;
 use super::record::SendEntry;
-use crate::aws::{self, CallFailure};
-use crate::clock::Deadline;
 use crate::queue::{QueueError, SendResult};
 
 /// Refusals of a whole request for what may be one entry's fault: each entry is then tried alone, once.

@@ -8,11 +8,11 @@ use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_sqs::operation::get_queue_attributes::GetQueueAttributesError;
 use aws_sdk_sqs::types::{QueueAttributeName, SendMessageBatchRequestEntry};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use hookgate_net::aws::{self, CallFailure};
 use serde::Deserialize;
 
 use super::{SqsQueue, is_missing};
-use crate::aws::{self, CallFailure};
-use crate::inspect::{Finding, Inspect, Inspection, QueueFacts, Retention};
+use crate::inspect::{Finding, Inspect, Inspection, QueueFacts, Retention, aws_call_failed};
 use crate::queue::{QueueDepth, QueueError};
 
 type Attributes = HashMap<QueueAttributeName, String>;
@@ -107,7 +107,7 @@ impl SqsQueue {
                  `hookgate dev create-tables` makes the queue",
             );
         }
-        aws::unusable(
+        aws_call_failed(
             &format!("read the attributes of the queue {url}"),
             &aws::failure(error),
         )
@@ -156,7 +156,7 @@ impl SqsQueue {
             return Ok(None);
         };
         let unread = |failure: &CallFailure| {
-            aws::unusable("read the dead-letter queue's attributes", failure)
+            aws_call_failed("read the dead-letter queue's attributes", failure)
         };
         let arn = serde_json::from_str::<Redrive>(policy).map(|policy| policy.dead_letters);
         let arn = arn.map_err(|error| unread(&CallFailure::Refused(error.to_string())))?;
@@ -195,7 +195,7 @@ impl SqsQueue {
         let is_contents = matches!(&failure, CallFailure::Refused(text)
             if text.contains("InvalidMessageContents") || text.contains("InvalidParameterValue"));
         (!is_contents)
-            .then(|| aws::unusable(&format!("call sqs:SendMessage on {}", self.url), &failure))
+            .then(|| aws_call_failed(&format!("call sqs:SendMessage on {}", self.url), &failure))
     }
 }
 

@@ -1,11 +1,12 @@
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{ManualClock, SharedClock};
+
 use super::*;
-use crate::clock::skew::ClockSkew;
-use crate::clock::{ManualClock, SharedClock};
 use crate::config;
 use crate::config::secret::ProcessEnvironment;
 use crate::inspect::{QueueFacts, Retention};
 use crate::pipeline::Timing;
-use crate::plugin::registry::Registry;
+use crate::providers::registry::Registry;
 use crate::telemetry::Telemetry;
 
 const DAY: Duration = Duration::from_hours(24);

@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use hookgate_plugin_host::crypto;
+use hookgate_plugin_host::file;
+
 use crate::config::Settings;
 use crate::config::secret::SecretRef;
-use crate::crypto;
-use crate::plugin::file;
-use crate::plugin::registry::FileDigest;
+use crate::providers::registry::FileDigest;
 
 /// A file's place on its disk, size and times: what changes with its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -40,7 +40,7 @@ impl AwsRefresher {
             unsaved: None,
             is_starting: true,
         };
-        remote.fetched.take_changed();
+        remote.fetched.secrets.take_changed();
         remote.save(file, remote.fetched.text().map(<[u8]>::to_vec));
         remote
     }
@@ -69,7 +69,7 @@ impl AwsRefresher {
 
     /// Puts the secrets in force that were fetched with another value, and returns whether there were any.
     pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
-        let (changed, live) = (self.fetched.take_changed(), to.live.load_full());
+        let (changed, live) = (self.fetched.secrets.take_changed(), to.live.load_full());
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
         let settings = &live.loaded.settings;
         let users = settings.sources.iter();
@@ -146,7 +146,7 @@ impl AwsRefresher {
         if all.is_empty() && !told.all.is_empty() {
             tracing::info!(target: target::RELOAD, "all that comes from AWS is read again");
         }
-        self.is_starting &= self.fetched.is_cut_off();
+        self.is_starting &= self.fetched.secrets.is_cut_off();
         let is_grave = self.is_starting;
         to.readiness
             .refresh_trouble(HealthProblems { all, is_grave });

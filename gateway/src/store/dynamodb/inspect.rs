@@ -7,11 +7,11 @@ use aws_sdk_dynamodb::types::{
     TableDescription, TimeToLiveSpecification, TimeToLiveStatus,
 };
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use hookgate_net::aws::{self, CallFailure};
 
 use super::DynamoStore;
 use super::record::text;
-use crate::aws::{self, CallFailure};
-use crate::inspect::{Finding, Inspect, Inspection};
+use crate::inspect::{Finding, Inspect, Inspection, aws_call_failed};
 
 /// A key that no event has: names never begin with `~`, and hashed ones are longer.
 const PROBE: &str = "~check";
@@ -51,7 +51,7 @@ impl DynamoStore {
                  makes the table",
             );
         }
-        aws::unusable(
+        aws_call_failed(
             &format!("read the description of the table `{table}`"),
             &aws::failure(error),
         )
@@ -69,7 +69,7 @@ impl DynamoStore {
             Ok(read) => read.time_to_live_description,
             Err(error) => {
                 let what = format!("read the time to live of the table `{}`", self.table);
-                return Some(aws::unusable(&what, &aws::failure(&error)));
+                return Some(aws_call_failed(&what, &aws::failure(&error)));
             }
         };
         let attribute = description.as_ref().and_then(|ttl| ttl.attribute_name());
@@ -121,7 +121,7 @@ impl DynamoStore {
             .filter_map(|(action, failure)| Some((action, failure?)));
         refused
             .map(|(action, failure)| {
-                aws::unusable(&format!("call dynamodb:{action} on `{table}`"), &failure)
+                aws_call_failed(&format!("call dynamodb:{action} on `{table}`"), &failure)
             })
             .collect()
     }

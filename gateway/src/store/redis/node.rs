@@ -6,12 +6,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 use std::time::Instant;
+
+use hookgate_net::circuit_breaker::CircuitBreaker;
 
 use super::connect::ServerTarget;
 use super::connection::{RedisReply, RedisRequest, ReplicaWait, SharedConnection};
 use super::error::CallError;
-use crate::clock::Rest;
 
 /// Settlements that may wait for replicas at once, per server.
 pub(super) const WAITING_LINES: usize = 8;
@@ -24,7 +26,7 @@ pub(super) struct Node {
     /// Whether settlements wait for replicas.
     waits: bool,
     /// The replicas, where too few confirmed.
-    replicas: Rest,
+    replicas: CircuitBreaker<Duration>,
     since: Instant,
 }
 
@@ -39,7 +41,7 @@ impl Node {
             waiting: lines.collect(),
             turn: AtomicUsize::default(),
             waits,
-            replicas: Rest::default(),
+            replicas: CircuitBreaker::new(1, Duration::from_secs(1)),
             since: Instant::now(),
             target,
         }
@@ -61,7 +63,7 @@ impl Node {
         }
         match request.wait {
             None => self.line.call(request, asking).await,
-            Some(_) if self.replicas.lasts(self.since.elapsed()) => {
+            Some(_) if self.replicas.should_skip(self.since.elapsed()) => {
                 let command = request.command.clone();
                 let unheard = RedisRequest {
                     command,
@@ -85,9 +87,9 @@ impl Node {
             .call(request, asking)
             .await?;
         if reply.confirmed < wait.replicas {
-            self.replicas.begin(self.since.elapsed());
+            self.replicas.trip(self.since.elapsed());
         } else {
-            self.replicas.end();
+            self.replicas.record_success();
         }
         Ok(reply)
     }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use aws_config::SdkConfig;
 use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_sdk_sqs::types::{MessageSystemAttributeName, QueueAttributeName};
-use hookgate::aws::{self, AwsSettings, SkewMonitor};
-use hookgate::clock::skew::ClockSkew;
-use hookgate::clock::{SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::queue::SendResult;
 use hookgate::queue::sqs::{SqsQueue, SqsSettings};
 use hookgate::store::dynamodb::{DynamoSettings, DynamoStore};
 use hookgate_backends::aws::Aws;
+use hookgate_net::aws::{self, AwsSettings, SkewMonitor};
+use hookgate_process::clock::skew::ClockSkew;
+use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 

@@ -4,12 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use aws_sdk_sqs::types::QueueAttributeName;
-use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::inspect::{Finding, Inspect as _, Inspection, Retention};
 use hookgate::queue::sqs::SqsQueue;
 use hookgate::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
 use super::bench::{FIFO, Fifo, queue, sqs, stand_in};
 use super::dynamodb::told;
@@ -257,10 +257,11 @@ async fn a_message_whose_confirmation_is_lost_is_there_once_when_it_is_sent_agai
 #[tokio::test]
 async fn an_owner_whose_lease_ends_while_its_batch_waits_does_not_send() {
     let fifo = sqs().await;
-    let clock: SharedClock = hookgate::clock::ManualClock::at(1_000_000);
+    let clock: SharedClock = hookgate_process::clock::ManualClock::at(1_000_000);
     let ended = Deadline::start(&clock, Duration::ZERO);
-    let manual = hookgate::clock::ManualClock::at(1_000_000);
-    let shared: SharedClock = std::sync::Arc::<hookgate::clock::ManualClock>::clone(&manual);
+    let manual = hookgate_process::clock::ManualClock::at(1_000_000);
+    let shared: SharedClock =
+        std::sync::Arc::<hookgate_process::clock::ManualClock>::clone(&manual);
     let late = Deadline::start(&shared, LEASE);
     manual.advance(LEASE + Duration::from_millis(1));
     let message = &messages(1, 10)[0];
@@ -312,7 +313,7 @@ async fn a_queue_that_never_answers_is_not_waited_for_for_ever() {
     let hasty = Duration::from_millis(50);
     let (proxy, fifo) = broken(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
-    let shared = hookgate::aws::configuration(&super::bench::at(&at), hasty).await;
+    let shared = hookgate_net::aws::configuration(&super::bench::at(&at), hasty).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
     let shared = shared

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hookgate::backend::{Backend, MemoryPair};
-use hookgate::clock::{Deadline, SharedClock};
 use hookgate::delivery::Message;
 use hookgate::queue::{Browse, EventQueue, QueueError, SendResult};
 use hookgate::store::memory::MemoryStore;
@@ -18,6 +17,7 @@ use hookgate::store::{
     ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError,
 };
+use hookgate_process::clock::{Deadline, SharedClock};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

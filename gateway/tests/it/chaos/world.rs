@@ -8,16 +8,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hookgate::backend::MemoryPair;
-use hookgate::clock::{Clock, SharedClock};
 use hookgate::delivery::{Delivery, Event, Name, Ordering as Order, Verdict, Verification};
 use hookgate::pipeline::{Gateway, Timing};
-use hookgate::plugin::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use hookgate::queue::StoredMessage;
 use hookgate::telemetry::Telemetry;
 use hookgate::tenants::{
     ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy,
     Source, SourcePolicy,
 };
+use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
+use hookgate_process::clock::{Clock, SharedClock};
 use tokio::time::{Instant, sleep};
 
 use super::faulty::{Course, Fate, Faulty, Life};

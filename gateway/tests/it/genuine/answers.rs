@@ -2,7 +2,7 @@
 
 use hookgate::delivery::RejectKind;
 use hookgate::outcome::{HttpResponse, Outcome};
-use hookgate::plugin::Plugin as _;
+use hookgate_plugin_host::Plugin as _;
 
 use crate::presets::{SHIPPED, shipped};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hookgate::delivery::{Delivery, Event, Verdict};
-use hookgate::plugin::{SignedBody, sample};
+use hookgate_plugin_host::{SignedBody, sample};
 
 use super::gzip;
 use crate::authentic::Signed;

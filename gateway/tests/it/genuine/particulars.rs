@@ -1,7 +1,7 @@
 //! Names, keys and fields of single providers. A preset's own sample cannot show these: it repeats the preset's mistake.
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate::crypto::PublicKey;
+use hookgate_plugin_host::crypto::PublicKey;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 
 use super::*;

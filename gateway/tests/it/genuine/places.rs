@@ -1,6 +1,6 @@
 //! Signatures that stand elsewhere than in one header: in the query, in a form, in a header that comes twice.
 
-use hookgate::plugin::{TrialResult, sample};
+use hookgate_plugin_host::{TrialResult, sample};
 
 use super::*;
 use crate::presets::draft;

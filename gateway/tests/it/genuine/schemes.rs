@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate::delivery::{RejectKind, Verdict};
-use hookgate::plugin::manifest::ChallengeSpec;
-use hookgate::plugin::{Plugin as _, Sandbox, SandboxLimits};
+use hookgate_plugin_host::manifest::ChallengeSpec;
+use hookgate_plugin_host::{Plugin as _, Sandbox, SandboxLimits};
 use http::Method;
 use ring::{digest, hmac};
 

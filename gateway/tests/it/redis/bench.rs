@@ -4,9 +4,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hookgate::clock::{SharedClock, SystemClock};
 use hookgate::store::redis::{RedisSettings, RedisStore};
 use hookgate_backends::redis::{Redis, RedisCluster};
+use hookgate_process::clock::{SharedClock, SystemClock};
 
 use super::{server, settings, store};
 use crate::contract::{StoreBench, Time};

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate::clock::{Clock as _, SystemClock};
 use hookgate::store::memory::MemoryStore;
 use hookgate::store::{
     Claim, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Settlement,
 };
+use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::bench::shared;
 use super::{settings, store};

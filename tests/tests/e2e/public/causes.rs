@@ -1,7 +1,7 @@
 //! Set-ups that refuse every genuine delivery: each works, or `check` or the log names its cause.
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
-use hookgate::clock::{Clock as _, SystemClock};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;

@@ -246,7 +246,10 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     let rows = listed
         .lines()
         .skip_while(|line| !line.starts_with("PROVIDER"));
-    assert_eq!(rows.count(), 1 + hookgate::plugin::shipped::all().count());
+    assert_eq!(
+        rows.count(),
+        1 + hookgate::providers::shipped::all().count()
+    );
     assert!(listed.contains("\ngithub "), "{listed}");
     let shown = said(at, &["plugin", "inspect", "whatsapp"]).await;
     assert!(shown.contains("\nname              whatsapp\n"), "{shown}");

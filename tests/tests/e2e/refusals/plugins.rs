@@ -78,7 +78,7 @@ async fn a_shipped_provider_says_why_a_file_or_a_pin_keeps_it_from_serving() {
     fs::write(plugins.join("meta.wasm"), "").unwrap();
     let token = r#"{"v":1,"name":"token","version":"1","of":"github","options":{}}"#;
     fs::write(plugins.join("mine.json"), token).unwrap();
-    let digest = hookgate::crypto::sha256(&fs::read(world::plugin("xero")).unwrap());
+    let digest = hookgate_plugin_host::crypto::sha256(&fs::read(world::plugin("xero")).unwrap());
     let text = said(directory.path(), &["check"]).await;
     assert_snapshot!(text.replace(&data_encoding::HEXLOWER.encode(&digest), "DIGEST"));
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use data_encoding::{BASE64, HEXLOWER};
-use hookgate::clock::{Clock as _, SystemClock};
+use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hookgate::clock::{Deadline, SharedClock, SystemClock};
 use hookgate::delivery::Message;
 use hookgate::embedded::Embedded;
 use hookgate::queue::EventQueue as _;
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use serde_json::json;
 
 use super::*;

@@ -1,0 +1,50 @@
+//! Reads the `[admin]` section: who may use the admin listener, and how commands reach it.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use hookgate_config::problem::{KeyPath, Problems};
+use hookgate_process::admin::{AdminAccess, AdminToken};
+
+use super::file::{Admin, File};
+use super::loader::Loader;
+use crate::worker::PARKING;
+
+/// The address and token that commands use to reach a running worker.
+#[derive(Debug)]
+pub(crate) struct AdminEndpoint {
+    /// The configured address of the admin listener.
+    pub admin: SocketAddr,
+    /// The directory of a parking file, in which its worker records the actual address.
+    pub directory: Option<PathBuf>,
+    pub token: Option<AdminToken>,
+}
+
+pub(super) fn access(admin: &Admin, loader: &mut Loader<'_>) -> AdminAccess {
+    AdminAccess {
+        hosts: admin.hosts.clone(),
+        token: token(admin, loader),
+    }
+}
+
+fn token(admin: &Admin, loader: &mut Loader<'_>) -> Option<AdminToken> {
+    let at = KeyPath::new(&["admin", "token"]);
+    let value = loader.secret(&at, admin.token.as_ref()?)?;
+    loader.take(&at, AdminToken::new(value.expose()))
+}
+
+/// Reads how to reach the running worker. The only secret that is read is the token, and only if `with_token` is set.
+pub(crate) fn load_endpoint(path: &Path, with_token: bool) -> Result<AdminEndpoint, Problems> {
+    let loaded = Loader::load(path, |file: File, loader| {
+        let parking = &file.parking;
+        let is_file =
+            parking.table.is_none() && parking.database.is_none() && file.outbox.is_none();
+        let path = parking.path.as_deref().unwrap_or(Path::new(PARKING));
+        Some(AdminEndpoint {
+            admin: file.admin.listen,
+            directory: is_file.then(|| loader.directory.join(path)),
+            token: with_token.then(|| token(&file.admin, loader)).flatten(),
+        })
+    });
+    Ok(loaded?.settings)
+}

@@ -1,0 +1,140 @@
+//! Generates a configuration reference in Markdown from the doc comments of the structs that a file is parsed into.
+//!
+//! Doc comments are not available at run time, so this reads the source text. It expects plain structs with `pub` fields,
+//! one to a line. Only tests call it.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+/// A struct that represents a section of the file.
+#[derive(Debug, Default)]
+pub struct Section {
+    /// The struct's doc comment, as one line.
+    pub documentation: String,
+    /// The keys and subsections, in the order of the fields.
+    pub keys: Vec<Key>,
+}
+
+/// A field that represents a key or a subsection.
+#[derive(Debug)]
+pub struct Key {
+    /// The name in the file.
+    pub name: String,
+    /// The field's Rust type, without an outer `Option`.
+    pub rust_type: String,
+    /// The field's doc comment, as one line.
+    pub documentation: String,
+}
+
+/// Returns the structs in `source` by name.
+pub fn sections(source: &str) -> BTreeMap<String, Section> {
+    let mut all = BTreeMap::new();
+    let mut current: Option<(String, Section)> = None;
+    let (mut comment, mut renamed) = (Vec::new(), None);
+    for line in source.lines().map(str::trim) {
+        if let Some(text) = line.strip_prefix("/// ") {
+            comment.push(text);
+            continue;
+        }
+        if line.starts_with("#[") {
+            let rename = line.split_once("rename = \"");
+            renamed = renamed.or(rename.and_then(|(_, rest)| rest.split('"').next()));
+            continue;
+        }
+        let (documentation, renamed) = (std::mem::take(&mut comment).join(" "), renamed.take());
+        let field = line
+            .strip_prefix("pub ")
+            .and_then(|field| field.strip_suffix(',')?.split_once(": "));
+        if let Some((_, name)) = line
+            .strip_suffix(" {")
+            .and_then(|head| head.split_once("struct "))
+        {
+            current = Some((
+                name.into(),
+                Section {
+                    documentation,
+                    keys: Vec::new(),
+                },
+            ));
+        } else if let (Some((_, section)), Some((name, rust_type))) = (&mut current, field) {
+            let inner = rust_type
+                .strip_prefix("Option<")
+                .and_then(|inner| inner.strip_suffix('>'));
+            section.keys.push(Key {
+                name: renamed.unwrap_or(name).into(),
+                rust_type: inner.unwrap_or(rust_type).into(),
+                documentation,
+            });
+        } else if line == "}" {
+            all.extend(current.take());
+        }
+    }
+    all
+}
+
+/// Appends a section's heading and its table of keys. `enums` names the program's types that are written as strings.
+///
+/// # Panics
+///
+/// Panics if a key has a type that this module cannot describe.
+pub fn write_section<'a>(
+    page: &mut String,
+    heading: &str,
+    documentation: &str,
+    keys: impl IntoIterator<Item = &'a Key>,
+    enums: &[&str],
+) {
+    let _ = write!(
+        page,
+        "\n## `{heading}`\n\n{documentation}\n\n| key | type | description |\n|---|---|---|\n"
+    );
+    for key in keys {
+        let kind = match key.rust_type.as_str() {
+            "Size" => "size",
+            "Rate" => "rate",
+            "Time" | "Duration" => "duration",
+            "Ttl" => "duration or `\"auto\"`",
+            "String" | "SecretRef" => "string",
+            "SocketAddr" => "address and port",
+            "usize" | "u64" | "u32" => "number",
+            "bool" => "`true` or `false`",
+            "PathBuf" => "path",
+            "Vec<String>" | "Vec<SecretRef>" => "list of strings",
+            "BTreeMap<String, SecretRefs>" => "table of lists of strings",
+            "BTreeMap<String, toml::Value>" | "toml::Table" => "table",
+            map if map.starts_with("BTreeMap<String, ") => "table of strings",
+            other if enums.contains(&other) => "string",
+            other => panic!("the reference has no description of the type {other}"),
+        };
+        let _ = writeln!(page, "| `{}` | {kind} | {} |", key.name, key.documentation);
+    }
+}
+
+/// Returns the keys that serde lists as expected in the error for an unknown key.
+pub fn expected_keys(error: &str) -> Vec<&str> {
+    let list = error.split_once(", expected").map_or("", |(_, list)| list);
+    list.split('`').skip(1).step_by(2).collect()
+}
+
+/// Returns the first TOML code block of a Markdown text.
+pub fn first_example(markdown: &str) -> Option<&str> {
+    Some(markdown.split_once("```toml\n")?.1.split_once("```")?.0)
+}
+
+/// Compares a generated page with the stored one. If the variable `UPDATE` is set, writes the page first.
+///
+/// # Panics
+///
+/// Panics if they differ, or if the page cannot be written.
+pub fn assert_current(path: &Path, page: &str) {
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(path, page).expect("the page can be written");
+    }
+    let stored = std::fs::read_to_string(path).unwrap_or_default();
+    assert!(
+        stored == page,
+        "{} is out of date: run this test with UPDATE=1",
+        path.display()
+    );
+}

@@ -1,0 +1,191 @@
+//! The private-address filter. It keeps a host name that someone else controls from directing a request into the local
+//! network (server-side request forgery).
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use hyper_util::client::legacy::connect::dns::Name;
+use tower_service::Service;
+
+/// Returns whether an address is one of the public internet.
+pub fn is_public(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => is_public_v4(address),
+        IpAddr::V6(address) => is_public_v6(address),
+    }
+}
+
+/// Returns where a listener on all addresses is reached from this machine.
+pub fn connectable(listener: SocketAddr) -> SocketAddr {
+    let address = match listener {
+        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    match listener.ip().is_unspecified() {
+        true => SocketAddr::new(address, listener.port()),
+        false => listener,
+    }
+}
+
+fn is_public_v4(address: Ipv4Addr) -> bool {
+    let [a, b, c, _] = address.octets();
+    !(address.is_private()
+        || address.is_loopback()
+        || address.is_link_local()
+        || address.is_multicast()
+        || address.is_documentation()
+        || a == 0
+        || a >= 240
+        // Shared address space, protocol assignments, benchmarks (RFC 6598, 6890, 2544).
+        || (a == 100 && (64..128).contains(&b))
+        || (a, b, c) == (192, 0, 0)
+        // 6to4 relays (RFC 7526).
+        || (a, b, c) == (192, 88, 99)
+        || (a == 198 && (18..20).contains(&b)))
+}
+
+fn is_public_v6(address: Ipv6Addr) -> bool {
+    if let Some(inner) = address.to_ipv4_mapped() {
+        return is_public_v4(inner);
+    }
+    let segments = address.segments();
+    let inner = |high: u16, low: u16| {
+        let [a, b] = high.to_be_bytes();
+        let [c, d] = low.to_be_bytes();
+        is_public_v4(Ipv4Addr::new(a, b, c, d))
+    };
+    match segments {
+        // Translated (RFC 6052) and 6to4 (RFC 3056): what is behind decides.
+        [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => inner(high, low),
+        // Documentation (RFC 9637).
+        [0x3fff, 0..0x1000, ..] => false,
+        // All of the global unicast addresses but Teredo, documentation and the like.
+        [first, second, ..] => {
+            first & 0xe000 == 0x2000 && !(first == 0x2001 && (second < 0x200 || second == 0xdb8))
+        }
+    }
+}
+
+/// A DNS resolver that returns only public addresses, unless private ones are allowed.
+#[derive(Debug, Clone)]
+pub struct FilteringResolver {
+    allow_private: bool,
+    /// The error message for a name that has no public address.
+    rejection: &'static str,
+    overrides: Arc<HashMap<String, SocketAddr>>,
+}
+
+impl FilteringResolver {
+    /// Creates a resolver. `rejection` is the error message for a name that has no public address.
+    pub fn new(allow_private: bool, rejection: &'static str) -> Self {
+        Self {
+            allow_private,
+            rejection,
+            overrides: Arc::default(),
+        }
+    }
+
+    /// Resolves these lower-case host names without DNS. The operator chose their addresses, so they are not filtered.
+    #[must_use]
+    pub fn with_overrides(self, overrides: HashMap<String, SocketAddr>) -> Self {
+        Self {
+            overrides: overrides.into(),
+            ..self
+        }
+    }
+}
+
+impl Service<Name> for FilteringResolver {
+    type Response = std::vec::IntoIter<SocketAddr>;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, name: Name) -> Self::Future {
+        let fixed = self
+            .overrides
+            .get(&name.as_str().to_ascii_lowercase())
+            .copied();
+        let (allow_private, rejection) = (self.allow_private, self.rejection);
+        Box::pin(async move {
+            if let Some(address) = fixed {
+                return Ok(vec![address].into_iter());
+            }
+            // The connector replaces port 0 with the port of the URL.
+            let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
+            let allowed: Vec<_> = found
+                .filter(|at| allow_private || is_public(at.ip()))
+                .collect();
+            if allowed.is_empty() {
+                return Err(io::Error::other(rejection));
+            }
+            Ok(allowed.into_iter())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_of_the_internet_are_public() {
+        for public in [
+            "1.1.1.1",
+            "100.128.0.1",
+            "::ffff:8.8.8.8",
+            "203.0.112.1",
+            "2606:4700::1111",
+            "64:ff9b::101:101",
+        ] {
+            assert!(is_public(public.parse().unwrap()), "{public}");
+        }
+        for other in [
+            "127.0.0.1",
+            "10.1.2.3",
+            "172.16.0.1",
+            "192.168.1.1",
+            "169.254.169.254",
+            "100.64.0.1",
+            "0.0.0.0",
+            "255.255.255.255",
+            "198.18.0.1",
+            "192.0.0.8",
+            "224.0.0.1",
+            "::1",
+            "::",
+            "fe80::1",
+            "fd00::1",
+            "ff02::1",
+            "::ffff:10.0.0.1",
+            "64:ff9b::a00:1",
+            "2002:a00:1::",
+            "2001:db8::1",
+            "2001::1",
+            "192.88.99.1",
+            "3fff::1",
+            "::ffff:169.254.169.254",
+            "fd00:ec2::254",
+        ] {
+            assert!(!is_public(other.parse().unwrap()), "{other}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_name_of_this_machine_is_given_out_only_where_that_is_allowed() {
+        let looked = |allow_private| {
+            let name: Name = "localhost".parse().unwrap();
+            FilteringResolver::new(allow_private, "").call(name)
+        };
+        assert!(looked(true).await.is_ok());
+        assert!(looked(false).await.is_err());
+    }
+}

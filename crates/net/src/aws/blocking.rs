@@ -1,0 +1,91 @@
+//! Reads from AWS in synchronous code, such as while a configuration is loaded.
+
+use std::time::Duration;
+
+use tokio::runtime::Runtime;
+
+use super::AwsSettings;
+use super::reader::{AwsReader, ReadError, ReadSession};
+
+/// The time that AWS has for each answer.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A reader on a runtime of its own, both made at the first use.
+#[derive(Default)]
+pub struct BlockingReader {
+    runtime: Option<Runtime>,
+    reader: Option<(AwsSettings, AwsReader)>,
+}
+
+impl BlockingReader {
+    /// Runs `work` and blocks until it finishes. `patience` limits each request, and defaults to 5 seconds.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called from an asynchronous task.
+    pub fn run<T>(
+        &mut self,
+        settings: &AwsSettings,
+        patience: Option<Duration>,
+        work: impl AsyncFnOnce(&ReadSession<'_>) -> T,
+    ) -> Result<T, ReadError> {
+        let runtime = match &mut self.runtime {
+            Some(runtime) => runtime,
+            none => {
+                let mut builder = tokio::runtime::Builder::new_current_thread();
+                let built = builder.enable_all().build();
+                none.insert(built.map_err(|error| ReadError::Unfit(error.to_string()))?)
+            }
+        };
+        runtime.block_on(async {
+            let reader = match self.reader.take() {
+                Some((made_for, reader)) if made_for == *settings => reader,
+                _ => AwsReader::new(settings, patience.unwrap_or(PATIENCE)).await,
+            };
+            let (_, reader) = self.reader.insert((settings.clone(), reader));
+            Ok(work(&reader.round().await?).await)
+        })
+    }
+}
+
+impl Drop for BlockingReader {
+    fn drop(&mut self) {
+        // Dropped as it is, a runtime waits for name lookups, and panics within a task.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// The last value that was fetched, and the failure of the last attempt.
+pub struct LastValue<T> {
+    /// The last value that was read.
+    pub value: Option<T>,
+    /// The error of the last attempt, if it failed.
+    pub failure: Option<ReadError>,
+}
+
+impl<T> Default for LastValue<T> {
+    fn default() -> Self {
+        let (value, failure) = (None, None);
+        Self { value, failure }
+    }
+}
+
+impl<T> LastValue<T> {
+    /// Returns the last value, or the reason why there is none.
+    pub fn get(&self) -> Result<&T, String> {
+        let failure = self.failure.as_ref();
+        let why = || failure.map_or("it was not fetched".into(), ToString::to_string);
+        self.value.as_ref().ok_or_else(why)
+    }
+
+    /// Describes the failure of the last attempt to read `place`, if it failed.
+    pub fn trouble(&self, place: &dyn std::fmt::Display) -> Option<String> {
+        let why = self.failure.as_ref()?;
+        Some(match self.value {
+            Some(_) => format!("cannot read {place}, so what was read before holds: {why}"),
+            None => format!("cannot read {place}: {why}"),
+        })
+    }
+}

@@ -1,0 +1,189 @@
+//! The HTTP client for the AWS SDK, which limits how late an abandoned request can arrive.
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use aws_smithy_runtime_api::client::http::{
+    HttpClient, HttpConnector, HttpConnectorFuture, HttpConnectorSettings, SharedHttpClient,
+    SharedHttpConnector,
+};
+use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
+use aws_smithy_runtime_api::client::result::ConnectorError;
+use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
+use aws_smithy_types::body::SdkBody;
+use aws_smithy_types::date_time::{DateTime, Format as DateFormat};
+use hookgate_process::clock::SharedClock;
+use hookgate_process::clock::skew::ClockSkew;
+use hyper_util::client::legacy::connect::dns::GaiResolver;
+use rustls::ClientConfig;
+
+use crate::client::{ClientOptions, PooledClient};
+use crate::tls;
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::aws";
+
+/// The resolution of HTTP's `Date`.
+const DATE: Duration = Duration::from_secs(1);
+
+/// Idle connections are closed before AWS does (some 20 s at the least), so that few requests meet one that
+/// just ended.
+const IDLE: Duration = Duration::from_secs(15);
+
+/// The request may have been sent.
+#[derive(Debug)]
+pub(super) struct ResponseLost(Box<dyn Error + Send + Sync>);
+
+impl fmt::Display for ResponseLost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the connection ended before the answer")
+    }
+}
+
+impl Error for ResponseLost {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self.0.as_ref())
+    }
+}
+
+/// The answer did not come in time.
+#[derive(Debug, thiserror::Error)]
+#[error("no answer in time")]
+struct ResponseTimeout;
+
+pub(super) type HyperClient = PooledClient<SdkBody>;
+type Timeouts = (Option<Duration>, Option<Duration>);
+
+/// Whose time answers tell, and the clock it is compared with.
+pub type SkewMonitor = (Arc<ClockSkew>, SharedClock);
+
+/// Connections to AWS, kept for later requests.
+pub struct AwsHttpClient {
+    /// When unacknowledged bytes are given up.
+    timeout: Duration,
+    compared: Option<SkewMonitor>,
+    tls: ClientConfig,
+    /// The SDK asks for connections with one of very few pairs of timeouts.
+    made: Mutex<HashMap<Timeouts, SharedHttpConnector>>,
+}
+
+impl fmt::Debug for AwsHttpClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connections").finish_non_exhaustive()
+    }
+}
+
+impl AwsHttpClient {
+    /// Connections that give unacknowledged bytes up after `timeout`.
+    pub fn client(timeout: Duration, compared: Option<SkewMonitor>) -> SharedHttpClient {
+        SharedHttpClient::new(Self::new(timeout, compared))
+    }
+
+    pub(super) fn new(timeout: Duration, compared: Option<SkewMonitor>) -> Self {
+        let roots = tls::system_roots();
+        if roots.is_empty() {
+            tracing::warn!(target: LOG_TARGET, "no certificates of authorities were found: TLS to AWS will fail");
+        }
+        let tls = tls::client_config(roots);
+        Self {
+            timeout,
+            compared,
+            tls,
+            made: Mutex::default(),
+        }
+    }
+
+    pub(super) fn connector(
+        &self,
+        connect: Option<Duration>,
+        read: Option<Duration>,
+    ) -> AwsConnector {
+        let options = ClientOptions {
+            tls: self.tls.clone(),
+            https_only: false,
+            connect_timeout: connect,
+            idle_timeout: IDLE,
+            user_timeout: Some(self.timeout),
+        };
+        AwsConnector {
+            client: options.build(GaiResolver::new()),
+            read,
+            compared: self.compared.clone(),
+        }
+    }
+}
+
+impl HttpClient for AwsHttpClient {
+    fn http_connector(
+        &self,
+        settings: &HttpConnectorSettings,
+        _: &RuntimeComponents,
+    ) -> SharedHttpConnector {
+        let timeouts = (settings.connect_timeout(), settings.read_timeout());
+        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let connector = made
+            .entry(timeouts)
+            .or_insert_with(|| SharedHttpConnector::new(self.connector(timeouts.0, timeouts.1)));
+        connector.clone()
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct AwsConnector {
+    pub client: HyperClient,
+    read: Option<Duration>,
+    compared: Option<SkewMonitor>,
+}
+
+impl fmt::Debug for AwsConnector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connector").finish_non_exhaustive()
+    }
+}
+
+impl HttpConnector for AwsConnector {
+    fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
+        let connector = self.clone();
+        HttpConnectorFuture::new(async move { connector.send(request).await })
+    }
+}
+
+impl AwsConnector {
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, ConnectorError> {
+        let request = request
+            .try_into_http1x()
+            .map_err(|error| ConnectorError::user(error.into()))?;
+        let asked = self.compared.as_ref().map(|(_, clock)| clock.wall_ms());
+        let sent = self.client.request(request);
+        let sent = match self.read {
+            Some(read) => tokio::time::timeout(read, sent).await.map_err(|_| {
+                ConnectorError::timeout(ResponseLost(ResponseTimeout.into()).into())
+            })?,
+            None => sent.await,
+        };
+        let response = sent.map_err(|error| {
+            if error.is_connect() {
+                ConnectorError::io(error.into()).never_connected()
+            } else {
+                ConnectorError::io(ResponseLost(error.into()).into())
+            }
+        })?;
+        if let (Some((skew, clock)), Some(asked)) = (&self.compared, asked)
+            && let Some(stamp) = date(response.headers())
+        {
+            skew.observe(asked, clock.wall_ms(), stamp, DATE);
+        }
+        HttpResponse::try_from(response.map(SdkBody::from_body_1_x))
+            .map_err(|error| ConnectorError::other(ResponseLost(error.into()).into(), None))
+    }
+}
+
+/// Returns the answer's `Date`, in ms since 1970.
+fn date(headers: &http::HeaderMap) -> Option<u64> {
+    let text = headers.get("date")?.to_str().ok()?;
+    let date = DateTime::from_str(text, DateFormat::HttpDate).ok()?;
+    u64::try_from(date.to_millis().ok()?).ok()
+}

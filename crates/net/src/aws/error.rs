@@ -1,0 +1,124 @@
+//! Classifies the errors of AWS calls by whether the request may have been applied.
+
+use std::error::Error;
+use std::fmt;
+
+use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use aws_smithy_runtime_api::client::result::SdkError;
+use aws_smithy_types::error::metadata::ProvideErrorMetadata;
+
+use super::connector::ResponseLost;
+use crate::error_chain;
+
+/// What a failed call says of its request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallFailure {
+    /// It was refused: nothing has changed, and the next one fares no better.
+    Refused(String),
+    /// It was refused for now: nothing has changed.
+    Busy(String),
+    /// Nobody knows what became of it.
+    Ambiguous(String),
+}
+
+impl CallFailure {
+    /// Returns what an error's status and code say of its request.
+    pub(super) fn answered(status: u16, code: &str, text: String) -> Self {
+        match status {
+            _ if status == 429 || is_throttle(code) => Self::Busy(text),
+            500..600 => Self::Ambiguous(text),
+            _ => Self::Refused(text),
+        }
+    }
+
+    /// Returns what an operator does about it.
+    pub fn hint(&self) -> &'static str {
+        let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
+        let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        if says(&["ExpiredToken"]) {
+            "the credentials have expired: renew them at their source"
+        } else if says(&[
+            "InvalidSignature",
+            "UnrecognizedClient",
+            "InvalidClientTokenId",
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+            "RequestTimeTooSkewed",
+        ]) {
+            "AWS does not know these credentials: check them, and that this machine's clock is right"
+        } else if says(&["AccessDenied", "NotAuthorized"]) {
+            "allow it to this process's IAM role"
+        } else if says(&["DecryptionFailure", "InvalidKeyId"]) {
+            "check that its KMS key is enabled, and allow kms:Decrypt to this process's IAM role"
+        } else if says(&["redentials", "identity"]) {
+            "provide credentials: a role where it runs, or AWS_ACCESS_KEY_ID and \
+             AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+        } else if says(&["region"]) {
+            "set `aws.region`, or AWS_REGION for this process"
+        } else if matches!(self, Self::Busy(_)) {
+            "it is throttled: try again, or raise the quota"
+        } else {
+            "check the network, and `aws.region` and `aws.endpoint`"
+        }
+    }
+
+    /// Returns whether it may pass by itself: it was no refusal by AWS.
+    pub fn passes(&self) -> bool {
+        match self {
+            Self::Refused(text) => text.starts_with("dispatch failure"),
+            Self::Busy(_) | Self::Ambiguous(_) => true,
+        }
+    }
+}
+
+impl fmt::Display for CallFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
+        f.write_str(text)
+    }
+}
+
+/// Returns what the error of a call says of its request.
+pub fn failure<E>(error: &SdkError<E, HttpResponse>) -> CallFailure
+where
+    E: ProvideErrorMetadata + Error + 'static,
+{
+    match error {
+        SdkError::ServiceError(refusal) => {
+            let meta = refusal.err().meta();
+            let code = meta.code().unwrap_or("an unknown error");
+            let text = format!("{code}: {}", meta.message().unwrap_or("no message"));
+            CallFailure::answered(refusal.raw().status().as_u16(), code, text)
+        }
+        SdkError::ConstructionFailure(_) => CallFailure::Refused(error_chain(error)),
+        SdkError::DispatchFailure(failure) => {
+            let source = failure.as_connector_error().and_then(Error::source);
+            if source.is_some_and(<dyn Error>::is::<ResponseLost>) {
+                CallFailure::Ambiguous(error_chain(error))
+            } else {
+                CallFailure::Refused(error_chain(error))
+            }
+        }
+        _ => CallFailure::Ambiguous(error_chain(error)),
+    }
+}
+
+/// Codes that say "later" and are answered before anything was done (DynamoDB and SQS API references, common
+/// errors).
+pub fn is_throttle(code: &str) -> bool {
+    const CODES: [&str; 11] = [
+        "OverLimit",
+        "ProvisionedThroughputExceededException",
+        "ReplicatedWriteConflictException",
+        "RequestLimitExceeded",
+        "RequestThrottled",
+        "SlowDown",
+        "Throttling",
+        "ThrottlingException",
+        "TooManyRequestsException",
+        "TransactionConflictException",
+        "KmsThrottled",
+    ];
+    let code = code.rsplit(['#', '.']).next().unwrap_or(code);
+    CODES.contains(&code)
+}

@@ -1,0 +1,138 @@
+//! An object in S3, read again only when its ETag has changed.
+
+use http::header::{ETAG, IF_NONE_MATCH};
+use http::{HeaderValue, Request, StatusCode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
+
+const S3: AwsService = AwsService {
+    name: "s3",
+    id: "S3",
+    signing: super::sigv4::s3_settings,
+};
+
+/// The characters of a key that are escaped in its path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
+
+/// An object, and what earlier answers told of it.
+#[derive(Debug)]
+pub struct S3Object {
+    bucket: String,
+    key: String,
+    etag: Option<HeaderValue>,
+    /// The bucket's region, once S3 has named another than the configured one.
+    region: Option<String>,
+}
+
+enum GetResult {
+    Same,
+    Changed(SensitiveResponse),
+    InRegion(String),
+}
+
+impl S3Object {
+    /// Reads `BUCKET/KEY`.
+    pub fn parse(path: &str) -> Result<Self, ReadError> {
+        let (bucket, key) = path.split_once('/').unwrap_or_default();
+        let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
+        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(fits) {
+            let what =
+                "it names no object\nhint: write it as s3://BUCKET/KEY, the bucket in lower case";
+            return Err(ReadError::Unfit(what.into()));
+        }
+        Ok(Self {
+            bucket: bucket.to_owned(),
+            key: key.to_owned(),
+            etag: None,
+            region: None,
+        })
+    }
+
+    /// Returns its bytes; `None` where they are those that the last success returned.
+    pub async fn read(&mut self, round: &ReadSession<'_>) -> Result<Option<Vec<u8>>, ReadError> {
+        for _ in 0..2 {
+            match self.get(round).await? {
+                GetResult::Same => return Ok(None),
+                GetResult::Changed(mut answer) => {
+                    self.etag = answer.headers_mut().remove(ETAG);
+                    return Ok(Some(std::mem::take(answer.body_mut())));
+                }
+                GetResult::InRegion(region) => self.region = Some(region),
+            }
+        }
+        let what = "S3 names one region after another\nhint: set AWS_REGION to the bucket's";
+        Err(ReadError::Unfit(what.into()))
+    }
+
+    async fn get(&self, round: &ReadSession<'_>) -> Result<GetResult, ReadError> {
+        let region = round.region(self.region.as_deref())?;
+        let mut request = Request::get(self.url(round.endpoint(&S3), &round.host(&S3, region)));
+        if let Some(etag) = &self.etag {
+            request = request.header(IF_NONE_MATCH, etag);
+        }
+        let (request, judge) = (request.body(String::new()), |answer| found(answer, region));
+        round.ask(&S3, region, request, judge).await
+    }
+
+    fn url(&self, endpoint: Option<String>, host: &str) -> String {
+        let (bucket, key) = (&self.bucket, utf8_percent_encode(&self.key, ESCAPED));
+        match endpoint {
+            Some(endpoint) => format!("{endpoint}/{bucket}/{key}"),
+            // S3's certificate covers one label.
+            None if bucket.contains(['.', '_']) => format!("https://{host}/{bucket}/{key}"),
+            None => format!("https://{bucket}.{host}/{key}"),
+        }
+    }
+}
+
+fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadError> {
+    match answer.status() {
+        StatusCode::OK => return Ok(GetResult::Changed(answer)),
+        StatusCode::NOT_MODIFIED => return Ok(GetResult::Same),
+        _ => {}
+    }
+    let xml = String::from_utf8_lossy(answer.body());
+    let element = |name| xml.split_once(name)?.1.split('<').next();
+    let region = answer.headers().get("x-amz-bucket-region");
+    let region = region.and_then(|value| value.to_str().ok());
+    match (region.or(element("<Region>")), element("<Code>")) {
+        (Some(region), _) if region != asked_in => Ok(GetResult::InRegion(region.to_owned())),
+        (_, Some(code @ ("NoSuchKey" | "NoSuchBucket"))) => Err(ReadError::Unfit(format!(
+            "there is no such object ({code})\nhint: check bucket and key; letter case counts"
+        ))),
+        (_, code) => Err(ReadError::of(answer.status(), code, element("<Message>"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_is_a_label_of_the_host_where_it_can_be() {
+        let url = |path, endpoint: Option<&str>| {
+            let object = S3Object::parse(path).unwrap();
+            object.url(endpoint.map(str::to_owned), "s3.host")
+        };
+        assert_eq!(
+            url("b/a b/ä+?.toml", None),
+            "https://b.s3.host/a%20b/%C3%A4%2B%3F.toml"
+        );
+        assert_eq!(url("b.c/k", None), "https://s3.host/b.c/k");
+        assert_eq!(url("b/k", Some("http://own:1")), "http://own:1/b/k");
+    }
+
+    #[test]
+    fn what_names_no_object_is_refused_with_the_form() {
+        for path in ["", "b", "b/", "/k", "Bucket/k", "host#/k"] {
+            let said = S3Object::parse(path).unwrap_err().to_string();
+            assert!(said.contains("s3://BUCKET/KEY"), "{path}");
+        }
+    }
+}

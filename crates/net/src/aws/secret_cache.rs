@@ -1,0 +1,98 @@
+//! The values of secret references that name Secrets Manager or Parameter Store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hookgate_config::secret::{AwsSecret, SecretRef, SecretValue};
+
+use super::blocking::{BlockingReader, LastValue};
+use super::reader::{ReadError, ReadSession};
+use super::{AwsSettings, secrets};
+
+/// Secrets that were fetched from AWS. A secret that cannot be fetched again keeps its last value.
+#[derive(Default)]
+pub struct SecretCache {
+    secrets: BTreeMap<AwsSecret, LastValue<SecretValue>>,
+    /// The secrets whose value changed since [`Self::take_changed`].
+    changed: BTreeSet<AwsSecret>,
+    reader: BlockingReader,
+}
+
+impl SecretCache {
+    /// Fetches the references that name AWS and ignores the others. Blocks; see [`BlockingReader::run`].
+    pub fn fetch<'a>(
+        &mut self,
+        settings: &AwsSettings,
+        patience: Option<Duration>,
+        references: impl IntoIterator<Item = &'a SecretRef>,
+    ) {
+        let wanted: BTreeSet<_> = references
+            .into_iter()
+            .filter_map(SecretRef::at_aws)
+            .collect();
+        if wanted.is_empty() {
+            return;
+        }
+        let name = |secret: &'a AwsSecret| (secret.keeper, secret.name.as_str());
+        let names = wanted.iter().copied().map(name).collect();
+        let read = async |round: &ReadSession<'_>| secrets::read(round, names).await;
+        let texts = self.reader.run(settings, patience, read);
+        for secret in wanted {
+            let text = texts.as_ref().and_then(|all| all[&name(secret)].as_ref());
+            let value = text.map_err(ReadError::clone).and_then(|text| {
+                let value = secret.value_in(text);
+                value.map_err(|why| ReadError::Unfit(why.into()))
+            });
+            let held = self.secrets.entry(secret.clone()).or_default();
+            held.failure = value.as_ref().err().cloned();
+            if let Ok(value) = value
+                && held.value.as_ref().map(SecretValue::expose) != Some(value.expose())
+            {
+                held.value = Some(value);
+                self.changed.insert(secret.clone());
+            }
+        }
+    }
+
+    /// Returns a secret's value or the reason why it could not be read, or `None` if it was never requested.
+    pub fn get(&self, secret: &AwsSecret) -> Option<Result<SecretValue, String>> {
+        let value = self.secrets.get(secret)?.get();
+        Some(value.map(|value| SecretValue::new(value.expose().to_vec())))
+    }
+
+    /// Returns whether the last fetch of some secret failed for a temporary reason, such as a timeout.
+    pub fn is_unreachable(&self) -> bool {
+        let mut failures = self
+            .secrets
+            .values()
+            .filter_map(|last| last.failure.as_ref());
+        failures.any(ReadError::passes)
+    }
+
+    /// Describes each secret whose last fetch failed.
+    pub fn failures(&self) -> impl Iterator<Item = String> {
+        self.secrets
+            .iter()
+            .filter_map(|(secret, last)| last.trouble(secret))
+    }
+
+    /// Forgets all secrets but these.
+    pub fn keep<'a>(&mut self, places: impl Iterator<Item = &'a SecretRef>) {
+        let kept: BTreeSet<_> = places.filter_map(SecretRef::at_aws).collect();
+        self.secrets.retain(|secret, _| kept.contains(secret));
+    }
+
+    /// Returns the secrets that got another value since the last call.
+    pub fn take_changed(&mut self) -> BTreeSet<AwsSecret> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Returns whether secrets are lacking through no fault of theirs: AWS did not answer, or refused them all.
+    pub fn is_cut_off(&self) -> bool {
+        let lacking = self.secrets.values().filter(|held| held.value.is_none());
+        let mut failures = lacking.filter_map(|held| held.failure.as_ref());
+        let is_refused = |failure: &&ReadError| matches!(failure, ReadError::Failed(_));
+        let refused = failures.clone().filter(is_refused).count();
+        failures.any(ReadError::passes) || (refused > 0 && refused == self.secrets.len())
+    }
+}

@@ -1,0 +1,23 @@
+//! Network code that `hookgate` and `hookgate-worker` share.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`address`] | the private-address filter, and a DNS resolver that applies it |
+//! | [`tls`] | rustls configuration for clients and servers |
+//! | [`client`] | the pooled outbound HTTP client |
+//! | [`circuit_breaker`] | stops calls to a server that keeps failing |
+//! | [`aws`] | SDK configuration, Signature Version 4, and reading from S3, Secrets Manager and Parameter Store |
+
+pub mod address;
+pub mod aws;
+pub mod circuit_breaker;
+pub mod client;
+pub mod tls;
+
+/// Joins the messages of an error and all its sources with colons. Consecutive equal messages appear once.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    let mut messages: Vec<_> = chain.map(ToString::to_string).collect();
+    messages.dedup();
+    messages.join(": ")
+}

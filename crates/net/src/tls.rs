@@ -1,0 +1,44 @@
+//! TLS configuration. Every connection uses rustls with the `ring` provider.
+
+pub mod server;
+
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
+
+/// Returns the cryptography provider.
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Returns a root store of these certificates. Those that cannot be parsed are skipped.
+pub fn roots(certificates: impl IntoIterator<Item = CertificateDer<'static>>) -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates);
+    roots
+}
+
+/// Returns the certificate authorities that the system trusts. The store is empty if it has none.
+pub fn system_roots() -> RootCertStore {
+    roots(rustls_native_certs::load_native_certs().certs)
+}
+
+/// Starts a client configuration, for callers that verify the server's certificate themselves.
+#[allow(
+    clippy::missing_panics_doc,
+    reason = "ring supports the default protocol versions"
+)]
+pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default protocol versions")
+}
+
+/// Returns a client configuration that trusts only `roots`.
+pub fn client_config(roots: RootCertStore) -> ClientConfig {
+    client_builder()
+        .with_root_certificates(roots)
+        .with_no_client_auth()
+}

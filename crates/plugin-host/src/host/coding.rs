@@ -1,0 +1,261 @@
+//! What a body says once its content coding is undone.
+//!
+//! That comes before anything is verified, so it is bounded in size and ratio, and charged as fuel. What cannot be
+//! decoded is nobody's event id; the bytes as sent stay what they are.
+
+use std::io::Read;
+
+use bytes::Bytes;
+use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
+use http::HeaderMap;
+use http::header::CONTENT_ENCODING;
+
+/// How many bytes one byte of a coded body may stand for. JSON of a few hundred like items comes to 30.
+const MAX_RATIO: usize = 200;
+/// From this size on the ratio counts: smaller bodies cost nothing, however little they were coded as.
+const RATIO_FROM: usize = 64 << 10;
+
+/// Why a coded body is not read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DecodeError {
+    /// It stands for more than may be read.
+    #[error(
+        "its content coding stands for more than {limit} bytes; at most `server.max_body` is read, and {MAX_RATIO} times what was sent"
+    )]
+    TooLarge {
+        /// The bound.
+        limit: usize,
+    },
+    /// It is not what the header says.
+    #[error("its Content-Encoding is {coding}, and it is not coded so")]
+    Malformed {
+        /// The coding.
+        coding: &'static str,
+    },
+    /// A coding that is not read, or several.
+    #[error("its Content-Encoding is not just one of gzip, deflate and br")]
+    Unknown,
+}
+
+/// Returns the body without its content coding; `None` where it has none.
+pub(crate) fn decoded(
+    headers: &HeaderMap,
+    body: &Bytes,
+    most: usize,
+) -> Option<Result<Bytes, DecodeError>> {
+    let mut named = headers.get_all(CONTENT_ENCODING).iter();
+    let named_once = named.next()?;
+    // An empty body is coded as nothing, whatever its headers say.
+    if body.is_empty() {
+        return None;
+    }
+    let coding = named_once.to_str().unwrap_or("?").trim();
+    if named.next().is_some() {
+        return Some(Err(DecodeError::Unknown));
+    }
+    let limit = most.min((body.len().saturating_mul(MAX_RATIO)).max(RATIO_FROM));
+    let is = |name: &str| coding.eq_ignore_ascii_case(name);
+    let read = |coding, reader: &mut dyn Read| Some(read_within(coding, reader, limit));
+    let coded = &**body;
+    match coding {
+        "" => None,
+        _ if is("identity") => None,
+        _ if is("gzip") || is("x-gzip") => read("gzip", &mut MultiGzDecoder::new(coded)),
+        _ if is("deflate") => read("deflate", &mut ExactZlibStream(ZlibDecoder::new(coded))),
+        _ if is("br") => Some(brotli(coded, limit)),
+        _ => Some(Err(DecodeError::Unknown)),
+    }
+}
+
+/// Returns what gzip stands for; `None` where it is no gzip, or stands for more than `limit` bytes.
+pub(crate) fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
+    read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
+}
+
+fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
+    let malformed = || DecodeError::Malformed { coding: "br" };
+    let (first, rest) = coded.split_first().ok_or_else(malformed)?;
+    let first = [narrowed(*first, limit).ok_or_else(malformed)?];
+    let mut reader = brotli_decompressor::Decompressor::new(first.chain(rest), 4096);
+    read_within("br", &mut reader, limit)
+}
+
+/// Returns a Brotli stream's first byte with no wider a window than `limit` needs (RFC 7932, 9.1).
+///
+/// The decoder fills its window before it gives anything out, and the sender chooses it. What fits into two windows reads
+/// the same in both. `None` for the extension to 1 GiB, which HTTP's `br` does not have.
+fn narrowed(first: u8, limit: usize) -> Option<u8> {
+    if first & 0x7f == 0x11 {
+        return None;
+    }
+    // After a set bit, three bits n > 0 name 2^(17 + n) - 16 bytes. All other windows are smaller.
+    let named = if first & 1 == 1 { first >> 1 & 7 } else { 0 };
+    let enough = (1..named).find(|n| (1 << (17 + n)) - 16 > limit);
+    Some(enough.map_or(first, |n| first & 0xf1 | n << 1))
+}
+
+fn read_within(
+    coding: &'static str,
+    reader: &mut dyn Read,
+    limit: usize,
+) -> Result<Bytes, DecodeError> {
+    let mut decoded = Vec::new();
+    let most = limit as u64 + 1;
+    let read = Read::take(reader, most).read_to_end(&mut decoded);
+    if decoded.len() > limit {
+        return Err(DecodeError::TooLarge { limit });
+    }
+    match read {
+        Ok(_) => Ok(decoded.into()),
+        Err(_) => Err(DecodeError::Malformed { coding }),
+    }
+}
+
+/// A zlib stream with nothing after it: what follows would be in the body and in nobody's reading of it.
+struct ExactZlibStream<'b>(ZlibDecoder<&'b [u8]>);
+
+impl Read for ExactZlibStream<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let read = self.0.read(buffer)?;
+        if read == 0 && !buffer.is_empty() && !self.0.get_ref().is_empty() {
+            return Err(std::io::ErrorKind::InvalidData.into());
+        }
+        Ok(read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use flate2::Compression;
+    use flate2::write::{GzEncoder, ZlibEncoder};
+
+    use super::*;
+
+    const TEXT: &[u8] = br#"{"id":"e1"}"#;
+
+    fn coded(coding: &str) -> HeaderMap {
+        let coding = http::HeaderValue::from_str(coding).unwrap();
+        [(CONTENT_ENCODING, coding)].into_iter().collect()
+    }
+
+    fn gzip(bytes: &[u8]) -> Bytes {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap().into()
+    }
+
+    fn zlib(bytes: &[u8]) -> Bytes {
+        let mut encoder = ZlibEncoder::new(Vec::new(), Compression::best());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap().into()
+    }
+
+    fn read(coding: &str, body: &Bytes) -> Option<Result<Bytes, DecodeError>> {
+        decoded(&coded(coding), body, 1 << 20)
+    }
+
+    /// `{"id":"e1"}` as Brotli without compression: a header, a length, the bytes, and the end.
+    const BROTLI: &[u8] = b"\x0b\x05\x80{\"id\":\"e1\"}\x03";
+
+    #[test]
+    fn every_coding_is_read() {
+        for (coding, body) in [
+            ("gzip", gzip(TEXT)),
+            ("GZIP", gzip(TEXT)),
+            ("x-gzip", gzip(TEXT)),
+            ("deflate", zlib(TEXT)),
+            ("br", Bytes::from_static(BROTLI)),
+        ] {
+            assert_eq!(
+                read(coding, &body),
+                Some(Ok(Bytes::from_static(TEXT))),
+                "{coding}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_not_coded_is_read_as_it_is() {
+        let body = Bytes::from_static(TEXT);
+        assert_eq!(decoded(&HeaderMap::new(), &body, 100), None);
+        assert_eq!(read("identity", &body), None);
+        assert_eq!(read("gzip", &Bytes::new()), None);
+    }
+
+    #[test]
+    fn what_is_not_what_it_says_is_not_read() {
+        let cut = |body: Bytes| body.slice(..body.len() - 3);
+        let longer = |body: Bytes| Bytes::from([&*body, b"more"].concat());
+        for (coding, body) in [
+            ("gzip", Bytes::from_static(TEXT)),
+            ("gzip", zlib(TEXT)),
+            ("gzip", cut(gzip(TEXT))),
+            ("gzip", longer(gzip(TEXT))),
+            ("deflate", gzip(TEXT)),
+            ("deflate", longer(zlib(TEXT))),
+            ("br", gzip(TEXT)),
+            ("br", Bytes::from_static(&BROTLI[..8])),
+        ] {
+            let read = read(coding, &body);
+            let is_malformed = matches!(read, Some(Err(DecodeError::Malformed { .. })));
+            assert!(is_malformed, "{coding} {body:?}: {read:?}");
+        }
+        for coding in ["zstd", "gzip, br", "gzip, identity", "gzip;q=1"] {
+            assert_eq!(
+                read(coding, &gzip(TEXT)),
+                Some(Err(DecodeError::Unknown)),
+                "{coding}"
+            );
+        }
+        let mut twice = coded("gzip");
+        twice.append(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+        assert_eq!(
+            decoded(&twice, &gzip(TEXT), 100),
+            Some(Err(DecodeError::Unknown))
+        );
+    }
+
+    #[test]
+    fn a_bomb_is_read_up_to_its_bound() {
+        let zeros = vec![0; 4 << 20];
+        for body in [gzip(&zeros), gzip(&gzip(&zeros))] {
+            let read = read("gzip", &body);
+            let bounded = match &read {
+                Some(Ok(decoded)) => decoded.len() <= body.len() * MAX_RATIO,
+                Some(Err(DecodeError::TooLarge { limit })) => *limit <= 1 << 20,
+                _ => false,
+            };
+            assert!(bounded, "{read:?}");
+        }
+        let exact = gzip(&zeros[..64 << 10]);
+        assert_eq!(
+            decoded(&coded("gzip"), &exact, 64 << 10)
+                .unwrap()
+                .unwrap()
+                .len(),
+            64 << 10
+        );
+        let beyond = DecodeError::TooLarge { limit: 65_535 };
+        assert_eq!(decoded(&coded("gzip"), &exact, 65_535), Some(Err(beyond)));
+    }
+
+    #[test]
+    fn no_brotli_window_is_wider_than_what_is_read_needs() {
+        // The low four bits name 2^24, 2^21 and 2^18 bytes.
+        for (first, limit, narrow) in [
+            (0xaf, 64 << 10, 0xa3),
+            (0xaf, (1 << 18) - 16, 0xa5),
+            (0xaf, 1 << 20, 0xa9),
+            (0xaf, 64 << 20, 0xaf),
+            (0xa3, 1 << 20, 0xa3),
+            // 2^16 and 2^17 are written otherwise.
+            (0xae, 1, 0xae),
+            (0x81, 1, 0x81),
+        ] {
+            assert_eq!(narrowed(first, limit), Some(narrow), "{first:x} {limit}");
+        }
+        assert_eq!(narrowed(0x11, 1 << 20), None);
+    }
+}

@@ -1,0 +1,142 @@
+//! JSON Web Signatures on the host's side: of what the token carries, or of what the plugin says that was signed.
+//! Everything is charged before it is done.
+
+use std::sync::Arc;
+
+use wasmtime::component::LinkerInstance;
+
+use super::bindings::hookgate::provider::verification as wit_jws;
+use super::verify::{
+    NamedPublicKey, ResolvedSegment, SegmentInputs, covered, key_length, remember, signed_token,
+    whole,
+};
+use super::{
+    CallContext, CallState, HostResult, ITEM, SIGNATURE, VerifyRequest, charge, refused, wit,
+};
+use crate::crypto::certificate::{CertificateError, ChainRequirements};
+use crate::crypto::jws::{Jws, JwsAlgorithm};
+use crate::{PluginFault, SourceSetup};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::plugin::host::jws";
+
+/// The certificates that a header may have: more lead nowhere.
+const CERTIFICATES: usize = 8;
+
+/// What a signature of P-521 takes beyond its price: milliseconds, by which its source runs apart from others.
+const P521: u64 = 2_000_000;
+
+type JwsArguments = (
+    Vec<String>,
+    wit_jws::JwsKey,
+    Vec<u8>,
+    Option<Vec<wit::Segment>>,
+);
+
+pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+    to.func_wrap(
+        "verify-jws",
+        |mut cx: CallContext<'_>, request: JwsArguments| -> HostResult<_> {
+            Ok((verify(&mut cx, request)?,))
+        },
+    )
+}
+
+fn verify(
+    context: &mut CallContext<'_>,
+    (algorithms, key, token, detached): JwsArguments,
+) -> wasmtime::Result<Option<Vec<u8>>> {
+    let algorithms = named(&algorithms)?;
+    let message = detached.unwrap_or_default();
+    let is_detached = !message.is_empty();
+    if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
+        return Err(refused("what a public key signs holds no secret".into()).into());
+    }
+    // Taken apart, written anew where it is detached, and hashed for each key.
+    charge(context, 4 * token.len() + SIGNATURE)?;
+    let call = SegmentInputs::of(context, &message);
+    let parts = call.parts(context, &message, None)?;
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
+    charge(context, 4 * length)?;
+    // Also where the token is none: a sample's is none before it is signed.
+    let asked = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
+    match &key {
+        wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| asked("x5c")),
+        wit_jws::JwsKey::Known(wit::Key::Named(name)) => context.data_mut().note(|| asked(name)),
+        wit_jws::JwsKey::Known(_) => {}
+    }
+    let Some(jws) = Jws::read(&token) else {
+        return Ok(None);
+    };
+    if algorithms.contains(&JwsAlgorithm::Es512) {
+        context.data_mut().uncharged += P521;
+    }
+    let setup = Arc::clone(&context.data().setup);
+    let now = context.data().delivery.received_at;
+    let payload = is_detached.then(|| whole(&parts));
+    let payload = payload.as_deref();
+    let (name, fitting) = match key {
+        wit_jws::JwsKey::Chain(chain) => {
+            let asked: usize = chain
+                .roots
+                .iter()
+                .chain(&chain.extensions)
+                .map(String::len)
+                .sum();
+            let count = jws.certificates();
+            charge(context, asked + count * (SIGNATURE + ITEM))?;
+            let pins = ChainRequirements {
+                roots: chain.roots,
+                extensions: chain.extensions,
+            };
+            if count > CERTIFICATES {
+                return Ok(None);
+            }
+            match jws.certified_key(&pins, now) {
+                Ok(key) => ("x5c".to_owned(), jws.verify(&algorithms, &[key], payload)),
+                Err(error) => {
+                    tell(&setup, &error);
+                    return Ok(None);
+                }
+            }
+        }
+        wit_jws::JwsKey::Known(key) => {
+            charge(context, key_length(&key))?;
+            let Some(public) = NamedPublicKey::find(&setup, key, &token, now)? else {
+                return Ok(None);
+            };
+            charge(context, public.keys().len() * SIGNATURE)?;
+            let fitting = jws.verify(&algorithms, public.keys(), payload);
+            (public.name(), fitting)
+        }
+    };
+    let (place, payload) = fitting.unzip();
+    let fits = remember(context, name, place);
+    match &payload {
+        Some(payload) if !is_detached => {
+            let message = vec![wit::Segment::Literal(payload.clone())];
+            signed_token(context, &token, message);
+        }
+        _ => _ = covered(context, fits, message),
+    }
+    Ok(payload)
+}
+
+fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
+    let one = |name: &String| {
+        JwsAlgorithm::named(name).ok_or_else(|| {
+            refused(format!(
+                "it verifies with {name:?}, which is no algorithm of a public key"
+            ))
+        })
+    };
+    algorithms.iter().map(one).collect()
+}
+
+/// Tells the operator why a chain does not count: a root that its issuer has changed, say.
+fn tell(setup: &SourceSetup, error: &CertificateError) {
+    if let Some(line) = setup.line() {
+        let (source, left_out) = (&setup.label, line.left_out);
+        tracing::info!(target: LOG_TARGET, source, %error, left_out, "certificates of a signature refused");
+    }
+}

@@ -1,0 +1,359 @@
+//! A plugin's verdict, read within what the protocol allows.
+
+use super::{CallState, LOG_BYTES, refused, verify, wit};
+use crate::crypto::{self, Mac, MessagePart};
+use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
+use crate::encoding::Encoding;
+use crate::{PluginFault, SourceSetup};
+
+/// Reads a verdict, within what the protocol allows.
+pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict, PluginFault> {
+    let setup = &*call.setup;
+    match verdict {
+        wit::Verdict::Accept(_) if call.confirm.is_some() => Err(refused(
+            "it accepts an event and confirms a handshake".into(),
+        )),
+        wit::Verdict::Accept(events) => match <[wit::Event; 1]>::try_from(events) {
+            Ok([event]) => event_of(event, setup).map(Verdict::Accept),
+            Err(events) => Err(refused(format!(
+                "it accepts {} events in one delivery, not one",
+                events.len()
+            ))),
+        },
+        wit::Verdict::Respond(answer) => match forbidden(&answer, setup) {
+            Some(reason) => Ok(Verdict::Reject(Rejection::new(
+                RejectKind::Malformed,
+                reason,
+            ))),
+            None => response(answer, setup).map(Verdict::Respond),
+        },
+        wit::Verdict::Reject(rejection) => Ok(Verdict::Reject(Rejection {
+            kind: rejection.kind.into(),
+            reason: match call.token_refused {
+                Some(why) => format!("{}: {why}", shorten(&rejection.reason)),
+                None => shorten(&rejection.reason),
+            },
+        })),
+    }
+}
+
+fn shorten(reason: &str) -> String {
+    reason[..reason.floor_char_boundary(LOG_BYTES)]
+        .escape_debug()
+        .to_string()
+}
+
+/// Checks that an accepted event is answered with a 2xx: it is in the queue, and any other status, which duplicates would
+/// get too, would have the provider send it again and again.
+fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
+    let answer = event.response.as_ref();
+    if answer.is_some_and(|answer| macs(answer).next().is_some()) {
+        return Err(refused(
+            "an event's answer holds a MAC; only a handshake's may".into(),
+        ));
+    }
+    let status = event.response.as_ref().map(|response| response.status);
+    if let Some(status) = status.filter(|status| !(200..=299).contains(status)) {
+        return Err(refused(format!(
+            "it accepts an event with the status {status}, which is no 2xx"
+        )));
+    }
+    Ok(Event {
+        id: event.id,
+        ordering_key: event.ordering_key.filter(|key| !key.is_empty()),
+        event_type: event.event_type,
+        signed_at: event.signed_at,
+        occurred_at: event.occurred_at,
+        sequence: event.sequence,
+        response: event
+            .response
+            .map(|answer| response(answer, setup))
+            .transpose()?,
+        extra: event.extra,
+    })
+}
+
+fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
+    response.body.iter().filter_map(|part| match part {
+        wit::Part::Mac(request) => Some(request),
+        wit::Part::Bytes(_) => None,
+    })
+}
+
+/// Returns why the handshake is not answered: who asks chooses what is signed, so it must be of no other use.
+fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
+    let mut macs = macs(response).peekable();
+    macs.peek()?;
+    let Some(challenge) = &setup.challenge else {
+        return Some(
+            "the answer to this handshake holds a MAC, and the source has no `sign_challenges`"
+                .into(),
+        );
+    };
+    let is_challenge = |request: &wit::MacRequest| {
+        let chosen = before_secret_and_url(request).unwrap_or(&request.message);
+        let literals = chosen.iter().map(|segment| match segment {
+            wit::Segment::Literal(literal) => Some(literal.as_slice()),
+            _ => None,
+        });
+        let message = literals
+            .collect::<Option<Vec<_>>>()
+            .map(|pieces| pieces.concat());
+        message.is_some_and(|message| challenge.fits(&message))
+    };
+    let all = macs.all(is_challenge);
+    (!all).then(|| {
+        let (least, most) = challenge.length;
+        let of = &challenge.characters;
+        format!(
+            "a challenge is not {least} to {most} of {of}, as the provider's are: it is not signed"
+        )
+    })
+}
+
+/// Returns the challenge of a plain digest that goes on with its secret and the URL; `None` of anything else.
+fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
+    let [
+        challenge @ ..,
+        wit::Segment::Secret(name),
+        wit::Segment::ExternalUrl,
+    ] = &*request.message
+    else {
+        return None;
+    };
+    let is_plain = matches!(request.algorithm.into(), Mac::Plain(_));
+    (is_plain && *name == request.secret).then_some(challenge)
+}
+
+/// Returns the MAC under the secret's first active value, as text.
+fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
+    let name = &request.secret;
+    let mac = Mac::from(request.algorithm);
+    let url = before_secret_and_url(request).and(setup.public_url.as_ref());
+    if matches!(mac, Mac::Plain(_)) && url.is_none() {
+        return Err(refused(
+            "a challenge is signed by an HMAC, or by a plain digest of it, the secret and `public_url`".into(),
+        ));
+    }
+    let key = verify::keys(setup, name)?.first();
+    let key = key.ok_or_else(|| refused(format!("the secret {name:?} has no value")))?;
+    let pieces = request.message.iter().filter_map(|segment| match segment {
+        wit::Segment::Literal(literal) => Some(MessagePart::Bytes(literal)),
+        wit::Segment::Secret(_) => Some(MessagePart::ThisKey),
+        wit::Segment::ExternalUrl => url.map(|url| MessagePart::Bytes(url.as_bytes())),
+        _ => None,
+    });
+    let mac = crypto::sign(mac, key, &pieces.collect::<Vec<_>>());
+    Ok(Encoding::from(request.encoding).encode(&mac))
+}
+
+/// Returns what a response may be: small enough to be kept with a claim, and nothing that changes the connection.
+fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
+    const MAX: usize = 4096;
+    if !(200..=599).contains(&response.status) {
+        return Err(refused(format!(
+            "a response has the status {}",
+            response.status
+        )));
+    }
+    let mut body = Vec::new();
+    for part in response.body {
+        match part {
+            wit::Part::Bytes(bytes) => body.extend(bytes),
+            wit::Part::Mac(request) => body.extend(mac(&request, setup)?),
+        }
+    }
+    for (name, value) in &response.headers {
+        check_header(name, value)?;
+    }
+    let headers: usize = response
+        .headers
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum();
+    match body.len() + headers {
+        size if size > MAX => Err(refused(format!(
+            "a response has {size} bytes; it may have {MAX}"
+        ))),
+        _ => Ok(Response {
+            status: Some(response.status),
+            headers: response.headers,
+            body: body.into(),
+        }),
+    }
+}
+
+fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
+    let is_framing = [
+        "content-length",
+        "transfer-encoding",
+        "connection",
+        "upgrade",
+        "set-cookie",
+    ]
+    .iter()
+    .any(|framing| name.eq_ignore_ascii_case(framing));
+    let fits =
+        http::HeaderName::try_from(name).is_ok() && http::HeaderValue::try_from(value).is_ok();
+    if fits && !is_framing {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "a response has the header \"{}\", with a name or value that it must not have",
+        shorten(name)
+    )))
+}
+
+impl From<wit::RejectKind> for RejectKind {
+    fn from(kind: wit::RejectKind) -> Self {
+        match kind {
+            wit::RejectKind::MissingSignature => Self::MissingSignature,
+            wit::RejectKind::BadSignature => Self::BadSignature,
+            wit::RejectKind::Stale => Self::Stale,
+            wit::RejectKind::Malformed => Self::Malformed,
+            wit::RejectKind::Method => Self::Method,
+            wit::RejectKind::Media => Self::Media,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::manifest::{ChallengeSpec, MAX_CHALLENGE};
+
+    fn accepting(status: u16) -> wit::Verdict {
+        wit::Verdict::Accept(vec![wit::Event {
+            id: Some("e1".into()),
+            ordering_key: None,
+            event_type: None,
+            signed_at: None,
+            occurred_at: None,
+            sequence: None,
+            response: Some(wit::Response {
+                status,
+                headers: vec![],
+                body: vec![],
+            }),
+            extra: vec![],
+        }])
+    }
+
+    fn verdict(verdict: wit::Verdict) -> Result<Verdict, PluginFault> {
+        let delivery = Arc::new(super::super::no_delivery());
+        let limits = crate::SandboxLimits::default();
+        let call = CallState::new(delivery, Arc::default(), &limits);
+        super::verdict(verdict, &call)
+    }
+
+    fn challenged(message: Vec<wit::Segment>, signs: bool) -> Result<Verdict, PluginFault> {
+        challenged_by(wit::MacAlgorithm::HmacSha256, message, signs)
+    }
+
+    fn challenged_by(
+        algorithm: wit::MacAlgorithm,
+        message: Vec<wit::Segment>,
+        signs: bool,
+    ) -> Result<Verdict, PluginFault> {
+        let mut setup = SourceSetup {
+            public_url: Some("https://a.test/".into()),
+            challenge: signs.then(|| ChallengeSpec {
+                length: (1, MAX_CHALLENGE),
+                characters: "A-Za-z0-9+/=_-".into(),
+            }),
+            ..SourceSetup::default()
+        };
+        let key = crypto::Key::decode(crypto::KeyForm::Raw, b"secretValueTest", true).unwrap();
+        setup.keys.add("secret", key);
+        let request = wit::MacRequest {
+            algorithm,
+            secret: "secret".into(),
+            message,
+            encoding: wit::Encoding::Hex,
+        };
+        let answer = wit::Response {
+            status: 200,
+            headers: vec![],
+            body: vec![wit::Part::Bytes(b"<".into()), wit::Part::Mac(request)],
+        };
+        let delivery = Arc::new(super::super::no_delivery());
+        let limits = crate::SandboxLimits::default();
+        let call = CallState::new(delivery, Arc::new(setup), &limits);
+        super::verdict(wit::Verdict::Respond(answer), &call)
+    }
+
+    fn literal(text: &str) -> Vec<wit::Segment> {
+        vec![wit::Segment::Literal(text.as_bytes().into())]
+    }
+
+    /// HMAC-SHA256 of a token that Zoom documents, under a secret of a validator's tests.
+    #[test]
+    fn a_challenge_is_signed_where_the_source_allows_it() {
+        let answered = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
+        let Ok(Verdict::Respond(answer)) = answered else {
+            panic!("{answered:?}");
+        };
+        let mac = "<70c1f2e2e6ca2d39297490d1f9142c7d701415ea8e6151f6562a08fa657a40ff";
+        assert_eq!(answer.body, mac.as_bytes());
+    }
+
+    #[test]
+    fn what_a_delivery_could_consist_of_is_never_signed() {
+        let reason = |answered: Result<Verdict, PluginFault>| match answered {
+            Ok(Verdict::Reject(rejection)) => rejection.reason,
+            other => panic!("{other:?}"),
+        };
+        let closed = reason(challenged(literal("abc"), false));
+        assert!(closed.contains("has no `sign_challenges`"), "{closed}");
+        let long = "a".repeat(MAX_CHALLENGE + 1);
+        let with_body = [literal("abc"), vec![wit::Segment::Body]].concat();
+        let refused = [
+            r#"{"id":1}"#,
+            "v0:1:a",
+            "1.a",
+            "a=1&b=2",
+            "a b",
+            "ä",
+            "",
+            &long,
+        ];
+        let refused = refused.iter().map(|text| literal(text)).chain([with_body]);
+        for message in refused {
+            let reason = reason(challenged(message, true));
+            assert!(reason.contains("it is not signed"), "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_plain_digest_is_of_challenge_secret_and_url_and_of_nothing_else() {
+        let is_answered = |words: &str, signs| {
+            let segment = |word: &str| match word {
+                "secret" | "other" => wit::Segment::Secret(word.into()),
+                "url" => wit::Segment::ExternalUrl,
+                "body" => wit::Segment::Body,
+                text => wit::Segment::Literal(text.into()),
+            };
+            let message = words.split(' ').map(segment).collect();
+            let answered = challenged_by(wit::MacAlgorithm::Sha256, message, signs);
+            matches!(answered, Ok(Verdict::Respond(_)))
+        };
+        assert!(is_answered("c secret url", true) && !is_answered("c secret url", false));
+        let others = "c,c secret,secret c,secret url,c other url,c secret url c,{} secret url,body secret url";
+        for words in others.split(',') {
+            assert!(!is_answered(words, true), "{words}");
+        }
+    }
+
+    #[test]
+    fn an_event_is_accepted_with_a_2xx_or_not_at_all() {
+        for status in [200, 204, 299] {
+            assert!(verdict(accepting(status)).is_ok(), "{status}");
+        }
+        for status in [199, 300, 404, 500] {
+            let fault = verdict(accepting(status)).unwrap_err().to_string();
+            assert!(fault.contains("which is no 2xx"), "{fault}");
+        }
+    }
+}

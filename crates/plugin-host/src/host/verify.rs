@@ -1,0 +1,629 @@
+//! Verification on the host's side: the plugin names keys and says what was signed; the host fills in, computes
+//! and compares. Everything is charged before it is done.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use wasmtime::component::LinkerInstance;
+
+use super::{
+    CallContext, CallState, HostResult, ITEM, SET_UP, SIGNATURE, SignedSegment, VerifyRequest,
+    charge, external_url, refused, wit,
+};
+use crate::crypto::jws::Jws;
+use crate::crypto::jwt::{JwtAlgorithm, JwtKeys};
+use crate::crypto::{self, Hash, Key, Mac, MessagePart, PublicKey, Scheme, Sha256};
+use crate::delivery::{CarriedSecret, Delivery};
+use crate::encoding::Encoding;
+use crate::keys::{KeyLookupError, KeyRef, RemoteKeys};
+use crate::manifest::MAX_CHALLENGE;
+use crate::{PluginFault, SourceSetup};
+
+/// The released log target, which filters and queries depend on. It differs from the module path.
+const LOG_TARGET: &str = "hookgate::plugin::host::verify";
+
+pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+    type DigestRequest = (wit::DigestAlgorithm, Vec<wit::Segment>);
+    type MacRequest = (wit::MacAlgorithm, String, Vec<wit::Segment>, wit::Signature);
+    type TokenRequest = (String, Vec<u8>);
+    type SignatureRequest = (
+        wit::SignatureScheme,
+        wit::Key,
+        Vec<wit::Segment>,
+        wit::Signature,
+    );
+    type JwtRequest = (Vec<wit::JwtAlgorithm>, wit::Key, Vec<u8>);
+    add_by_name(to)?;
+    to.func_wrap(
+        "digest",
+        |mut cx: CallContext<'_>, (hash, message): DigestRequest| -> HostResult<_> {
+            Ok((digest(&mut cx, hash.into(), &message)?,))
+        },
+    )?;
+    to.func_wrap(
+        "verify-mac",
+        |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
+            let (algorithm, secret, message, signature) = request;
+            let fits = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
+            Ok((covered(&mut cx, fits, message),))
+        },
+    )?;
+    to.func_wrap(
+        "verify-token",
+        |mut cx: CallContext<'_>, request: TokenRequest| -> HostResult<_> {
+            let (secret, value) = request;
+            Ok((verify_token(&mut cx, secret, value)?,))
+        },
+    )?;
+    to.func_wrap(
+        "verify-signature",
+        |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
+            let (scheme, key, message, signature) = request;
+            let fits = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
+            Ok((covered(&mut cx, fits, message),))
+        },
+    )?;
+    to.func_wrap(
+        "verify-jwt",
+        |mut cx: CallContext<'_>, request: JwtRequest| -> HostResult<_> {
+            let (algorithms, key, token) = request;
+            let claims = verify_jwt(&mut cx, &algorithms, key, &token)?;
+            if let Some(claims) = &claims {
+                let message = vec![wit::Segment::Literal(claims.clone().into())];
+                signed_token(&mut cx, &token, message);
+            }
+            Ok((claims,))
+        },
+    )?;
+    to.func_wrap(
+        "crc32",
+        |mut cx: CallContext<'_>, (message,): (Vec<wit::Segment>,)| -> HostResult<_> {
+            let mut hasher = crc32fast::Hasher::new();
+            public_pieces(&mut cx, &message, |piece| hasher.update(piece))?;
+            Ok((hasher.finalize(),))
+        },
+    )?;
+    to.func_wrap(
+        "content",
+        |mut cx: CallContext<'_>, (message,): (Vec<wit::Segment>,)| -> wasmtime::Result<()> {
+            content(&mut cx, &message)
+        },
+    )
+}
+
+/// Adds the functions for algorithms that the interface's enums, which cannot grow, have not.
+fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
+    type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
+    fn unknown(name: &str) -> wasmtime::Error {
+        let name = &name[..name.floor_char_boundary(64)];
+        refused(format!(
+            "it verifies with {name:?}, which this gateway has not by that name"
+        ))
+        .into()
+    }
+    to.func_wrap(
+        "verify-mac-by-name",
+        |mut cx: CallContext<'_>, request: Request<String>| -> HostResult<_> {
+            let (name, secret, message, signature) = request;
+            let mac = match name.as_str() {
+                "hmac-md5" => Mac::HmacMd5,
+                other => return Err(unknown(other)),
+            };
+            let fits = verify_mac(&mut cx, mac, secret, &message, &signature)?;
+            Ok((covered(&mut cx, fits, message),))
+        },
+    )?;
+    to.func_wrap(
+        "verify-signature-by-name",
+        |mut cx: CallContext<'_>, request: Request<wit::Key>| -> HostResult<_> {
+            let (name, key, message, signature) = request;
+            let scheme = match name.as_str() {
+                "ecdsa-p256-sha1-der" => Scheme::EcdsaP256Sha1Der,
+                other => return Err(unknown(other)),
+            };
+            let fits = verify_signature(&mut cx, scheme, key, &message, &signature)?;
+            Ok((covered(&mut cx, fits, message),))
+        },
+    )
+}
+
+fn verify_token(
+    context: &mut CallContext<'_>,
+    secret: String,
+    value: Vec<u8>,
+) -> wasmtime::Result<bool> {
+    let setup = Arc::clone(&context.data().setup);
+    let keys = keys(&setup, &secret)?;
+    charge(context, secret.len() + keys.len() * (value.len() + SET_UP))?;
+    context.data_mut().note(|| VerifyRequest::Token {
+        secret: secret.clone(),
+        fitting: keys.first().map(crypto::show_token),
+    });
+    let place = crypto::verify_token(keys, &value);
+    let fits = remember(context, secret, place);
+    if fits {
+        context.data_mut().tokens.push(CarriedSecret(value.into()));
+    }
+    Ok(fits)
+}
+
+fn is_body(segment: &wit::Segment) -> bool {
+    matches!(segment, wit::Segment::Body | wit::Segment::BodyDigest(_))
+}
+
+/// Keeps what a verification that fitted covered.
+pub(super) fn covered(
+    context: &mut CallContext<'_>,
+    fits: bool,
+    message: Vec<wit::Segment>,
+) -> bool {
+    if fits {
+        let call = context.data_mut();
+        call.holds_body |= message.iter().any(is_body);
+        call.fitted.push(message);
+    }
+    fits
+}
+
+/// Keeps what a token that fitted covered: the body too, where that is the token or what it claims.
+pub(super) fn signed_token(
+    context: &mut CallContext<'_>,
+    token: &[u8],
+    message: Vec<wit::Segment>,
+) {
+    let call = context.data_mut();
+    let body = call.signed_body().trim_ascii();
+    let is_body = |segment: &wit::Segment| matches!(segment, wit::Segment::Literal(text) if text.trim_ascii() == body);
+    call.holds_body |= body == token.trim_ascii() || message.iter().any(is_body);
+    call.fitted.push(message);
+}
+
+/// Takes what a plugin names into the delivery's content, if all of it was verified.
+fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
+    let call = SegmentInputs::of(context, message);
+    let parts = call.parts(context, message, None)?;
+    let named: usize = parts.iter().map(ResolvedSegment::length).sum();
+    let literal = |segment: &wit::Segment| match segment {
+        wit::Segment::Literal(bytes) => bytes.len(),
+        _ => 0,
+    };
+    let fitted: usize = context.data().fitted.iter().flatten().map(literal).sum();
+    // Each literal is looked for in all that was verified.
+    charge(context, named + message.len().saturating_mul(fitted))?;
+    let state = context.data_mut();
+    let is_verified = |segment: &wit::Segment| {
+        let mut fitted = state.fitted.iter().flatten();
+        match segment {
+            wit::Segment::Literal(part) => fitted.any(|of| match of {
+                wit::Segment::Literal(of) => memchr::memmem::find(of, part).is_some(),
+                _ => false,
+            }),
+            wit::Segment::Secret(_) => false,
+            segment if is_body(segment) => fitted.any(is_body),
+            segment => {
+                fitted.any(|of| std::mem::discriminant(of) == std::mem::discriminant(segment))
+            }
+        }
+    };
+    if !message.iter().all(is_verified) {
+        return Err(refused("it names as content what was not verified".into()).into());
+    }
+    let digest = state.content.get_or_insert_with(Sha256::new);
+    for part in &parts {
+        if let ResolvedSegment::Bytes(bytes) = part {
+            digest.update(&(bytes.len() as u64).to_be_bytes());
+            digest.update(bytes);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether this could have been signed as a challenge, whose sender chose it: it proves nothing then.
+fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) -> bool {
+    let Some(challenge) = &setup.challenge else {
+        return false;
+    };
+    let fits = |parts: &[ResolvedSegment<'_>]| {
+        let length: usize = parts.iter().map(ResolvedSegment::length).sum();
+        length <= MAX_CHALLENGE && challenge.fits(&whole(parts))
+    };
+    let could_be = match mac {
+        Mac::Hmac(_) | Mac::HmacMd5 => fits(parts),
+        // Whoever has a plain digest can make that of a longer message too.
+        Mac::Plain(_) => {
+            let key = parts
+                .iter()
+                .position(|part| !matches!(part, ResolvedSegment::Bytes(_)));
+            key.zip(setup.public_url.as_ref()).is_some_and(|(at, url)| {
+                fits(&parts[..at]) && whole(&parts[at..]).starts_with(url.as_bytes())
+            })
+        }
+    };
+    if !could_be {
+        return false;
+    }
+    if let Some(line) = setup.line() {
+        tracing::info!(
+            target: LOG_TARGET,
+             source = setup.label,
+            left_out = line.left_out,
+            "refused: what is signed could have been signed as a challenge"
+        );
+    }
+    true
+}
+
+pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
+    let unknown = || {
+        refused(format!(
+            "it names the secret {secret:?}, which the source does not have"
+        ))
+    };
+    setup.keys.get(secret).ok_or_else(unknown)
+}
+
+pub(super) fn remember(
+    context: &mut CallContext<'_>,
+    secret: String,
+    place: Option<usize>,
+) -> bool {
+    if let Some(place) = place {
+        let call = context.data_mut();
+        call.matched = Some((secret, place));
+        call.verified = true;
+    }
+    place.is_some()
+}
+
+fn verify_mac(
+    context: &mut CallContext<'_>,
+    mac: Mac,
+    secret: String,
+    message: &[wit::Segment],
+    signature: &wit::Signature,
+) -> wasmtime::Result<bool> {
+    let names_secret = message.iter().any(|s| matches!(s, wit::Segment::Secret(_)));
+    if names_secret != matches!(mac, Mac::Plain(_)) {
+        let what = "plain digests hash a secret, and only they do";
+        return Err(refused(what.to_owned()).into());
+    }
+    let call = SegmentInputs::of(context, message);
+    let keys = keys(&call.setup, &secret)?;
+    let parts = call.parts(context, message, Some(&secret))?;
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
+    let arguments = secret.len() + signature.text.len();
+    charge(context, keys.len() * (length + SET_UP) + arguments)?;
+    let pieces: Vec<_> = parts.iter().map(ResolvedSegment::piece).collect();
+    let encoding = Encoding::from(signature.encoding);
+    context.data_mut().note(|| VerifyRequest::Mac {
+        secret: secret.clone(),
+        mac,
+        message: said(message, &parts),
+        text: signature.text.clone(),
+        encoding,
+        fitting: keys.first().map(|key| crypto::sign(mac, key, &pieces)),
+    });
+    let signature = encoding
+        .decode(&signature.text)
+        .filter(|_| !is_challenge(&call.setup, mac, &parts));
+    let place = signature.and_then(|signature| crypto::verify_mac(mac, keys, &pieces, &signature));
+    Ok(remember(context, secret, place))
+}
+
+/// Returns a message as it was said and filled in.
+fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
+    let pairs = message.iter().zip(parts);
+    pairs
+        .map(|(segment, part)| match (segment, part) {
+            (wit::Segment::Body, _) => SignedSegment::Body,
+            (_, ResolvedSegment::Bytes(bytes)) => SignedSegment::Bytes(bytes.to_vec()),
+            (_, ResolvedSegment::ThisKey | ResolvedSegment::Key(_)) => SignedSegment::Secret,
+        })
+        .collect()
+}
+
+fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
+    let unknown = || {
+        refused(format!(
+            "it names the public key {name:?}, which the source does not have"
+        ))
+    };
+    setup.keys.public(name).ok_or_else(unknown)
+}
+
+/// A public key, or several, as a plugin names them.
+pub(super) enum NamedPublicKey<'a> {
+    Named(&'a [PublicKey], String),
+    Remote(KeyRef),
+}
+
+impl<'a> NamedPublicKey<'a> {
+    /// Returns the keys that are meant; `None` where what claims to be signed with them cannot be authentic.
+    pub(super) fn find(
+        setup: &'a SourceSetup,
+        key: wit::Key,
+        token: &[u8],
+        now: u64,
+    ) -> Result<Option<Self>, PluginFault> {
+        let remote = |look: &dyn Fn(&RemoteKeys) -> Result<KeyRef, KeyLookupError>| {
+            let none = KeyLookupError::Refused("the source has no `key_hosts`".into());
+            match setup.remote.as_ref().map_or(Err(none), look) {
+                Ok(key) => Ok(Some(Self::Remote(key))),
+                Err(KeyLookupError::Needed(wanted)) => Err(PluginFault::KeyNeeded(wanted)),
+                Err(KeyLookupError::Unavailable(reason)) => {
+                    Err(PluginFault::KeyUnavailable { reason })
+                }
+                Err(KeyLookupError::Refused(reason)) => {
+                    if let Some(line) = setup.line() {
+                        let (source, left_out) = (&setup.label, line.left_out);
+                        tracing::info!(target: LOG_TARGET, source, reason, left_out, "key by URL refused");
+                    }
+                    Ok(None)
+                }
+            }
+        };
+        match key {
+            wit::Key::Named(name) => {
+                let keys = public_keys(setup, &name)?;
+                Ok(Some(Self::Named(keys, name)))
+            }
+            wit::Key::CertificateUrl(url) => remote(&|remote| remote.certificate(&url, now)),
+            wit::Key::Jwks(set) => {
+                let own = || {
+                    let token = Jws::read(token);
+                    token
+                        .and_then(|token| token.key_id().map(str::to_owned))
+                        .unwrap_or_default()
+                };
+                let id = if set.id.is_empty() { own() } else { set.id };
+                remote(&|remote| remote.of_set(&set.url, &id))
+            }
+        }
+    }
+
+    pub(super) fn keys(&self) -> &[PublicKey] {
+        match self {
+            Self::Named(keys, _) => keys,
+            Self::Remote(key) => key.key().map_or(&[], std::slice::from_ref),
+        }
+    }
+
+    /// Returns what verified keys are known by in metrics.
+    pub(super) fn name(self) -> String {
+        match self {
+            Self::Named(_, name) => name,
+            Self::Remote(_) => "remote".into(),
+        }
+    }
+}
+
+fn verify_signature(
+    context: &mut CallContext<'_>,
+    scheme: Scheme,
+    key: wit::Key,
+    message: &[wit::Segment],
+    signature: &wit::Signature,
+) -> wasmtime::Result<bool> {
+    if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
+        return Err(refused("what a public key signs holds no secret".into()).into());
+    }
+    let call = SegmentInputs::of(context, message);
+    charge(context, key_length(&key))?;
+    let Some(public) = NamedPublicKey::find(&call.setup, key, &[], call.delivery.received_at)?
+    else {
+        return Ok(false);
+    };
+    let keys = public.keys();
+    let parts = call.parts(context, message, None)?;
+    let length: usize = parts.iter().map(ResolvedSegment::length).sum();
+    // Once to put the pieces together, and once for every key.
+    let each = length + SIGNATURE;
+    charge(context, length + keys.len() * each + signature.text.len())?;
+    if let NamedPublicKey::Named(_, name) = &public {
+        context
+            .data_mut()
+            .note(|| VerifyRequest::PublicKey(name.clone(), vec![scheme.algorithm()]));
+    }
+    let message = whole(&parts);
+    let signature = Encoding::from(signature.encoding).decode(&signature.text);
+    let place = signature
+        .and_then(|signature| crypto::verify_signature(scheme, keys, &message, &signature));
+    Ok(remember(context, public.name(), place))
+}
+
+pub(super) fn key_length(key: &wit::Key) -> usize {
+    match key {
+        wit::Key::Named(name) => name.len(),
+        wit::Key::CertificateUrl(url) => url.len(),
+        wit::Key::Jwks(set) => set.url.len() + set.id.len(),
+    }
+}
+
+fn verify_jwt(
+    context: &mut CallContext<'_>,
+    algorithms: &[wit::JwtAlgorithm],
+    key: wit::Key,
+    token: &[u8],
+) -> wasmtime::Result<Option<String>> {
+    let algorithms: Vec<_> = algorithms
+        .iter()
+        .map(|alg| JwtAlgorithm::from(*alg))
+        .collect();
+    let symmetric = algorithms.iter().filter(|alg| alg.is_symmetric()).count();
+    let setup = Arc::clone(&context.data().setup);
+    let now = context.data().delivery.received_at;
+    charge(context, key_length(&key) + 2 * token.len() + SIGNATURE)?;
+    let (name, fitting) = match key {
+        _ if symmetric > 0 && symmetric < algorithms.len() => {
+            let what = "it takes a token under a secret or a public key, whichever fits";
+            return Err(refused(what.into()).into());
+        }
+        wit::Key::Named(name) if symmetric > 0 => {
+            let keys = keys(&setup, &name)?;
+            context.data_mut().note(|| VerifyRequest::Jwt(name.clone()));
+            let keys = JwtKeys::Secret(keys);
+            (name, crypto::jwt::verify_jwt(&algorithms, keys, token, now))
+        }
+        key => {
+            let Some(public) = NamedPublicKey::find(&setup, key, token, now)? else {
+                return Ok(None);
+            };
+            if let NamedPublicKey::Named(_, name) = &public {
+                let kinds = algorithms.iter().filter_map(|algorithm| algorithm.public());
+                context
+                    .data_mut()
+                    .note(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
+            }
+            let keys = JwtKeys::Public(public.keys());
+            let fitting = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
+            (public.name(), fitting)
+        }
+    };
+    context.data_mut().token_refused = fitting.as_ref().err().copied();
+    let (place, claims) = fitting.ok().unzip();
+    remember(context, name, place);
+    Ok(claims)
+}
+
+pub(super) fn whole<'a>(parts: &'a [ResolvedSegment<'_>]) -> Cow<'a, [u8]> {
+    let bytes = |part: &'a ResolvedSegment<'_>| match part {
+        ResolvedSegment::Bytes(bytes) => &**bytes,
+        ResolvedSegment::ThisKey | ResolvedSegment::Key(_) => &[],
+    };
+    match parts {
+        [one] => bytes(one).into(),
+        many => many.iter().map(bytes).collect::<Vec<_>>().concat().into(),
+    }
+}
+
+fn digest(
+    context: &mut CallContext<'_>,
+    hash: Hash,
+    message: &[wit::Segment],
+) -> wasmtime::Result<Vec<u8>> {
+    let mut digest = hash.begin();
+    // Whoever has a digest of the body made compares it with one that was signed. A checksum would prove nothing.
+    context.data_mut().body_digested |= message.iter().any(is_body);
+    public_pieces(context, message, |piece| digest.update(piece))?;
+    Ok(digest.finish())
+}
+
+/// Takes a message without secrets, piece by piece.
+fn public_pieces(
+    context: &mut CallContext<'_>,
+    message: &[wit::Segment],
+    mut take: impl FnMut(&[u8]),
+) -> wasmtime::Result<()> {
+    if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
+        return Err(refused("a public digest holds no secret".into()).into());
+    }
+    let call = SegmentInputs::of(context, message);
+    let parts = call.parts(context, message, None)?;
+    charge(context, parts.iter().map(ResolvedSegment::length).sum())?;
+    for part in &parts {
+        if let ResolvedSegment::Bytes(bytes) = part {
+            take(bytes);
+        }
+    }
+    Ok(())
+}
+
+/// What segments are filled in from, shared with the store that is charged meanwhile.
+pub(super) struct SegmentInputs {
+    delivery: Arc<Delivery>,
+    body: Bytes,
+    setup: Arc<SourceSetup>,
+    url: Option<String>,
+}
+
+impl SegmentInputs {
+    /// Puts the URL together only for a message that holds it.
+    pub(super) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
+        let call = context.data();
+        let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
+        let url = message.iter().any(is_url).then(|| external_url(call));
+        Self {
+            delivery: Arc::clone(&call.delivery),
+            body: call.signed_body().clone(),
+            setup: Arc::clone(&call.setup),
+            url: url.flatten(),
+        }
+    }
+
+    /// Returns the message's parts; they, and digests of the body, are charged before they are made.
+    pub(super) fn parts<'a>(
+        &'a self,
+        context: &mut CallContext<'_>,
+        message: &'a [wit::Segment],
+        secret: Option<&str>,
+    ) -> wasmtime::Result<Vec<ResolvedSegment<'a>>> {
+        let digested = message
+            .iter()
+            .filter(|s| matches!(s, wit::Segment::BodyDigest(_)))
+            .count();
+        let bytes = digested.saturating_mul(self.body.len());
+        charge(context, bytes.saturating_add(message.len() * ITEM))?;
+        let parts = message.iter().map(|segment| self.part(segment, secret));
+        Ok(parts.collect::<Result<_, PluginFault>>()?)
+    }
+
+    fn part<'a>(
+        &'a self,
+        segment: &'a wit::Segment,
+        secret: Option<&str>,
+    ) -> Result<ResolvedSegment<'a>, PluginFault> {
+        let bytes = |bytes: &'a [u8]| Ok(ResolvedSegment::Bytes(bytes.into()));
+        match segment {
+            wit::Segment::Literal(literal) => bytes(literal),
+            wit::Segment::Body => bytes(&self.body),
+            wit::Segment::BodyDigest(digest) => {
+                let encoding = Encoding::from(digest.encoding);
+                let digest = Hash::from(digest.algorithm).of_pieces([&*self.body]);
+                Ok(ResolvedSegment::Bytes(encoding.encode(&digest).into()))
+            }
+            wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
+            wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
+            wit::Segment::ExternalUrl => {
+                let none = "it verifies the external URL, but the source has no `public_url`";
+                bytes(
+                    self.url
+                        .as_deref()
+                        .ok_or_else(|| refused(none.into()))?
+                        .as_bytes(),
+                )
+            }
+            wit::Segment::Secret(name) if Some(name.as_str()) == secret => {
+                Ok(ResolvedSegment::ThisKey)
+            }
+            wit::Segment::Secret(name) => keys(&self.setup, name)?
+                .first()
+                .map(ResolvedSegment::Key)
+                .ok_or_else(|| refused(format!("the secret {name:?} has no value"))),
+        }
+    }
+}
+
+/// A segment, filled in.
+pub(super) enum ResolvedSegment<'a> {
+    Bytes(Cow<'a, [u8]>),
+    ThisKey,
+    Key(&'a Key),
+}
+
+impl ResolvedSegment<'_> {
+    pub(super) fn length(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::ThisKey | Self::Key(_) => 0,
+        }
+    }
+
+    fn piece(&self) -> MessagePart<'_> {
+        match self {
+            Self::Bytes(bytes) => MessagePart::Bytes(bytes),
+            Self::ThisKey => MessagePart::ThisKey,
+            Self::Key(key) => MessagePart::Key(key),
+        }
+    }
+}

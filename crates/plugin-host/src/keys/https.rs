@@ -1,0 +1,111 @@
+//! GET by HTTPS: what asks providers' hosts for keys.
+//!
+//! No redirect is followed, no private address is connected to (whatever DNS says), and size and time are
+//! bounded. An operator's own table of addresses is taken at its word: private endpoints are such.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hookgate_net::address::FilteringResolver;
+use hookgate_net::client::{ClientOptions, PooledClient};
+use hookgate_net::{error_chain, tls};
+use http::{HeaderMap, Request, StatusCode, header};
+use http_body_util::{BodyExt, Empty, Limited};
+use rustls::RootCertStore;
+
+use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
+
+/// How long connecting may take, and all of it.
+const CONNECT: Duration = Duration::from_secs(2);
+const WHOLE: Duration = Duration::from_secs(4);
+/// How long a connection is kept for the next request.
+const IDLE: Duration = Duration::from_secs(15);
+
+/// Asks hosts by HTTPS.
+pub struct HttpsFetcher {
+    client: PooledClient<Empty<Bytes>, FilteringResolver>,
+}
+
+impl HttpsFetcher {
+    /// Makes a client that trusts `roots`. Hosts in `addresses` are found there and not by DNS.
+    pub fn new(roots: RootCertStore, addresses: HashMap<String, SocketAddr>) -> Self {
+        let rejection = "it has no public address; `fetch.addresses` names private endpoints";
+        let options = ClientOptions {
+            tls: tls::client_config(roots),
+            https_only: true,
+            connect_timeout: Some(CONNECT),
+            idle_timeout: IDLE,
+            user_timeout: None,
+        };
+        let resolver = FilteringResolver::new(false, rejection).with_overrides(addresses);
+        Self {
+            client: options.build(resolver),
+        }
+    }
+
+    async fn ask(&self, url: &str) -> Result<FetchedDocument, FetchError> {
+        let refused = |error: http::Error| FetchError::Refused(format!("its URL is none: {error}"));
+        let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
+        let request = Request::get(url).header(header::USER_AGENT, agent);
+        let request = request.body(Empty::new()).map_err(refused)?;
+        let unavailable =
+            |error: &dyn std::error::Error| FetchError::Unavailable(error_chain(error));
+        let response = self.client.request(request).await;
+        let response = response.map_err(|error| unavailable(&error))?;
+        let status = response.status();
+        if !status.is_success() {
+            return Err(no_success(status));
+        }
+        let max_age = max_age(response.headers());
+        let body = Limited::new(response.into_body(), MAX_DOCUMENT)
+            .collect()
+            .await;
+        let body =
+            body.map_err(
+                |error| match error.downcast_ref::<http_body_util::LengthLimitError>() {
+                    Some(_) => {
+                        FetchError::Refused(format!("it is larger than {MAX_DOCUMENT} bytes"))
+                    }
+                    None => unavailable(error.as_ref()),
+                },
+            )?;
+        Ok(FetchedDocument {
+            body: body.to_bytes(),
+            max_age,
+        })
+    }
+}
+
+impl DocumentFetcher for HttpsFetcher {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
+        Box::pin(async move {
+            let late = |_| FetchError::Unavailable(format!("no answer within {WHOLE:?}"));
+            tokio::time::timeout(WHOLE, self.ask(url))
+                .await
+                .map_err(late)?
+        })
+    }
+}
+
+fn no_success(status: StatusCode) -> FetchError {
+    let what = format!("its host answered {status}");
+    match status {
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {
+            FetchError::Unavailable(what)
+        }
+        status if status.is_server_error() => FetchError::Unavailable(what),
+        _ => FetchError::Refused(what),
+    }
+}
+
+/// `max-age` of `Cache-Control`.
+fn max_age(headers: &HeaderMap) -> Option<Duration> {
+    let control = headers.get(header::CACHE_CONTROL)?.to_str().ok()?;
+    let mut ages = control
+        .split(',')
+        .filter_map(|part| part.trim().strip_prefix("max-age="));
+    let seconds = ages.next_back()?.parse().ok()?;
+    Some(Duration::from_secs(seconds))
+}

@@ -1,0 +1,173 @@
+//! One source's access to remote keys, restricted to approved hosts.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::cache::{KEEP_FAILED, KEEP_SET, KeyCache, SourceCache};
+use super::fetch::FetchError;
+use super::host;
+use super::host::HostPattern;
+use super::{CertificateSpec, DocumentKey, DocumentKind, KeyDocument, KeyLookupError, KeyRef};
+use crate::crypto::certificate::Certificate;
+
+/// The keys by URL of a source.
+pub struct RemoteKeys {
+    origin: KeyOrigin,
+    /// By the operator.
+    approved: Vec<HostPattern>,
+    /// By the plugin's manifest.
+    named: Vec<HostPattern>,
+    certificates: Option<CertificateSpec>,
+}
+
+enum KeyOrigin {
+    Keys(Arc<KeyCache>, Arc<SourceCache>),
+    /// One certificate, whatever the URL, never mind its names and when it was valid: for tests of signatures.
+    Certificate(Arc<KeyDocument>),
+}
+
+impl fmt::Debug for RemoteKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Remote")
+            .field("approved", &self.approved)
+            .finish_non_exhaustive()
+    }
+}
+
+impl RemoteKeys {
+    /// Documents for a source, at URLs that both its operator approved and its plugin's manifest names.
+    pub fn new(
+        keys: Arc<KeyCache>,
+        source: &str,
+        approved: Vec<HostPattern>,
+        named: Vec<HostPattern>,
+        certificates: Option<CertificateSpec>,
+    ) -> Self {
+        let lane = keys.lane(source);
+        Self {
+            origin: KeyOrigin::Keys(keys, lane),
+            approved,
+            named,
+            certificates,
+        }
+    }
+
+    /// Makes keys of this certificate, at every URL of these hosts; the error says why it is none.
+    pub fn of_certificate(pem: &[u8], approved: Vec<HostPattern>) -> Result<Self, String> {
+        let certificate = Certificate::read(pem).map_err(|error| error.to_string())?;
+        Ok(Self {
+            origin: KeyOrigin::Certificate(Arc::new(KeyDocument::Certificate(certificate))),
+            named: approved.clone(),
+            approved,
+            certificates: Some(CertificateSpec::default()),
+        })
+    }
+
+    /// Returns the key of the certificate at this URL, which must be valid at `now`, in ms since 1970.
+    pub fn certificate(&self, url: &str, now: u64) -> Result<KeyRef, KeyLookupError> {
+        self.check(url)?;
+        let spec = self.certificates.clone().unwrap_or_default();
+        let document = match &self.origin {
+            KeyOrigin::Certificate(document) => Arc::clone(document),
+            KeyOrigin::Keys(keys, lane) => {
+                let url = url.to_owned();
+                let kind = DocumentKind::Certificate(spec);
+                let document = keys.look(lane, &DocumentKey { url, kind })?;
+                if matches!(&*document, KeyDocument::Certificate(found) if !found.is_valid_at(now))
+                {
+                    return Err(KeyLookupError::Refused(
+                        "its certificate is not valid now".into(),
+                    ));
+                }
+                document
+            }
+        };
+        let id = String::new();
+        Ok(KeyRef { document, id })
+    }
+
+    /// Returns the key of that id of the JSON Web Key Set at this URL.
+    pub fn of_set(&self, url: &str, id: &str) -> Result<KeyRef, KeyLookupError> {
+        self.check(url)?;
+        let KeyOrigin::Keys(keys, lane) = &self.origin else {
+            return Err(KeyLookupError::Refused("there is no key set".into()));
+        };
+        let (url, kind) = (url.to_owned(), DocumentKind::KeySet);
+        let wanted = DocumentKey { url, kind };
+        let key = KeyRef {
+            document: keys.look(lane, &wanted)?,
+            id: id.to_owned(),
+        };
+        if key.key().is_some() {
+            return Ok(key);
+        }
+        // It may have been published since; where nobody can tell, the sender comes again.
+        let held = lane
+            .held(&wanted)
+            .ok_or_else(|| KeyLookupError::Needed(wanted.clone()))?;
+        let again = if held.trouble.is_some() {
+            KEEP_FAILED
+        } else {
+            KEEP_SET
+        };
+        if keys.clock.monotonic() >= held.asked + again {
+            return Err(KeyLookupError::Needed(wanted));
+        }
+        if let Some(reason) = &held.trouble {
+            return Err(KeyLookupError::Unavailable(reason.clone()));
+        }
+        Err(KeyLookupError::Refused(
+            "the key set has no key of that id".into(),
+        ))
+    }
+
+    /// Returns whether this URL may be asked.
+    pub fn is_approved(&self, url: &str) -> bool {
+        self.check(url).is_ok()
+    }
+
+    fn check(&self, url: &str) -> Result<(), KeyLookupError> {
+        let place = host::of_url(url).map_err(|reason| KeyLookupError::Refused(reason.into()))?;
+        let has = |patterns: &[HostPattern]| patterns.iter().any(|pattern| pattern.is_of(&place));
+        if has(&self.approved) && has(&self.named) {
+            return Ok(());
+        }
+        let what = match self
+            .approved
+            .iter()
+            .any(|pattern| pattern.matches(&place.host))
+        {
+            true => place.host + &place.path,
+            false => place.host,
+        };
+        let reason = format!(
+            "`key_hosts` does not approve of {:?}",
+            what.escape_debug().to_string()
+        );
+        Err(KeyLookupError::Refused(reason))
+    }
+
+    /// Fetches what was found to be needed. Cancel safe: it goes on by itself.
+    pub async fn fetch(&self, wanted: DocumentKey) {
+        let KeyOrigin::Keys(keys, lane) = &self.origin else {
+            return;
+        };
+        let (keys, lane) = (Arc::clone(keys), Arc::clone(lane));
+        let fetching = tokio::spawn(async move { keys.fetch(&lane, &wanted).await });
+        let _ = fetching.await;
+    }
+
+    /// Asks this URL, whose answer nobody reads.
+    pub async fn confirm(&self, url: &str) -> Result<(), FetchError> {
+        match &self.origin {
+            KeyOrigin::Keys(keys, lane) => {
+                let Some(_place) = lane.place().await else {
+                    let full = "too many requests are on their way for this source";
+                    return Err(FetchError::Unavailable(full.into()));
+                };
+                keys.fetch.get(url).await.map(|_| ())
+            }
+            KeyOrigin::Certificate(_) => Ok(()),
+        }
+    }
+}

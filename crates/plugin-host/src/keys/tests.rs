@@ -1,0 +1,656 @@
+//! Keys by URL from a real server on this machine, over real TLS, found through the table of addresses.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::Mutex as StdMutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hookgate_process::clock::ManualClock;
+use hookgate_process::log::{LogPermit, LogRateLimit};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::RootCertStore;
+use rustls::ServerConfig;
+use rustls::pki_types::PrivateKeyDer;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+use super::cache::{
+    AT_ONCE, KEEP, KEEP_FAILED, KEEP_REFUSED, KEEP_SET, KEEP_STALE, MAX_KEPT, MAX_KEPT_BYTES,
+    WAITING,
+};
+use super::https::HttpsFetcher;
+use super::*;
+
+struct Unobserved;
+
+impl LogRateLimit for Unobserved {
+    fn permit(&self) -> Option<LogPermit> {
+        None
+    }
+}
+
+impl FetchObserver for Unobserved {
+    fn key_fetched(&self, _: &'static str) {}
+}
+
+const HOST: &str = "keys.provider.example";
+const NOW: u64 = 1_900_000_000_000;
+
+type Issuer = CertifiedIssuer<'static, KeyPair>;
+
+fn authority(name: &str) -> Issuer {
+    let mut params = CertificateParams::new(Vec::new()).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+/// Returns a certificate for `name` in these years, as PEM, its issuer's after it.
+fn certificate(issuer: &Issuer, name: &str, (from, to): (i32, i32)) -> String {
+    let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
+    params.not_before = rcgen::date_time_ymd(from, 1, 1);
+    params.not_after = rcgen::date_time_ymd(to, 1, 1);
+    let key = KeyPair::generate().unwrap();
+    params.signed_by(&key, issuer).unwrap().pem() + &issuer.pem()
+}
+
+/// A server that answers by path.
+struct KeyServer {
+    answers: StdMutex<HashMap<String, String>>,
+    asked: AtomicUsize,
+    address: SocketAddr,
+    authority: Issuer,
+}
+
+fn answer(status: &str, headers: &str, body: &str) -> String {
+    let length = body.len();
+    format!(
+        "HTTP/1.1 {status}\r\n{headers}content-length: {length}\r\nconnection: close\r\n\r\n{body}"
+    )
+}
+
+impl KeyServer {
+    async fn start() -> Arc<Self> {
+        let authority = authority("the web's");
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
+        let own = params.signed_by(&key, &authority).unwrap();
+        let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let tls = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![own.der().clone()], key)
+            .unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = Arc::new(Self {
+            answers: StdMutex::default(),
+            asked: AtomicUsize::new(0),
+            address: listener.local_addr().unwrap(),
+            authority,
+        });
+        let acceptor = TlsAcceptor::from(Arc::new(tls));
+        let serving = Arc::clone(&server);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (acceptor, server) = (acceptor.clone(), Arc::clone(&serving));
+                tokio::spawn(async move {
+                    let Ok(mut stream) = acceptor.accept(stream).await else {
+                        return;
+                    };
+                    let mut head = vec![0; 4096];
+                    let length = stream.read(&mut head).await.unwrap();
+                    let head = String::from_utf8_lossy(&head[..length]).into_owned();
+                    let path = head.split(' ').nth(1).unwrap().to_owned();
+                    server.asked.fetch_add(1, Ordering::SeqCst);
+                    let answer = server.answers.lock().unwrap().get(&path).cloned();
+                    let answer = answer.unwrap_or_else(answer_404);
+                    let _ = stream.write_all(answer.as_bytes()).await;
+                    let _ = stream.shutdown().await;
+                });
+            }
+        });
+        server
+    }
+
+    fn has(&self, path: &str, answer: String) {
+        self.answers.lock().unwrap().insert(path.into(), answer);
+    }
+
+    fn asked(&self) -> usize {
+        self.asked.load(Ordering::SeqCst)
+    }
+
+    fn roots(&self) -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.authority.der().clone()).unwrap();
+        roots
+    }
+}
+
+fn answer_404() -> String {
+    answer("404 Not Found", "", "")
+}
+
+/// Returns a source that fetches from the server, and its clock.
+fn remote(server: &KeyServer, chain: bool) -> (RemoteKeys, Arc<ManualClock>) {
+    remote_with(server.roots(), server.address, chain)
+}
+
+fn remote_with(
+    roots: RootCertStore,
+    at: SocketAddr,
+    chain: bool,
+) -> (RemoteKeys, Arc<ManualClock>) {
+    let clock = ManualClock::at(NOW);
+    let addresses = HashMap::from([(HOST.to_owned(), at)]);
+    let https = HttpsFetcher::new(roots.clone(), addresses);
+    let keys = KeyCache::new(Box::new(https), roots, clock.clone(), Arc::new(Unobserved));
+    let spec = CertificateSpec {
+        names: vec!["sign.*.sender.example".into()],
+        chain,
+    };
+    let approved = vec![HostPattern::new("*.provider.example").unwrap()];
+    (of_source("t", &keys, approved, spec), clock)
+}
+
+/// Makes those of a source whose manifest names what its operator approved.
+fn of_source(
+    source: &str,
+    keys: &Arc<KeyCache>,
+    approved: Vec<HostPattern>,
+    spec: CertificateSpec,
+) -> RemoteKeys {
+    let named = approved.clone();
+    RemoteKeys::new(Arc::clone(keys), source, approved, named, Some(spec))
+}
+
+fn url(path: &str) -> String {
+    format!("https://{HOST}{path}")
+}
+
+/// Returns what is found once what is needed was fetched.
+async fn certificate_at(remote: &RemoteKeys, path: &str) -> Result<(), KeyLookupError> {
+    match remote.certificate(&url(path), NOW) {
+        Err(KeyLookupError::Needed(wanted)) => remote.fetch(wanted).await,
+        other => return other.map(|_| ()),
+    }
+    remote.certificate(&url(path), NOW).map(|_| ())
+}
+
+fn refused(found: Result<(), KeyLookupError>) -> String {
+    match found {
+        Err(KeyLookupError::Refused(reason)) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn unavailable(found: Result<(), KeyLookupError>) -> String {
+    match found {
+        Err(KeyLookupError::Unavailable(reason)) => reason,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_is_fetched_once_and_kept() {
+    let server = KeyServer::start().await;
+    let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
+    server.has("/a.pem", answer("200 OK", "", &pem));
+    let (remote, _) = remote(&server, false);
+    let remote = Arc::new(remote);
+    let many: Vec<_> = (0..32)
+        .map(|_| {
+            let remote = Arc::clone(&remote);
+            tokio::spawn(async move { certificate_at(&remote, "/a.pem").await })
+        })
+        .collect();
+    for one in many {
+        assert_eq!(one.await.unwrap(), Ok(()));
+    }
+    assert_eq!(server.asked(), 1);
+}
+
+#[tokio::test]
+async fn a_certificate_must_be_meant_valid_and_where_the_manifest_says_so_vouched_for() {
+    let server = KeyServer::start().await;
+    let stranger = authority("a stranger's");
+    let by = |issuer, name, years| answer("200 OK", "", &certificate(issuer, name, years));
+    server.has(
+        "/good.pem",
+        by(&server.authority, "sign.eu.sender.example", (2020, 2040)),
+    );
+    server.has(
+        "/stranger.pem",
+        by(&stranger, "sign.eu.sender.example", (2020, 2040)),
+    );
+    server.has(
+        "/old.pem",
+        by(&stranger, "sign.eu.sender.example", (2010, 2020)),
+    );
+    server.has(
+        "/other.pem",
+        by(&server.authority, "www.eu.sender.example", (2020, 2040)),
+    );
+    server.has("/text.pem", answer("200 OK", "", "hello"));
+    let (vouched, _) = remote(&server, true);
+    assert_eq!(certificate_at(&vouched, "/good.pem").await, Ok(()));
+    let reason = refused(certificate_at(&vouched, "/stranger.pem").await);
+    assert!(
+        reason.contains("nobody who is trusted vouches for it"),
+        "{reason}"
+    );
+    let (plain, _) = remote(&server, false);
+    assert_eq!(certificate_at(&plain, "/stranger.pem").await, Ok(()));
+    let reason = refused(certificate_at(&plain, "/old.pem").await);
+    assert_eq!(reason, "its certificate is not valid now");
+    let reason = refused(certificate_at(&plain, "/other.pem").await);
+    assert!(
+        reason.starts_with("it is for www.eu.sender.example"),
+        "{reason}"
+    );
+    let reason = refused(certificate_at(&plain, "/text.pem").await);
+    assert_eq!(reason, "it is not a certificate as PEM");
+}
+
+#[tokio::test]
+async fn a_refusal_is_remembered_and_a_failure_for_less_long() {
+    let server = KeyServer::start().await;
+    server.has(
+        "/moved",
+        answer(
+            "302 Found",
+            "location: https://keys.provider.example/a\r\n",
+            "",
+        ),
+    );
+    server.has("/broken", answer("500 Internal Server Error", "", ""));
+    server.has(
+        "/large",
+        answer("200 OK", "", &"x".repeat(MAX_DOCUMENT + 1)),
+    );
+    let (remote, clock) = remote(&server, false);
+    let reason = refused(certificate_at(&remote, "/none").await);
+    assert_eq!(reason, "its host answered 404 Not Found");
+    let reason = refused(certificate_at(&remote, "/moved").await);
+    assert_eq!(reason, "its host answered 302 Found");
+    let reason = refused(certificate_at(&remote, "/large").await);
+    assert_eq!(reason, "it is larger than 262144 bytes");
+    let reason = unavailable(certificate_at(&remote, "/broken").await);
+    assert_eq!(reason, "its host answered 500 Internal Server Error");
+    assert_eq!(server.asked(), 4);
+    clock.advance(KEEP_FAILED);
+    refused(certificate_at(&remote, "/none").await);
+    assert_eq!(server.asked(), 4, "the refusal was asked for again");
+    let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
+    server.has("/broken", answer("200 OK", "", &pem));
+    assert_eq!(certificate_at(&remote, "/broken").await, Ok(()));
+    clock.advance(KEEP_REFUSED);
+    server.has("/none", answer("200 OK", "", &pem));
+    assert_eq!(certificate_at(&remote, "/none").await, Ok(()));
+}
+
+#[tokio::test]
+async fn a_good_certificate_serves_on_while_its_host_is_away() {
+    let server = KeyServer::start().await;
+    let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
+    server.has(
+        "/a.pem",
+        answer("200 OK", "cache-control: public, max-age=600\r\n", &pem),
+    );
+    let (remote, clock) = remote(&server, false);
+    assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
+    clock.advance(Duration::from_secs(599));
+    assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
+    assert_eq!(server.asked(), 1);
+    server.has("/a.pem", answer("503 Service Unavailable", "", ""));
+    clock.advance(Duration::from_secs(2));
+    assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
+    assert_eq!(server.asked(), 2);
+    clock.advance(KEEP_STALE);
+    unavailable(certificate_at(&remote, "/a.pem").await);
+    // Gone is not away.
+    server.has("/a.pem", answer_404());
+    clock.advance(KEEP_FAILED);
+    refused(certificate_at(&remote, "/a.pem").await);
+}
+
+/// Says no to everything but one URL.
+struct Refusing(String);
+
+impl DocumentFetcher for Refusing {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
+        let refused = FetchError::Refused("its host answered 404 Not Found".into());
+        let body = Bytes::from(self.0.clone());
+        let max_age = None;
+        let good = url.ends_with("/good.pem");
+        Box::pin(async move {
+            good.then_some(FetchedDocument { body, max_age })
+                .ok_or(refused)
+        })
+    }
+}
+
+/// Keys that are fetched so, with their clock.
+fn keys_by(fetch: impl DocumentFetcher + 'static) -> (Arc<KeyCache>, Arc<ManualClock>) {
+    let clock = ManualClock::at(NOW);
+    let telemetry = Arc::new(Unobserved);
+    let roots = RootCertStore::empty();
+    let keys = KeyCache::new(Box::new(fetch), roots, clock.clone(), telemetry);
+    (keys, clock)
+}
+
+fn of(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
+    let spec = CertificateSpec {
+        names: vec!["sign.*.sender.example".into()],
+        chain: false,
+    };
+    let approved = vec![HostPattern::new("*.provider.example").unwrap()];
+    Arc::new(of_source(source, keys, approved, spec))
+}
+
+#[tokio::test]
+async fn a_flood_of_urls_that_are_none_drives_out_no_key_that_is_in_use() {
+    let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
+    let (keys, clock) = keys_by(Refusing(pem));
+    let remote = of("t", &keys);
+    assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
+    // Due to be fetched anew when the flood comes.
+    clock.advance(KEEP);
+    let lane = keys.lane("t");
+    for n in 0..2 * MAX_KEPT {
+        refused(certificate_at(&remote, &format!("/{n}.pem")).await);
+        assert!(lane.slots.len() <= MAX_KEPT);
+    }
+    assert!(
+        lane.slots
+            .iter()
+            .any(|slot| slot.key().url.ends_with("/good.pem"))
+    );
+    assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
+}
+
+/// Never answers but at one URL, and counts what it was asked for.
+struct Hanging {
+    pem: String,
+    asked: Arc<AtomicUsize>,
+}
+
+impl DocumentFetcher for Hanging {
+    fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
+        self.asked.fetch_add(1, Ordering::SeqCst);
+        let body = Bytes::from(self.pem.clone());
+        let max_age = None;
+        if url.ends_with("/good.pem") {
+            return Box::pin(std::future::ready(Ok(FetchedDocument { body, max_age })));
+        }
+        Box::pin(std::future::pending())
+    }
+}
+
+#[tokio::test]
+async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mostly_not_asked_for()
+{
+    let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
+    let asked = Arc::new(AtomicUsize::new(0));
+    let hanging = Hanging {
+        pem,
+        asked: Arc::clone(&asked),
+    };
+    let (keys, _) = keys_by(hanging);
+    let flooded = of("/a/flooded", &keys);
+    let mut flood = tokio::task::JoinSet::new();
+    for n in 0..1100 {
+        let flooded = Arc::clone(&flooded);
+        flood.spawn(async move { certificate_at(&flooded, &format!("/{n}.pem")).await });
+    }
+    // All but those on their way and those that wait for them are sent away.
+    for _ in 0..1100 - AT_ONCE - WAITING {
+        let found = flood.join_next().await.unwrap().unwrap();
+        assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
+    }
+    assert_eq!(asked.load(Ordering::SeqCst), AT_ONCE);
+    assert!(keys.lane("/a/flooded").slots.len() <= AT_ONCE + WAITING);
+    assert!(flooded.confirm(&url("/confirm")).await.is_err());
+    let other = of("/b/other", &keys);
+    let found = tokio::time::timeout(Duration::from_secs(30), certificate_at(&other, "/good.pem"));
+    assert_eq!(found.await.expect("it waits for the flood"), Ok(()));
+}
+
+/// Fails, and counts.
+struct Failing(Arc<AtomicUsize>);
+
+impl DocumentFetcher for Failing {
+    fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        let away = FetchError::Unavailable("it is away".into());
+        Box::pin(std::future::ready(Err(away)))
+    }
+}
+
+#[tokio::test]
+async fn a_failure_that_one_source_had_is_not_anothers() {
+    let asked = Arc::new(AtomicUsize::new(0));
+    let (keys, _) = keys_by(Failing(Arc::clone(&asked)));
+    for source in ["/a/one", "/b/two"] {
+        for _ in 0..3 {
+            let reason = unavailable(certificate_at(&of(source, &keys), "/a.pem").await);
+            assert_eq!(reason, "it is away");
+        }
+    }
+    assert_eq!(asked.load(Ordering::SeqCst), 2, "once for each");
+}
+
+/// A large set of keys, whatever is asked for.
+struct Large;
+
+impl DocumentFetcher for Large {
+    fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
+        let text = format!(r#"{{"keys":[],"x":"{}"}}"#, "x".repeat(200 << 10));
+        let (body, max_age) = (Bytes::from(text), None);
+        Box::pin(std::future::ready(Ok(FetchedDocument { body, max_age })))
+    }
+}
+
+#[tokio::test]
+async fn what_is_kept_for_a_source_is_bounded_in_bytes() {
+    let (keys, _) = keys_by(Large);
+    let remote = of("t", &keys);
+    let mut full = 0;
+    for n in 0..10 {
+        let at = url(&format!("/{n}"));
+        let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+            panic!("found before it was fetched");
+        };
+        remote.fetch(wanted).await;
+        match remote.of_set(&at, "a") {
+            Err(KeyLookupError::Refused(_)) => {}
+            Err(KeyLookupError::Unavailable(_)) => full += 1,
+            _ => panic!("the set has no keys"),
+        }
+    }
+    assert_eq!(full, 5, "five of 200 KiB fit");
+    let nobody = DocumentKey {
+        url: String::new(),
+        kind: DocumentKind::KeySet,
+    };
+    assert!(keys.lane("t").bytes_but(&nobody) <= MAX_KEPT_BYTES);
+}
+
+#[tokio::test]
+async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
+    let (keys, _) = keys_by(Large);
+    let pattern = |text: &str| vec![HostPattern::new(text).unwrap()];
+    let remote = |approved, named| {
+        RemoteKeys::new(
+            Arc::clone(&keys),
+            "t",
+            pattern(approved),
+            pattern(named),
+            None,
+        )
+    };
+    let certs = "keys.provider.example/certs/*";
+    let narrow = remote("keys.provider.example", certs);
+    assert!(narrow.is_approved(&url("/certs/a")));
+    assert!(!narrow.is_approved(&url("/other")));
+    assert!(!narrow.is_approved(&url("/certs/a?b")));
+    let reason = refused(narrow.certificate(&url("/other"), NOW).map(|_| ()));
+    let whole = r#"`key_hosts` does not approve of "keys.provider.example/other""#;
+    assert_eq!(reason, whole);
+    let narrower = remote("keys.provider.example/certs/a*", certs);
+    assert!(narrower.is_approved(&url("/certs/a1")));
+    assert!(!narrower.is_approved(&url("/certs/b1")));
+    let open = remote("keys.provider.example", "*.provider.example");
+    assert!(open.is_approved(&url("/any/where?at=all")));
+}
+
+#[tokio::test]
+async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_once() {
+    let server = KeyServer::start().await;
+    let set = |ids: &[&str]| {
+        let key = |id: &&str| {
+            format!(
+                r#"{{"kty":"OKP","crv":"Ed25519","kid":"{id}","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}}"#
+            )
+        };
+        let keys: Vec<_> = ids.iter().map(key).collect();
+        let text = format!(
+            r#"{{"keys":[{},{{"kty":"oct","kid":"s","k":"AAAA"}}]}}"#,
+            keys.join(",")
+        );
+        answer("200 OK", "", &text)
+    };
+    server.has("/jwks", set(&["a", "b"]));
+    let (remote, clock) = remote(&server, false);
+    let at = url("/jwks");
+    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+        panic!("found before it was fetched");
+    };
+    remote.fetch(wanted.clone()).await;
+    assert!(remote.of_set(&at, "a").is_ok());
+    let find = |id: &str| remote.of_set(&at, id).map(|_| ());
+    let unknown = Err(KeyLookupError::Refused(
+        "the key set has no key of that id".into(),
+    ));
+    assert_eq!(find("c"), unknown);
+    assert_eq!(find("s"), unknown, "a symmetric key was taken");
+    assert_eq!(find(""), unknown, "one of several was taken without a name");
+    server.has("/jwks", set(&["c"]));
+    clock.advance(KEEP_SET);
+    assert_eq!(find("c"), Err(KeyLookupError::Needed(wanted.clone())));
+    remote.fetch(wanted).await;
+    assert_eq!(find("c"), Ok(()));
+    assert_eq!(find(""), Ok(()), "the only key needs no name");
+    assert_eq!(server.asked(), 2);
+}
+
+#[tokio::test]
+async fn a_key_that_may_be_in_a_newer_set_is_nobodys_to_refuse_while_its_host_is_away() {
+    let server = KeyServer::start().await;
+    let key = r#"{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
+    let set = answer("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
+    server.has("/jwks", set);
+    let (remote, clock) = remote(&server, false);
+    let at = url("/jwks");
+    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+        panic!("found before it was fetched");
+    };
+    remote.fetch(wanted.clone()).await;
+    server.has("/jwks", answer("503 Service Unavailable", "", ""));
+    clock.advance(KEEP_SET);
+    let find = |id: &str| remote.of_set(&at, id).map(|_| ());
+    assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted.clone())));
+    remote.fetch(wanted.clone()).await;
+    assert_eq!(server.asked(), 2);
+    // However many ask for it: its host is left alone for some seconds, and the known key goes on.
+    assert!(matches!(find("b"), Err(KeyLookupError::Unavailable(_))));
+    assert_eq!(find("a"), Ok(()));
+    clock.advance(KEEP_FAILED);
+    assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted)));
+}
+
+#[tokio::test]
+async fn hosts_that_nobody_approved_are_never_asked() {
+    let server = KeyServer::start().await;
+    let (remote, _) = remote(&server, false);
+    for url in [
+        "https://evil.example/a.pem",
+        "https://keys.provider.example.evil.example/",
+        "https://keys.provider.example@evil.example/",
+        "http://keys.provider.example/a.pem",
+        "https://keys.provider.example:8443/a.pem",
+        "https://127.0.0.1/a.pem",
+        "https://[::1]/a.pem",
+        "file:///etc/passwd",
+    ] {
+        assert!(!remote.is_approved(url), "{url}");
+        assert!(
+            matches!(
+                remote.certificate(url, NOW),
+                Err(KeyLookupError::Refused(_))
+            ),
+            "{url}"
+        );
+        assert!(
+            matches!(remote.of_set(url, "a"), Err(KeyLookupError::Refused(_))),
+            "{url}"
+        );
+    }
+    assert_eq!(server.asked(), 0);
+}
+
+#[tokio::test]
+async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailable() {
+    let server = KeyServer::start().await;
+    let (untrusting, _) = remote_with(authority("another").into_roots(), server.address, false);
+    let reason = unavailable(certificate_at(&untrusting, "/a.pem").await);
+    assert!(reason.contains("UnknownIssuer"), "{reason}");
+    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = closed.local_addr().unwrap();
+    drop(closed);
+    let (away, _) = remote_with(server.roots(), address, false);
+    let reason = unavailable(certificate_at(&away, "/a.pem").await);
+    assert!(reason.contains("Connection refused"), "{reason}");
+    assert_eq!(server.asked(), 0);
+}
+
+#[tokio::test]
+async fn a_name_that_dns_leads_inside_is_not_connected_to() {
+    // The one name that needs no network to be found, at addresses of this machine.
+    let https = HttpsFetcher::new(RootCertStore::empty(), HashMap::new());
+    let error = https
+        .get("https://localhost/")
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("it has no public address"), "{error}");
+}
+
+#[tokio::test]
+async fn confirming_asks_once_and_tells_what_came_of_it() {
+    let server = KeyServer::start().await;
+    server.has("/confirm?Token=1", answer("200 OK", "", "<xml/>"));
+    let (remote, _) = remote(&server, false);
+    assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));
+    assert_eq!(server.asked(), 1);
+    let error = remote.confirm(&url("/confirm?Token=2")).await.unwrap_err();
+    assert_eq!(error.to_string(), "its host answered 404 Not Found");
+}
+
+trait IntoRoots {
+    fn into_roots(self) -> RootCertStore;
+}
+
+impl IntoRoots for Issuer {
+    fn into_roots(self) -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.der().clone()).unwrap();
+        roots
+    }
+}

@@ -1,0 +1,50 @@
+//! Runs provider plugins: WebAssembly components that authenticate a delivery and identify its event.
+//!
+//! A plugin is a pure function of the delivery and the source's setup. It names keys but never sees them: the host
+//! verifies signatures on its behalf. A rejection is a normal verdict. A [`PluginFault`] means that the plugin or the
+//! host failed.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`delivery`] | the request that a plugin receives and the verdict that it returns |
+//! | [`manifest`], [`grammar`], [`preset`], [`file`](mod@file) | a plugin's description, its options, and the files that hold them |
+//! | [`Sandbox`], `host` | wasmtime, resource limits, and the functions that a plugin can call |
+//! | [`crypto`], [`encoding`], [`json`] | the implementation of those functions |
+//! | [`keys`] | public keys and certificates that are fetched by URL |
+//! | [`mismatch`] | diagnosis of signatures that do not match |
+//! | [`sample`] | signed sample requests, for checking a source's configuration |
+
+pub mod crypto;
+pub mod delivery;
+pub mod encoding;
+mod fault;
+pub mod file;
+pub mod grammar;
+mod host;
+mod interface;
+pub mod json;
+pub mod keys;
+mod limits;
+pub mod manifest;
+pub mod mismatch;
+pub mod preset;
+pub mod sample;
+mod sandbox;
+
+pub use fault::PluginFault;
+pub use host::{SignedSegment, VerifyRequest};
+pub use interface::{
+    CallResult, HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, misconfigured,
+};
+pub use limits::SandboxLimits;
+pub use manifest::{ChallengeSpec, Manifest, SignedBody};
+pub use mismatch::diagnose::Explanation;
+pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
+
+/// The most that is read of a coded body outside of a delivery, in bytes.
+const MOST_DECODED: usize = 64 << 20;
+
+/// Undoes a body's content coding; `None` where it has none, or none that can be undone.
+pub fn without_coding(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<bytes::Bytes> {
+    host::decoded(headers, body, MOST_DECODED)?.ok()
+}

@@ -1,0 +1,359 @@
+//! What would have to be otherwise for a refused MAC to fit, for a line of the gateway's log.
+//!
+//! Tries the ways of [`otherwise`](super::variants) and other forms of the key, one at a time and the likeliest first, until
+//! its fuel or its time is used up: whoever sends chooses the body and the signatures. Says nothing of a key but its form.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use super::variants::{BODIES, MacRequest, pieces};
+use crate::crypto::{self, Key, KeyForm, Mac};
+use crate::delivery::Delivery;
+use crate::delivery::url::Url;
+use crate::{SignedBody, SignedSegment, SourceSetup, VerifyRequest, host};
+
+/// What one explanation may cost, in units of fuel: a byte that is hashed or copied is one.
+const FUEL: u64 = 300_000;
+/// After how long nothing more is tried: the sender waits, and a processor without instructions for SHA takes 2.6 ms for
+/// all of the fuel. A development build takes longer than that to run the plugin again.
+const TIME: Duration = match cfg!(debug_assertions) {
+    true => Duration::from_secs(1),
+    false => Duration::from_micros(700),
+};
+/// What setting up a MAC and comparing it costs.
+const EACH: usize = 1_500;
+/// The largest body that is tried, as sent and as decoded, in bytes.
+const MAX_BODY: usize = 64 << 10;
+
+/// What was found out about a signature that does not match.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Explanation {
+    /// With what it would fit.
+    pub would_fit: Option<String>,
+    /// Whether the request's path is signed, which a proxy may have changed.
+    pub signs_path: bool,
+    /// Why the body's content coding was not undone.
+    pub encoding: Option<String>,
+}
+
+/// Explains a refusal that took `fuel`. `rehearse` runs the plugin again and returns what it asked for.
+pub(crate) fn explain(
+    delivery: &Delivery,
+    setup: &SourceSetup,
+    fuel: u64,
+    rehearse: impl FnOnce() -> Option<Vec<VerifyRequest>>,
+) -> Explanation {
+    let until = Instant::now() + TIME;
+    // A rehearsal computes each MAC twice.
+    let left = FUEL.checked_sub(fuel.saturating_mul(2));
+    let Some(left) = left.filter(|_| delivery.body.len() <= MAX_BODY) else {
+        return Explanation::default();
+    };
+    let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
+    // Fuel does not count a coding that turns out to be malformed only after much was decoded.
+    if let Some(Err(host::DecodeError::TooLarge { .. })) = decoded {
+        return Explanation::default();
+    }
+    let asked = rehearse().unwrap_or_default();
+    let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
+    let (body, other_body) = match (setup.signed_body, plain) {
+        (SignedBody::Decoded, Some(plain)) => {
+            let what = "with `signed_body = \"wire\"`: of the bytes as sent";
+            (plain, Some((what, &*delivery.body)))
+        }
+        (_, plain) => {
+            let what = "with `signed_body = \"decoded\"`: of what its Content-Encoding stands for";
+            (&*delivery.body, plain.map(|plain| (what, plain)))
+        }
+    };
+    let search = MismatchSearch {
+        delivery,
+        setup,
+        body,
+        other_body,
+        left: Cell::new(left),
+        until,
+    };
+    let tried = || asked.iter().filter_map(MacRequest::of);
+    let path = Url::of(&delivery.target).path;
+    Explanation {
+        would_fit: tried().find_map(|tried| search.fits(&tried)),
+        signs_path: tried().any(|tried| tried.find(path).is_some()),
+        encoding: decoded
+            .as_ref()
+            .and_then(|decoded| Some(decoded.as_ref().err()?.to_string())),
+    }
+}
+
+/// The search for what fits one delivery.
+struct MismatchSearch<'a> {
+    delivery: &'a Delivery,
+    setup: &'a SourceSetup,
+    /// The body as it is signed.
+    body: &'a [u8],
+    /// The body with its content coding where it is signed without, and the other way round.
+    other_body: Option<(&'static str, &'a [u8])>,
+    /// The fuel that is left.
+    left: Cell<u64>,
+    until: Instant,
+}
+
+impl MismatchSearch<'_> {
+    /// Takes the fuel for so many bytes; returns false if fuel or time is used up.
+    fn affords(&self, bytes: usize) -> bool {
+        let left = self.left.get().checked_sub(bytes as u64);
+        self.left.set(left.unwrap_or(0));
+        left.is_some() && Instant::now() < self.until
+    }
+
+    /// Says with what a MAC would fit.
+    fn fits(&self, tried: &MacRequest<'_>) -> Option<String> {
+        self.affords(EACH + 8 * tried.text.len()).then_some(())?;
+        let (keys, macs) = (self.setup.keys.get(tried.secret)?, tried.macs());
+        tried
+            .signatures()
+            .into_iter()
+            .find_map(|(read, signature)| {
+                let (computed, mac) = macs
+                    .iter()
+                    .find(|(_, mac)| mac.length() == signature.len())?;
+                let fits = |keys: &[Key], message: &[SignedSegment], body: &[u8]| {
+                    self.is_of(*mac, keys, (message, body), &signature)
+                };
+                let changes: Vec<_> = computed.iter().cloned().chain(read).collect();
+                match changes.is_empty() {
+                    true => self.by_one_change(tried, keys, fits),
+                    false => fits(keys, tried.message, self.body).then(|| changes.join(", ")),
+                }
+            })
+    }
+
+    fn is_of(
+        &self,
+        mac: Mac,
+        keys: &[Key],
+        (message, body): (&[SignedSegment], &[u8]),
+        signature: &[u8],
+    ) -> bool {
+        self.affords(keys.len() * (length(message, body) + EACH))
+            && crypto::verify_mac(mac, keys, &pieces(message, body), signature).is_some()
+    }
+
+    /// Says with which other URL, body, form of a key or shape of the message a signature would fit.
+    fn by_one_change(
+        &self,
+        tried: &MacRequest<'_>,
+        keys: &[Key],
+        fits: impl Fn(&[Key], &[SignedSegment], &[u8]) -> bool,
+    ) -> Option<String> {
+        let (message, body) = (tried.message, self.body);
+        let of_message = |(changed, message): (Option<String>, Vec<SignedSegment>)| {
+            changed.filter(|_| fits(keys, &message, body))
+        };
+        let of_body = |(what, other): (&str, &[u8])| {
+            (other != body && fits(keys, message, other)).then(|| what.to_owned())
+        };
+        let by_url = || {
+            self.affords(length(message, b"")).then_some(())?;
+            let urls = tried.urls(self.delivery, self.setup.public_url.as_deref());
+            urls.into_iter().find_map(of_message)
+        };
+        let by_key = || {
+            let mut forms = keys.iter().flat_map(forms);
+            let (form, _) =
+                forms.find(|(_, key)| fits(std::slice::from_ref(key), message, body))?;
+            Some(format!("with the key's form \"{form}\""))
+        };
+        let by_bodies = |ways: &[(&str, super::variants::BodyTransform)]| {
+            let ways = ways
+                .iter()
+                .filter(|_| message.contains(&SignedSegment::Body));
+            let mut ways = ways.take_while(|_| self.affords(body.len() / 2));
+            ways.find_map(|(what, before)| of_body((what, &before(body)?)))
+        };
+        let by_shape = || {
+            self.affords(length(message, b"")).then_some(())?;
+            tried.shapes().into_iter().find_map(of_message)
+        };
+        let (common, rare) = BODIES.split_at(3);
+        (self.other_body.and_then(of_body))
+            .or_else(by_url)
+            .or_else(|| by_bodies(common))
+            .or_else(by_key)
+            .or_else(|| by_bodies(rare))
+            .or_else(by_shape)
+    }
+}
+
+/// Returns the bytes of a message with this body in it.
+fn length(message: &[SignedSegment], body: &[u8]) -> usize {
+    let length = |said: &SignedSegment| match said {
+        SignedSegment::Bytes(bytes) => bytes.len(),
+        SignedSegment::Body => body.len(),
+        SignedSegment::Secret => 0,
+    };
+    message.iter().map(length).sum()
+}
+
+/// Returns a key that was configured in another form than it is.
+fn forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
+    let forms = [
+        ("hex", key.decoded(KeyForm::Hex)),
+        ("base64", key.decoded(KeyForm::Base64)),
+        ("whsec", key.decoded(KeyForm::Whsec)),
+        ("nfkd", key.decoded(KeyForm::Nfkd)),
+        ("raw", key.written(KeyForm::Hex)),
+        ("raw", key.written(KeyForm::Base64)),
+        ("raw", key.written(KeyForm::Whsec)),
+    ];
+    forms
+        .into_iter()
+        .filter_map(|(form, key)| Some((form, key?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crypto::{Hash, MessagePart};
+    use crate::encoding::Encoding;
+
+    #[test]
+    fn a_content_coding_that_was_signed_otherwise_is_named() {
+        use std::io::Write as _;
+        let text = b"{\"a\":1}";
+        let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        coded.write_all(text).unwrap();
+        let coded = coded.finish().unwrap();
+        let with = |signed_body, of: &[u8]| {
+            let mut request = delivery(&coded);
+            let gzip = http::HeaderValue::from_static("gzip");
+            request.headers.insert(http::header::CONTENT_ENCODING, gzip);
+            let mut setup = setup(KeyForm::Raw, TEXT);
+            setup.signed_body = signed_body;
+            fits(asked(of, TEXT), &request, &setup).unwrap_or_default()
+        };
+        assert!(with(SignedBody::Wire, text).contains("\"decoded\""));
+        assert!(with(SignedBody::Decoded, &coded).contains("\"wire\""));
+        assert_eq!(with(SignedBody::Wire, b"another"), "");
+    }
+
+    #[test]
+    fn a_secret_whose_normal_form_is_the_key_is_named() {
+        let typed = "s\u{e9}cret of sixteen".as_bytes();
+        let normal = "se\u{301}cret of sixteen".as_bytes();
+        let found = fits(
+            asked(b"{}", normal),
+            &delivery(b"{}"),
+            &setup(KeyForm::Raw, typed),
+        );
+        assert_eq!(found.as_deref(), Some("with the key's form \"nfkd\""));
+    }
+
+    fn fits(asked: VerifyRequest, delivery: &Delivery, setup: &SourceSetup) -> Option<String> {
+        explain(delivery, setup, 0, || Some(vec![asked])).would_fit
+    }
+
+    const TEXT: &[u8] = b"30313233343536373839616263646566";
+
+    /// Returns a MAC that was asked for, of a body under a key.
+    fn asked(of: &[u8], under: &[u8]) -> VerifyRequest {
+        let hmac = Mac::Hmac(Hash::Sha256);
+        let under = Key::decode(KeyForm::Raw, under, true).unwrap();
+        let message = [MessagePart::Bytes(b"1."), MessagePart::Bytes(of)];
+        VerifyRequest::Mac {
+            secret: "secret".into(),
+            mac: hmac,
+            message: vec![SignedSegment::Bytes(b"1.".to_vec()), SignedSegment::Body],
+            text: Encoding::Hex.encode(&crypto::sign(hmac, &under, &message)),
+            encoding: Encoding::Hex,
+            fitting: None,
+        }
+    }
+
+    fn setup(form: KeyForm, secret: &[u8]) -> SourceSetup {
+        let mut setup = SourceSetup::default();
+        let key = Key::decode(form, secret, true).unwrap();
+        setup.keys.add("secret", key);
+        setup
+    }
+
+    fn delivery(body: &[u8]) -> Delivery {
+        Delivery {
+            id: uuid::Uuid::nil(),
+            received_at: 0,
+            method: http::Method::POST,
+            target: "/".into(),
+            rest: String::new(),
+            headers: http::HeaderMap::new(),
+            body: body.to_vec().into(),
+        }
+    }
+
+    /// Returns what is said of a body and a MAC of another body under another key than the configured one.
+    fn said(form: KeyForm, body: &str, of: &str, under: &[u8]) -> Option<String> {
+        let asked = asked(of.as_bytes(), under);
+        fits(asked, &delivery(body.as_bytes()), &setup(form, TEXT))
+    }
+
+    #[test]
+    fn what_goes_wrong_most_is_named() {
+        let raw = |body, of| said(KeyForm::Raw, body, of, TEXT);
+        let body = "{\"a\": 1}";
+        for (of, says) in [
+            ("{\"a\": 1}\n", "with a line break after the body"),
+            ("{\"a\":1}", "with the body's JSON without spaces"),
+        ] {
+            assert_eq!(raw(body, of).as_deref(), Some(says));
+        }
+        let says = "without the body's last line break";
+        assert_eq!(raw("{}\r\n", "{}").as_deref(), Some(says));
+        let decoded = b"0123456789abcdef";
+        let says = "with the key's form \"hex\"";
+        assert_eq!(
+            said(KeyForm::Raw, body, body, decoded).as_deref(),
+            Some(says)
+        );
+        let says = "with the key's form \"raw\"";
+        assert_eq!(said(KeyForm::Hex, body, body, TEXT).as_deref(), Some(says));
+        assert_eq!(raw(body, "{\"b\": 1}"), None);
+        assert_eq!(said(KeyForm::Raw, body, body, b"another secret"), None);
+    }
+
+    #[test]
+    fn the_search_ends_with_its_fuel() {
+        let (setup, body) = (setup(KeyForm::Raw, TEXT), vec![b'x'; 40_000]);
+        // The way that is tried last.
+        let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
+        assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
+        assert_eq!(found(&body), None);
+    }
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
+    fn the_search_ends_with_its_time() {
+        let (delivery, setup) = (delivery(b"{}"), setup(KeyForm::Raw, TEXT));
+        assert!(fits(asked(b"{}\n", TEXT), &delivery, &setup).is_some());
+        let slowly = || {
+            std::thread::sleep(TIME);
+            Some(vec![asked(b"{}\n", TEXT)])
+        };
+        assert_eq!(explain(&delivery, &setup, 0, slowly).would_fit, None);
+    }
+
+    #[test]
+    fn a_costly_delivery_is_not_run_again() {
+        use std::io::Write as _;
+        let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        coded.write_all(&vec![b'x'; 2 * MAX_BODY]).unwrap();
+        let mut bomb = delivery(&coded.finish().unwrap());
+        let gzip = http::HeaderValue::from_static("gzip");
+        bomb.headers.insert(http::header::CONTENT_ENCODING, gzip);
+        let large = delivery(&vec![b'x'; MAX_BODY + 1]);
+        for (delivery, fuel) in [(delivery(b""), FUEL / 2 + 1), (large, 0), (bomb, 0)] {
+            let found = explain(&delivery, &SourceSetup::default(), fuel, || {
+                panic!("it is run again")
+            });
+            assert_eq!(found, Explanation::default());
+        }
+    }
+}

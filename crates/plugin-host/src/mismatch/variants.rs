@@ -1,0 +1,439 @@
+//! How a MAC that does not fit may have been made instead: with another hash function, written otherwise, of another URL,
+//! or of a body that was changed on its way.
+//!
+//! Only lists the ways, each with the words that tell it. The log of a refusal tries one at a time, and `plugin test
+//! --explain` tries all with one another.
+
+use std::borrow::Cow;
+
+use data_encoding::BASE64;
+use http::header::HOST;
+use memchr::memmem;
+
+use crate::crypto::{Hash, Mac, MessagePart};
+use crate::delivery::Delivery;
+use crate::delivery::url::Url;
+use crate::encoding::Encoding;
+use crate::{SignedSegment, VerifyRequest, host};
+
+/// The longest name before a signature, as `sha256` is in `sha256=…`, in bytes.
+const MAX_NAME: usize = 16;
+
+/// A way to take something, and what was changed for it; `None` where it is taken as the plugin takes it.
+pub type Variant<T> = (Option<String>, T);
+
+/// A MAC that a plugin asked for.
+#[derive(Debug, Clone, Copy)]
+pub struct MacRequest<'a> {
+    /// The secret's name.
+    pub secret: &'a str,
+    /// How it is computed.
+    pub mac: Mac,
+    /// Of what.
+    pub message: &'a [SignedSegment],
+    /// The signature as the delivery has it.
+    pub text: &'a [u8],
+    /// How the plugin reads the signature.
+    pub encoding: Encoding,
+}
+
+impl<'a> MacRequest<'a> {
+    /// Returns `None` if what was asked for is no MAC.
+    pub fn of(asked: &'a VerifyRequest) -> Option<Self> {
+        match asked {
+            VerifyRequest::Mac {
+                secret,
+                mac,
+                message,
+                text,
+                encoding,
+                ..
+            } => Some(Self {
+                secret,
+                mac: *mac,
+                message,
+                text,
+                encoding: *encoding,
+            }),
+            VerifyRequest::Token { .. } | VerifyRequest::PublicKey(..) | VerifyRequest::Jwt(_) => {
+                None
+            }
+        }
+    }
+
+    /// Returns the functions that it may be computed with, the plugin's first.
+    pub fn macs(&self) -> Vec<Variant<Mac>> {
+        let hashes = [
+            (Hash::Sha256, "hmac-sha256"),
+            (Hash::Sha1, "hmac-sha1"),
+            (Hash::Sha512, "hmac-sha512"),
+            (Hash::Sha384, "hmac-sha384"),
+        ];
+        let others = hashes
+            .into_iter()
+            .filter(|(hash, _)| Mac::Hmac(*hash) != self.mac);
+        let others = others.map(|(hash, name)| (Some(format!("as {name}")), Mac::Hmac(hash)));
+        // A plain digest's message names the secret, which an HMAC's does not.
+        let is_hmac = !matches!(self.mac, Mac::Plain(_));
+        std::iter::once((None, self.mac))
+            .chain(others.filter(|_| is_hmac))
+            .collect()
+    }
+
+    /// Returns the bytes that its text may stand for, the plugin's reading first.
+    pub fn signatures(&self) -> Vec<Variant<Vec<u8>>> {
+        let encodings = [
+            (Encoding::Hex, "hexadecimal"),
+            (Encoding::Base64, "base64"),
+            (Encoding::Base64Url, "URL-safe base64"),
+        ];
+        let own = self.encoding.decode(self.text).map(|bytes| (None, bytes));
+        let text = String::from_utf8_lossy(self.text);
+        let parts = text.split([',', ';', ' ']).map(str::trim);
+        let parts = parts.flat_map(|part| {
+            let named = part
+                .split_once('=')
+                .filter(|(name, _)| name.len() <= MAX_NAME);
+            let behind = named.map(|(name, rest)| (Some(name), rest));
+            [Some((None, part)), behind].into_iter().flatten()
+        });
+        let others = parts.flat_map(|(name, part)| {
+            encodings.iter().filter_map(move |(encoding, called)| {
+                let bytes = encoding
+                    .decode(part.as_bytes())
+                    .filter(|bytes| bytes.len() >= 16)?;
+                let behind = name.map_or(String::new(), |name| format!(" behind \"{name}=\""));
+                Some((
+                    Some(format!("with the signature as {called}{behind}")),
+                    bytes,
+                ))
+            })
+        });
+        let own_bytes = own.as_ref().map(|(_, bytes)| bytes.clone());
+        let others = others.filter(|(_, bytes)| Some(bytes) != own_bytes.as_ref());
+        own.into_iter().chain(others).collect()
+    }
+
+    /// Returns the orders and units that its message may have, the plugin's first.
+    pub fn shapes(&self) -> Vec<Variant<Vec<SignedSegment>>> {
+        let mut shapes = vec![(None, self.message.to_vec())];
+        shapes.extend(in_another_unit(self.message));
+        let rest: Vec<_> = self
+            .message
+            .iter()
+            .filter(|said| **said != SignedSegment::Body)
+            .cloned()
+            .collect();
+        if !rest.is_empty() {
+            shapes.push((
+                Some("over the body alone".into()),
+                vec![SignedSegment::Body],
+            ));
+            let behind = [vec![SignedSegment::Body], rest.clone()].concat();
+            shapes.push((Some("with the body first".into()), behind));
+            let before = [rest.clone(), vec![SignedSegment::Body]].concat();
+            shapes.push((Some("with the body last".into()), before));
+            shapes.push((Some("without the body".into()), rest));
+        }
+        let mut distinct = Vec::<Variant<Vec<SignedSegment>>>::new();
+        for shape in shapes {
+            if !distinct.iter().any(|(_, known)| *known == shape.1) {
+                distinct.push(shape);
+            }
+        }
+        distinct
+    }
+
+    /// Returns its message with each other URL that the provider may have called, where the message holds the URL.
+    pub fn urls(
+        &self,
+        delivery: &Delivery,
+        public_url: Option<&str>,
+    ) -> Vec<Variant<Vec<SignedSegment>>> {
+        let tried = public_url.map_or_else(
+            || delivery.target.clone(),
+            |told| delivery.external_url(told),
+        );
+        let Some((place, bytes, at)) = self.find(&tried) else {
+            return Vec::new();
+        };
+        let with = |url: String| {
+            let mut message = self.message.to_vec();
+            let changed = [&bytes[..at], url.as_bytes(), &bytes[at + tried.len()..]];
+            message[place] = SignedSegment::Bytes(changed.concat());
+            (
+                Some(format!("with the URL {}", Url::of(&url).shown())),
+                message,
+            )
+        };
+        other_urls(&tried, public_url, delivery)
+            .into_iter()
+            .map(with)
+            .collect()
+    }
+
+    /// Returns the piece of the message that holds the text: its place, its bytes, and where the text begins in them.
+    pub fn find(&self, text: &str) -> Option<(usize, &'a [u8], usize)> {
+        self.message
+            .iter()
+            .enumerate()
+            .find_map(|(place, said)| match said {
+                SignedSegment::Bytes(bytes) => {
+                    Some((place, &**bytes, memmem::find(bytes, text.as_bytes())?))
+                }
+                SignedSegment::Body | SignedSegment::Secret => None,
+            })
+    }
+}
+
+/// Returns the URLs that differ from the tried one as a proxy or a slip of the pen makes them differ.
+fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<String> {
+    let url = Url::of(tried);
+    let slashed = format!("{}/", url.path);
+    let path = url.path.strip_suffix('/').unwrap_or(&slashed);
+    let mut all = vec![Url { path, ..url }, Url { query: None, ..url }];
+    let (other_scheme, port) = match url.scheme {
+        "https://" => ("http://", ":443"),
+        _ => ("https://", ":80"),
+    };
+    let with_port = format!("{}{port}", url.host);
+    let without_port = url
+        .host
+        .rsplit_once(':')
+        .filter(|_| !url.host.ends_with(']'));
+    if !url.scheme.is_empty() {
+        let host = without_port.map_or(&*with_port, |(host, _)| host);
+        all.insert(
+            0,
+            Url {
+                scheme: other_scheme,
+                ..url
+            },
+        );
+        all.extend([Url { host, ..url }, Url { user: "", ..url }]);
+        // As the request itself has it.
+        let headers = &delivery.headers;
+        let host = headers
+            .get("x-forwarded-host")
+            .or_else(|| headers.get(HOST));
+        let host = host.and_then(|host| host.to_str().ok()).unwrap_or(url.host);
+        let came = Url {
+            scheme: "https://",
+            host,
+            ..Url::of(&delivery.target)
+        };
+        all.extend([Url { host, ..url }, came]);
+    }
+    all.extend(told.map(Url::of));
+    let mut texts = Vec::new();
+    for text in all.iter().map(Url::text) {
+        if text != tried && !texts.contains(&text) {
+            texts.push(text);
+        }
+    }
+    texts
+}
+
+/// Returns the message with its time in seconds as one in milliseconds, and the other way round.
+fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegment>>> {
+    let (place, text) = message.iter().enumerate().find_map(|(place, said)| {
+        let SignedSegment::Bytes(bytes) = said else {
+            return None;
+        };
+        let text = std::str::from_utf8(bytes).ok()?;
+        let mut numbers = text.split(|c: char| !c.is_ascii_digit());
+        let time = numbers.find(|number| matches!(number.len(), 10 | 13))?;
+        let (other, unit) = match time.len() {
+            13 => (time[..10].to_owned(), "seconds"),
+            _ => (format!("{time}000"), "milliseconds"),
+        };
+        Some((place, (text.replacen(time, &other, 1), unit)))
+    })?;
+    let (text, unit) = text;
+    let mut changed = message.to_vec();
+    changed[place] = SignedSegment::Bytes(text.into_bytes());
+    Some((Some(format!("with the time in {unit}")), changed))
+}
+
+/// Returns a message with this body in it.
+pub fn pieces<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
+    let piece = |said: &'a SignedSegment| match said {
+        SignedSegment::Bytes(bytes) => MessagePart::Bytes(bytes),
+        SignedSegment::Body => MessagePart::Bytes(body),
+        SignedSegment::Secret => MessagePart::ThisKey,
+    };
+    message.iter().map(piece).collect()
+}
+
+/// Makes what a body may have been when it was signed; `None` where this way is not open to it.
+pub type BodyTransform = fn(&[u8]) -> Option<Vec<u8>>;
+
+/// What tools between a provider and the gateway do to a body, turned back: the commonest first.
+pub const BODIES: [(&str, BodyTransform); 15] = [
+    ("without the body's last line break", |body| {
+        let without = body.strip_suffix(b"\r\n").or(body.strip_suffix(b"\n"));
+        without.map(<[u8]>::to_vec)
+    }),
+    ("with a line break after the body", |body| {
+        Some([body, b"\n"].concat())
+    }),
+    ("with the body's JSON without spaces", |body| {
+        spaced(body, JsonSpacing::None)
+    }),
+    (
+        "with a space after each , and : of the body's JSON",
+        |body| spaced(body, JsonSpacing::OneLine),
+    ),
+    ("with the body's JSON indented by two spaces", |body| {
+        spaced(body, JsonSpacing::Indented)
+    }),
+    (
+        "with the body's gzip undone, which no Content-Encoding names",
+        gunzipped,
+    ),
+    ("with the body's base64 decoded", |body| {
+        BASE64.decode(body.trim_ascii()).ok()
+    }),
+    ("with the body's letters beyond ASCII as \\uXXXX", escaped),
+    ("with / as \\/ in the body", |body| {
+        replaced(body, "/", "\\/")
+    }),
+    ("with \\/ as / in the body", |body| {
+        replaced(body, "\\/", "/")
+    }),
+    ("with CR LF as LF in the body", |body| {
+        replaced(body, "\r\n", "\n")
+    }),
+    ("with LF as CR LF in the body", |body| {
+        replaced(body, "\n", "\r\n")
+    }),
+    ("without the white space around the body", |body| {
+        Some(body.trim_ascii().to_vec())
+    }),
+    (
+        "with the body's %XX decoded",
+        |body| match percent_encoding::percent_decode(body).into() {
+            Cow::Owned(decoded) => Some(decoded),
+            Cow::Borrowed(_) => None,
+        },
+    ),
+    ("with an empty body", |_| Some(Vec::new())),
+];
+
+/// The most bytes that a way may make of a body.
+const MAX_GROWN: usize = 256 << 10;
+
+fn replaced(body: &[u8], old: &str, new: &str) -> Option<Vec<u8>> {
+    let text = std::str::from_utf8(body)
+        .ok()
+        .filter(|text| text.contains(old))?;
+    Some(text.replace(old, new).into_bytes())
+}
+
+fn gunzipped(body: &[u8]) -> Option<Vec<u8>> {
+    body.starts_with(&[0x1f, 0x8b]).then_some(())?;
+    host::gunzipped(body, MAX_GROWN).map(Vec::from)
+}
+
+fn escaped(body: &[u8]) -> Option<Vec<u8>> {
+    let text = std::str::from_utf8(body)
+        .ok()
+        .filter(|text| !text.is_ascii())?;
+    let mut escaped = Vec::with_capacity(body.len());
+    for unit in text.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => escaped.push(byte),
+            _ => {
+                let digit = |shift: u16| b"0123456789abcdef"[usize::from(unit >> shift & 15)];
+                escaped.extend([b'\\', b'u', digit(12), digit(8), digit(4), digit(0)]);
+            }
+        }
+    }
+    Some(escaped)
+}
+
+/// The white space that libraries write between JSON's tokens.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JsonSpacing {
+    None,
+    /// As Python's `json.dumps` does.
+    OneLine,
+    /// As `jq` does.
+    Indented,
+}
+
+/// Returns JSON with other white space between its tokens. The tokens keep their bytes, which no parser would let them.
+fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
+    matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')).then_some(())?;
+    let mut spaced = Vec::with_capacity(json.len());
+    let (mut depth, mut last, mut rest) = (0_usize, 0, json.trim_ascii_start());
+    while let [first, after @ ..] = rest {
+        let (opened, closes) = (matches!(last, b'{' | b'['), matches!(first, b'}' | b']'));
+        depth = depth.saturating_sub(usize::from(closes));
+        if spaces == JsonSpacing::Indented && (last == b',' || opened != closes) {
+            spaced.push(b'\n');
+            spaced.resize(spaced.len() + 2 * depth, b' ');
+        } else if spaces != JsonSpacing::None && matches!(last, b',' | b':') {
+            spaced.push(b' ');
+        }
+        let length = if *first == b'"' {
+            1 + text_length(after)?
+        } else {
+            1
+        };
+        spaced.extend_from_slice(&rest[..length]);
+        depth += usize::from(matches!(first, b'{' | b'['));
+        (last, rest) = (*first, rest[length..].trim_ascii_start());
+        // Indentation grows with the square of the depth.
+        if spaced.len() > json.len() + MAX_GROWN {
+            return None;
+        }
+    }
+    Some(spaced)
+}
+
+/// Returns the length of a string of JSON after its first quote, its last one included.
+fn text_length(text: &[u8]) -> Option<usize> {
+    let mut at = 0;
+    loop {
+        at += memchr::memchr2(b'"', b'\\', text.get(at..)?)?;
+        if text[at] == b'"' {
+            return Some(at + 1);
+        }
+        at += 2;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_changes_between_its_tokens_alone() {
+        let json = b"{ \"a b\" : [1.50, {}],\n \"c\\\",d e\": \"\\\\\" }\n";
+        let with = |spaces| String::from_utf8(spaced(json, spaces).unwrap()).unwrap();
+        assert_eq!(
+            with(JsonSpacing::None),
+            r#"{"a b":[1.50,{}],"c\",d e":"\\"}"#
+        );
+        assert_eq!(
+            with(JsonSpacing::OneLine),
+            r#"{"a b": [1.50, {}], "c\",d e": "\\"}"#
+        );
+        let indented = "{\n  \"a b\": [\n    1.50,\n    {}\n  ],\n  \"c\\\",d e\": \"\\\\\"\n}";
+        assert_eq!(with(JsonSpacing::Indented), indented);
+    }
+
+    #[test]
+    fn what_is_no_json_or_would_grow_without_end_is_not_spaced() {
+        for body in [b"a=1".as_slice(), b"", b"{\"a", b"{\"a\\", &[b'['; 10_000]] {
+            assert_eq!(spaced(body, JsonSpacing::Indented), None);
+        }
+    }
+
+    #[test]
+    fn letters_beyond_ascii_are_escaped_as_json_does() {
+        let escaped = escaped("aé😀".as_bytes());
+        assert_eq!(escaped.unwrap(), b"a\\u00e9\\ud83d\\ude00");
+    }
+}

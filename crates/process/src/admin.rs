@@ -1,0 +1,150 @@
+//! Access control and responses that the admin listeners of gateway and worker share. Each program adds its own routes.
+//!
+//! The listener is meant for the loopback interface or a private network, where a browser may still reach it. So it can
+//! reject requests that come from a web page, including one whose host name was rebound to this address.
+
+mod token;
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::uri::Authority;
+use http::{HeaderValue, Response, StatusCode, header};
+use http_body_util::Full;
+
+pub use token::{AdminToken, TokenError};
+
+/// A response of the admin listener.
+pub type AdminResponse = Response<Full<Bytes>>;
+
+/// The paths that health checks request. They need no token.
+const PROBES: [&str; 2] = ["/healthz", "/readyz"];
+
+/// The `admin.hosts` and `admin.token` settings.
+#[derive(Debug, Default)]
+pub struct AdminAccess {
+    /// The host names that are accepted in addition to IP addresses and `localhost`.
+    pub hosts: Vec<String>,
+    /// The bearer token that requests need, if any.
+    pub token: Option<AdminToken>,
+}
+
+/// The reason why a request is denied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum AccessDenied {
+    /// The request has an `Origin` header.
+    #[error(
+        "rejected: the request has an Origin header, and this listener does not serve web pages"
+    )]
+    Origin,
+    /// The `Host` header names an unknown host.
+    #[error(
+        "rejected: the Host header must be an IP address, localhost, or a name in `admin.hosts`"
+    )]
+    Host,
+    /// The token is missing or wrong.
+    #[error("rejected: send the token of `admin.token` as `Authorization: Bearer TOKEN`")]
+    Token,
+}
+
+impl AccessDenied {
+    /// Returns the 401 or 403 response.
+    pub fn response(self) -> AdminResponse {
+        let mut response = text(StatusCode::FORBIDDEN, format!("{self}\n"));
+        if self == Self::Token {
+            *response.status_mut() = StatusCode::UNAUTHORIZED;
+            let scheme = HeaderValue::from_static("Bearer");
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, scheme);
+        }
+        response
+    }
+}
+
+impl AdminAccess {
+    /// Denies a request that has an `Origin` header. Browsers add it to all requests but same-origin `GET` and `HEAD`.
+    pub fn check_origin(head: &Parts) -> Result<(), AccessDenied> {
+        match head.headers.contains_key(header::ORIGIN) {
+            true => Err(AccessDenied::Origin),
+            false => Ok(()),
+        }
+    }
+
+    /// Denies a request for an unknown host name, which defeats DNS rebinding. A request that names no host passes,
+    /// because it cannot come from a browser.
+    pub fn check_host(&self, head: &Parts) -> Result<(), AccessDenied> {
+        let headers = head.headers.get_all(header::HOST).iter();
+        let authority = head
+            .uri
+            .authority()
+            .map(|authority| Some(authority.as_str()));
+        let mut hosts = headers.map(|host| host.to_str().ok()).chain(authority);
+        match hosts.all(|host| host.is_some_and(|host| self.is_known(host))) {
+            true => Ok(()),
+            false => Err(AccessDenied::Host),
+        }
+    }
+
+    fn is_known(&self, host: &str) -> bool {
+        let Ok(authority) = host.parse::<Authority>() else {
+            return false;
+        };
+        let host = authority.host();
+        let bare = host.trim_start_matches('[').trim_end_matches(']');
+        bare.parse::<IpAddr>().is_ok()
+            || host.eq_ignore_ascii_case("localhost")
+            || self
+                .hosts
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(host))
+    }
+
+    /// Denies a request without the token, unless it is a health check. Returns whether the response may give
+    /// details, which is false for a health check without the token.
+    pub fn check_token(&self, head: &Parts) -> Result<bool, AccessDenied> {
+        let given = head.headers.get(header::AUTHORIZATION);
+        let matches = |token: &AdminToken| given.is_some_and(|given| token.matches(given));
+        match self.token.as_ref().is_none_or(matches) {
+            false if !PROBES.contains(&head.uri.path()) => Err(AccessDenied::Token),
+            is_authorized => Ok(is_authorized),
+        }
+    }
+}
+
+/// Returns a response with this content type.
+pub fn response(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> AdminResponse {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    let content_type = HeaderValue::from_static(content_type);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
+    response
+}
+
+/// Returns a plain text response.
+pub fn text(status: StatusCode, body: impl Into<Bytes>) -> AdminResponse {
+    response(status, "text/plain", body)
+}
+
+/// Returns the response to `/healthz`.
+pub fn healthy() -> AdminResponse {
+    text(StatusCode::OK, "ok\n")
+}
+
+/// Returns the response to `/metrics`.
+pub fn metrics(encoded: String) -> AdminResponse {
+    let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    response(StatusCode::OK, content_type, encoded)
+}
+
+/// Returns the response to an unknown path.
+pub fn not_found() -> AdminResponse {
+    text(StatusCode::NOT_FOUND, "not found\n")
+}

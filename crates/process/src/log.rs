@@ -1,0 +1,83 @@
+//! Sets up logging to standard error.
+
+mod context;
+mod directives;
+mod filter;
+mod format;
+
+use std::io::{self, IsTerminal as _};
+
+use tracing_subscriber::prelude::*;
+
+pub use context::LogContext;
+pub use filter::{FilterModules, LogFilter};
+pub use format::{JsonFormat, TextFormat};
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum LogFormat {
+    /// Human-readable text
+    Text,
+    /// One JSON object per line
+    Json,
+}
+
+/// How a program logs.
+#[derive(Debug, Clone, Copy)]
+pub struct LogSettings<'a> {
+    /// The format of the lines.
+    pub format: LogFormat,
+    /// The environment variables that can hold the filter. The first one that is set is used.
+    pub variables: [&'a str; 2],
+    /// The filter to use if neither variable is set.
+    pub default_filter: &'a str,
+    /// Whether lines in the text format include their target.
+    pub show_target: bool,
+    /// The modules that a filter can name instead of a target.
+    pub modules: FilterModules,
+}
+
+impl LogSettings<'_> {
+    /// Installs the global subscriber. Returns a warning for the caller to log if the filter was invalid.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a global subscriber is already installed.
+    #[must_use]
+    pub fn init(self) -> Option<String> {
+        let lookup = |name: &str| std::env::var_os(name);
+        let (filter, warning) = directives::read(self.variables, self.default_filter, lookup);
+        let registry = tracing_subscriber::registry().with(LogFilter::new(filter, self.modules));
+        let layer = tracing_subscriber::fmt::layer()
+            .log_internal_errors(true)
+            .with_writer(io::stderr)
+            .with_ansi(io::stderr().is_terminal());
+        let show_target = self.show_target;
+        match self.format {
+            LogFormat::Text => registry
+                .with(layer.event_format(TextFormat { show_target }))
+                .init(),
+            LogFormat::Json => registry.with(layer.json().event_format(JsonFormat)).init(),
+        }
+        warning
+    }
+}
+
+/// Limits the rate of log lines that an unauthenticated sender can cause.
+pub trait LogRateLimit: Send + Sync {
+    /// Returns permission to write one line now, or `None` if the line must be skipped.
+    fn permit(&self) -> Option<LogPermit>;
+}
+
+impl std::fmt::Debug for dyn LogRateLimit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LogRateLimit")
+    }
+}
+
+/// Permission to write one rate-limited log line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogPermit {
+    /// The number of similar lines that were skipped since the last one, or `None` if none were.
+    pub left_out: Option<u64>,
+}

@@ -1,0 +1,103 @@
+//! Reads the log filter from the environment, and detects typing mistakes in it.
+
+use std::ffi::OsString;
+
+use tracing_subscriber::EnvFilter;
+
+const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+
+/// Parses the first of `variables` that is set and not blank. If that is invalid, returns `default` and a warning.
+pub(super) fn read(
+    variables: [&str; 2],
+    default: &str,
+    lookup: impl Fn(&str) -> Option<OsString>,
+) -> (EnvFilter, Option<String>) {
+    let found = variables.into_iter().find_map(|name| {
+        let value = lookup(name).filter(|value| !value.to_string_lossy().trim().is_empty())?;
+        Some((name, value))
+    });
+    let Some((name, value)) = found else {
+        return (EnvFilter::new(default), None);
+    };
+    match parse(value) {
+        Ok(filter) => (filter, None),
+        Err(reason) => {
+            let warning = format!("{name} is not understood, and `{default}` is used: {reason}");
+            (EnvFilter::new(default), Some(warning))
+        }
+    }
+}
+
+fn parse(value: OsString) -> Result<EnvFilter, String> {
+    let text = value.into_string().or(Err("it is not UTF-8"))?;
+    if let Some((word, level)) = text.split(',').find_map(|word| misspelt(word.trim())) {
+        return Err(format!("did you mean `{level}` by `{word}`?"));
+    }
+    EnvFilter::try_new(&text).map_err(|error| {
+        format!(
+            "{error}; write a level such as `debug`, or a list such as `info,hookgate::store=debug`"
+        )
+    })
+}
+
+/// Returns the level that `word` resembles. [`EnvFilter`] would read a misspelt level as a target, and log nothing.
+fn misspelt(word: &str) -> Option<(&str, &'static str)> {
+    let is_level = |word: &str| LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word));
+    if word.contains(['=', '[', ':']) || is_level(word) {
+        return None;
+    }
+    let lower = word.to_ascii_lowercase();
+    let near = LEVELS.into_iter().find(|level| {
+        strsim::damerau_levenshtein(&lower, level) <= level.len() / 2 || lower.starts_with(level)
+    });
+    near.map(|level| (word, level))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filter(first: Option<&str>, second: Option<&str>) -> (String, Option<String>) {
+        let lookup = |name: &str| if name == "A" { first } else { second }.map(OsString::from);
+        let (filter, warning) = read(["A", "B"], "info", lookup);
+        (filter.to_string(), warning)
+    }
+
+    #[test]
+    fn the_first_variable_that_is_not_blank_is_used() {
+        for (first, second, expected) in [
+            (None, None, "info"),
+            (Some(" "), None, "info"),
+            (Some("debug"), Some("warn"), "debug"),
+            (None, Some("warn"), "warn"),
+            (Some(""), Some("warn"), "warn"),
+        ] {
+            assert_eq!(filter(first, second), (expected.into(), None));
+        }
+    }
+
+    #[test]
+    fn an_invalid_filter_gives_the_default_and_a_warning() {
+        for valid in [
+            "WARN",
+            "off",
+            "info,hookgate::store=debug",
+            "hookgate",
+            "aws_sdk_sqs",
+        ] {
+            assert_eq!(filter(Some(valid), None).1, None, "{valid}");
+        }
+        for (invalid, expected) in [
+            ("inof", "did you mean `info` by `inof`?"),
+            ("warning", "did you mean `warn`"),
+            ("hookgate=debug,degub", "did you mean `debug`"),
+            ("hookgate=degub", "expected one of"),
+            ("a=b=c", "B is not understood"),
+        ] {
+            let (filter, warning) = filter(None, Some(invalid));
+            assert_eq!(filter, "info", "{invalid}");
+            let warning = warning.unwrap_or_else(|| panic!("{invalid} is accepted"));
+            assert!(warning.contains(expected), "{invalid}: {warning}");
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! The text and JSON formats of log lines.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde_json::{Map, Value, json};
+use tracing::field::{Field, Visit};
+use tracing::{Event, Subscriber};
+use tracing_subscriber::fmt::format::{Format, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
+use tracing_subscriber::registry::{LookupSpan, Scope};
+
+use super::LogContext;
+
+/// Writes each line for people. Whose delivery it is about stands at its end.
+#[derive(Debug)]
+pub struct TextFormat {
+    /// Whether each line includes its target.
+    pub show_target: bool,
+}
+
+impl<S, N> FormatEvent<S, N> for TextFormat
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut to: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let format = Format::default()
+            .with_target(self.show_target)
+            .with_ansi(to.has_ansi_escapes());
+        let mut line = String::new();
+        format.format_event(context, Writer::new(&mut line), event)?;
+        let line = escape_controls(line.trim_end());
+        match LogContext::current() {
+            Some(about) => writeln!(to, "{line} {about}"),
+            None => writeln!(to, "{line}"),
+        }
+    }
+}
+
+/// Writes each line as one JSON object. A delivery's tenant, source and id stand among the fields of each line about it,
+/// where people's queries look for them, and not in an object of their own.
+#[derive(Debug)]
+pub struct JsonFormat;
+
+impl<S, N> FormatEvent<S, N> for JsonFormat
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut to: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let about = LogContext::current().map(|about| about.fields());
+        let about = about.into_iter().flatten();
+        let mut fields: Map<_, Value> = about
+            .map(|(name, value)| (name.to_owned(), value.into()))
+            .collect();
+        for span in context.event_scope().into_iter().flat_map(Scope::from_root) {
+            let extensions = span.extensions();
+            let own = extensions.get::<FormattedFields<N>>();
+            let own = own.and_then(|own| serde_json::from_str::<Map<_, _>>(&own.fields).ok());
+            fields.extend(own.into_iter().flatten());
+        }
+        event.record(&mut FieldVisitor(&mut fields));
+        let mut timestamp = String::new();
+        SystemTime.format_time(&mut Writer::new(&mut timestamp))?;
+        let (level, target) = (event.metadata().level().as_str(), event.metadata().target());
+        let line = json!({
+            "timestamp": timestamp, "level": level, "fields": fields, "target": target,
+        });
+        writeln!(to, "{}", escape_controls(&line.to_string()))
+    }
+}
+
+/// Escapes, as JSON does, what a terminal would obey and HTTP lets through: controls beyond ASCII, and marks that break a
+/// line or turn the direction of writing.
+fn escape_controls(line: &str) -> Cow<'_, str> {
+    let is_obeyed = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !line.contains(is_obeyed) {
+        return line.into();
+    }
+    let escaped = |c: char| match is_obeyed(c) {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    line.chars().map(escaped).collect()
+}
+
+/// What an event says, as JSON.
+struct FieldVisitor<'a>(&'a mut Map<String, Value>);
+
+impl FieldVisitor<'_> {
+    fn add(&mut self, field: &Field, value: impl Into<Value>) {
+        // Raw identifiers are named as they are written.
+        let name = field.name().trim_start_matches("r#");
+        self.0.insert(name.to_owned(), value.into());
+    }
+}
+
+impl Visit for FieldVisitor<'_> {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.add(field, format!("{value:?}"));
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.add(field, value);
+    }
+
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.add(field, value);
+    }
+
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        self.add(field, value);
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.add(field, value);
+    }
+
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        self.add(field, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use tracing::Dispatch;
+    use uuid::Uuid;
+
+    use super::*;
+    use hookgate_message::Name;
+
+    #[derive(Clone, Default)]
+    struct CapturedLog(Arc<Mutex<Vec<u8>>>);
+
+    impl std::io::Write for CapturedLog {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0.lock().unwrap().write(bytes)
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    const DELIVERY: Uuid = Uuid::from_u128(7);
+
+    /// Returns the line that a log gets while a delivery is at work.
+    async fn line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
+        let lines = CapturedLog::default();
+        let _log = tracing::dispatcher::set_default(&log(lines.clone()));
+        let about = LogContext {
+            tenant: Name::new("acme").unwrap(),
+            source: Name::new("gh").unwrap(),
+            delivery: DELIVERY,
+        };
+        let work = async { tracing::warn!(count = 2, key = "a\"b", "rejected") };
+        about.during(work).await;
+        let line = lines.0.lock().unwrap().clone();
+        String::from_utf8(line).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_deliverys_names_stand_among_the_fields_of_each_line() {
+        let line = line(|to| {
+            let log = tracing_subscriber::fmt().json().event_format(JsonFormat);
+            log.with_writer(move || to.clone()).finish().into()
+        });
+        let line: Value = serde_json::from_str(&line.await).unwrap();
+        let expected = json!({
+            "message": "rejected", "count": 2, "key": "a\"b", "tenant": "acme", "source": "gh", "delivery": DELIVERY,
+        });
+        assert_eq!(
+            (&line["fields"], &line["level"]),
+            (&expected, &json!("WARN"))
+        );
+        assert_eq!(line["target"], module_path!());
+        assert!(line["timestamp"].as_str().unwrap().ends_with('Z'), "{line}");
+    }
+
+    #[tokio::test]
+    async fn for_people_a_deliverys_names_end_the_line() {
+        let line = line(|to| {
+            let log = tracing_subscriber::fmt().with_ansi(false);
+            let log = log
+                .event_format(TextFormat { show_target: true })
+                .with_writer(move || to.clone());
+            log.finish().into()
+        });
+        let names = format!("tenant=acme source=gh delivery={DELIVERY}\n");
+        let ends = format!(": rejected count=2 key=\"a\\\"b\" {names}");
+        let line = line.await;
+        assert!(line.ends_with(&ends), "{line}");
+    }
+}

@@ -1,0 +1,139 @@
+//! `hookgate plugin inspect`: prints a plugin's manifest.
+
+use std::fmt::Display;
+use std::io::{self, Write};
+
+use hookgate_message::escape;
+use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
+use hookgate_plugin_host::{Manifest, Plugin, WasmPlugin};
+
+use super::CommandOutcome;
+use super::error::PluginCommandError;
+
+pub(super) fn inspect(
+    plugin: &WasmPlugin,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<CommandOutcome, PluginCommandError> {
+    let manifest = plugin.manifest();
+    show(manifest, out)?;
+    let unknown: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
+    if !unknown.is_empty() {
+        let keys = unknown.join(", ");
+        writeln!(
+            err,
+            "warning: this gateway does not know the manifest's {keys}"
+        )?;
+    }
+    Ok(CommandOutcome::Good)
+}
+
+/// Returns one line for each thing that the manifest says, and nothing for what it leaves out.
+fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
+    let one = one_by_one(manifest);
+    let secrets = manifest.secrets.iter().map(|spec| ("secret", secret(spec)));
+    let options = manifest.options.iter().map(|spec| ("option", option(spec)));
+    let rows = one.into_iter().chain(secrets).chain(options);
+    rows.filter(|(_, value)| !value.is_empty())
+        .try_for_each(|(name, value)| writeln!(out, "{name:18}{}", escape::line(&value)))
+}
+
+fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
+    let retries_on = manifest.retries_on.as_deref().unwrap_or_default();
+    let signed_time = manifest.signed_time.map(|time| match time {
+        SignedTime::Attempt => "the attempt's: every retry is signed anew",
+        SignedTime::Event => "the event's: a retry is as old as the event",
+    });
+    let public_url = "public_url: the scheme signs the URL";
+    let needs = manifest.needs_public_url.then_some(public_url);
+    let mut facts = vec![
+        ("name", manifest.name.clone()),
+        ("version", manifest.version.clone()),
+        ("documentation", manifest.documentation.clone()),
+        ("schemes", manifest.schemes.join(", ")),
+        (
+            "known by",
+            manifest.evidence.map_or("", Evidence::name).to_owned(),
+        ),
+        ("handshake", manifest.handshake.clone().unwrap_or_default()),
+        (
+            "batch",
+            if manifest.batch {
+                "several events in one delivery, one message"
+            } else {
+                ""
+            }
+            .into(),
+        ),
+        (
+            "signature header",
+            manifest.signature_header.clone().unwrap_or_default(),
+        ),
+        ("signed time", signed_time.unwrap_or_default().into()),
+        ("answer within", unit(manifest.timeout_ms, "ms")),
+        (
+            "first retry",
+            unit(manifest.first_retry_ms, "ms after the failure"),
+        ),
+        ("retries for", unit(manifest.retry_window_s, "s")),
+        ("retries on", retries_on.join(", ")),
+        ("attempts", unit(manifest.max_attempts, "at most")),
+        ("accepted with", unit(manifest.accepted_status, "")),
+        ("promises", promises(manifest).join(", ")),
+        ("known by", manifest.known_by()),
+        ("keys from", manifest.key_hosts.join(", ")),
+        ("needs", needs.unwrap_or_default().into()),
+    ];
+    facts.extend(manifest.notes.iter().map(|note| ("note", note.clone())));
+    facts
+}
+
+pub(super) fn unit(value: Option<impl Display>, unit: &str) -> String {
+    value.map_or_else(String::new, |value| {
+        format!("{value} {unit}").trim_end().to_owned()
+    })
+}
+
+fn promises(manifest: &Manifest) -> Vec<&'static str> {
+    let promises = [(manifest.every_delivery_has_id, "every delivery has an id")];
+    let kept = promises.into_iter().filter(|(holds, _)| *holds);
+    kept.map(|(_, promise)| promise).collect()
+}
+
+pub(super) fn secret(spec: &SecretSpec) -> String {
+    let kind = match spec.kind {
+        SecretKind::Mac => "mac",
+        SecretKind::Token => "token",
+        SecretKind::PublicKey => "public key",
+    };
+    let form = format!("{:?}", spec.form).to_lowercase();
+    let required = if spec.required {
+        "required"
+    } else {
+        "optional"
+    };
+    let head = format!("{} ({kind}, {form}, {required})", spec.name);
+    described(head, &spec.description)
+}
+
+fn option(spec: &OptionSpec) -> String {
+    let need = match (&spec.default, spec.required) {
+        (Some(default), _) => format!("default {default:?}"),
+        (None, true) => "required".into(),
+        (None, false) => String::new(),
+    };
+    let facts = [need, spec.grammar.to_string()];
+    let facts: Vec<_> = facts.into_iter().filter(|fact| !fact.is_empty()).collect();
+    let head = match facts.join("; ") {
+        facts if facts.is_empty() => spec.name.clone(),
+        facts => format!("{} ({facts})", spec.name),
+    };
+    described(head, &spec.description)
+}
+
+fn described(head: String, description: &str) -> String {
+    match description {
+        "" => head,
+        _ => format!("{head}: {description}"),
+    }
+}

@@ -1,0 +1,81 @@
+//! Loads the plugin or preset that a `plugin` command names.
+
+use std::path::{Path, PathBuf};
+
+use hookgate_plugin_host::{Sandbox, SandboxLimits, WasmPlugin};
+
+use super::error::PluginCommandError;
+use super::{BasePluginArgs, RuntimeLimits};
+use crate::providers::registry::{self};
+use crate::providers::shipped;
+
+pub(super) fn read(file: &Path) -> Result<Vec<u8>, PluginCommandError> {
+    std::fs::read(file).map_err(|source| PluginCommandError::Unreadable {
+        path: file.into(),
+        source,
+    })
+}
+
+pub(super) fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
+    let limits = SandboxLimits {
+        concurrent_calls: 1,
+        ..SandboxLimits::of(of.runtimes)
+    };
+    Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
+}
+
+/// The plugin or preset that a command is about.
+pub(super) struct PluginFile {
+    path: PathBuf,
+    pub(super) bytes: Vec<u8>,
+    /// Where a preset's plugin may be; `None` for a shipped one.
+    directory: Option<PathBuf>,
+}
+
+impl PluginFile {
+    /// Reads a file or, where there is none of that name, takes the shipped provider.
+    pub(super) fn read(file: &Path) -> Result<Self, PluginCommandError> {
+        let shipped = file.to_str().filter(|_| !file.exists());
+        Ok(match shipped.and_then(shipped::find) {
+            Some(shipped) => Self {
+                path: shipped.file().into(),
+                bytes: shipped.bytes().into(),
+                directory: None,
+            },
+            None => Self {
+                path: file.into(),
+                bytes: read(file)?,
+                directory: file.parent().map(PathBuf::from),
+            },
+        })
+    }
+
+    pub(super) fn is_preset(&self) -> bool {
+        hookgate_plugin_host::file::is_preset(&self.path)
+    }
+
+    pub(super) fn load(&self, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
+        let loaded = sandbox(of)?.load(&self.bytes);
+        loaded.map_err(|source| PluginCommandError::Refused {
+            path: self.path.clone(),
+            source,
+        })
+    }
+
+    /// Loads a component, or a preset upon its own.
+    pub(super) fn load_any(
+        &self,
+        upon: &BasePluginArgs,
+        of: RuntimeLimits,
+    ) -> Result<WasmPlugin, PluginCommandError> {
+        if !self.is_preset() {
+            return self.load(of);
+        }
+        let directory = upon.plugins.as_deref().or(self.directory.as_deref());
+        let loaded = registry::load_preset(&sandbox(of)?, &self.bytes, directory);
+        loaded.map_err(|source| PluginCommandError::RefusedPreset {
+            path: self.path.clone(),
+            source: source.into(),
+        })
+    }
+}

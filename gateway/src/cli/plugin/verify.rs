@@ -1,0 +1,89 @@
+//! `hookgate plugin test`: runs test vectors and prints the results.
+
+use std::io::{self, Write};
+
+use hookgate_plugin_host::{Plugin, WasmPlugin};
+
+use super::CommandOutcome;
+use super::error::PluginCommandError;
+use super::recorded;
+use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport};
+
+/// A plugin, and what it is held to.
+pub(super) struct VectorTest<'a> {
+    pub(super) plugin: &'a WasmPlugin,
+    pub(super) vectors: &'a [vectors::Vector],
+    pub(super) presets: &'a OptionsFile,
+}
+
+impl VectorTest<'_> {
+    pub(super) fn run(&self, is_preset: bool) -> io::Result<VectorReport> {
+        let provider = is_preset.then_some(&*self.plugin.manifest().name);
+        let plugin = recorded::KeyFetchingPlugin(self.plugin, crate::cli::admin_client::runtime()?);
+        Ok(vectors::run_of(
+            provider,
+            &plugin,
+            self.vectors,
+            self.presets,
+        ))
+    }
+
+    fn why(&self, line: &vectors::VectorResult) -> Vec<String> {
+        let vector = self.vectors.get(line.place - 1);
+        let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expectation::Valid;
+        let failed = vector.filter(is_valid).filter(|_| !line.passed);
+        failed.map_or_else(Vec::new, |vector| {
+            vectors::explain(self.plugin, vector, self.presets)
+        })
+    }
+
+    pub(super) fn tell(
+        &self,
+        report: &VectorReport,
+        explain: bool,
+        out: &mut dyn Write,
+    ) -> Result<CommandOutcome, PluginCommandError> {
+        let name = &self.plugin.manifest().name;
+        for line in &report.lines {
+            writeln!(out, "{line}")?;
+            for why in explain.then(|| self.why(line)).into_iter().flatten() {
+                writeln!(out, "         {why}")?;
+            }
+        }
+        if report.of_others > 0 {
+            writeln!(
+                out,
+                "{} skipped, of other providers than `{name}`",
+                report.of_others
+            )?;
+        }
+        writeln!(out, "{}", skipped(report))?;
+        writeln!(
+            out,
+            "{} passed, {} failed",
+            report.passed(),
+            report.failed()
+        )?;
+        Ok(if report.is_success() {
+            CommandOutcome::Good
+        } else {
+            CommandOutcome::Bad
+        })
+    }
+}
+
+pub(super) fn skipped(report: &VectorReport) -> String {
+    let schemes = report.skipped.iter();
+    let schemes: Vec<_> = schemes.map(|(name, n)| format!("{name} ({n})")).collect();
+    let count: usize = report.skipped.values().sum();
+    match (count, report.lines.is_empty()) {
+        (0, true) if report.of_others > 0 => "nothing was run".into(),
+        (0, true) => "nothing was run: there are no vectors".into(),
+        (0, false) => "0 skipped".into(),
+        (_, none) => {
+            let run = if none { "nothing was run; " } else { "" };
+            let schemes = schemes.join(", ");
+            format!("{run}{count} skipped, of schemes that the manifest does not name: {schemes}")
+        }
+    }
+}

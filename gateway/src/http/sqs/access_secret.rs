@@ -1,0 +1,110 @@
+//! AWS Signature Version 4: a request is signed again by the signer of AWS's own SDK, and the signatures are compared.
+
+use std::fmt;
+
+use aws_sdk_sqs::config::Credentials;
+use aws_sigv4::http_request::{SignableRequest, SigningSettings};
+use aws_smithy_runtime_api::client::identity::Identity;
+use data_encoding::HEXLOWER;
+use hookgate_net::aws::sigv4::{self, SigningScope};
+use hookgate_plugin_host::crypto::{KeyError, MIN_KEY, equal};
+use ring::rand::{SecureRandom as _, SystemRandom};
+use zeroize::Zeroizing;
+
+/// The secret of an access key.
+pub struct AccessSecret(Identity);
+
+impl fmt::Debug for AccessSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AccessSecret(withheld)")
+    }
+}
+
+impl AccessSecret {
+    /// Takes a secret of at least [`MIN_KEY`] bytes.
+    pub fn new(secret: &str) -> Result<Self, KeyError> {
+        match secret.len() {
+            0 => Err(KeyError::Empty),
+            length @ 1..MIN_KEY => Err(KeyError::TooShort { length }),
+            // A key's id is not part of what is signed.
+            _ => Ok(Self(
+                Credentials::new("", secret, None, None, "hookgate").into(),
+            )),
+        }
+    }
+
+    /// Returns whether this secret made the signature, in constant time. The request has its signed headers alone.
+    pub fn verifies(
+        &self,
+        scope: SigningScope<'_>,
+        request: SignableRequest<'_>,
+        signature: &str,
+    ) -> bool {
+        let mut settings = SigningSettings::default();
+        // Other SDKs sign headers that this one leaves out.
+        settings.excluded_headers = None;
+        let signed = sigv4::signature(request, &self.0, scope, settings);
+        signed.is_ok_and(|signed| equal(signed.signature().as_bytes(), signature.as_bytes()))
+    }
+}
+
+/// Makes the secret of a new access key, 40 characters as those of AWS, or `None` if the system has no random bytes.
+pub fn new_secret() -> Option<Zeroizing<String>> {
+    let mut bytes = Zeroizing::new([0; 20]);
+    SystemRandom::new().fill(&mut *bytes).ok()?;
+    Some(Zeroizing::new(HEXLOWER.encode(&*bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_sigv4::http_request::SignableBody;
+
+    use super::*;
+
+    /// The example of "Signature Version 4 signing process" in the AWS General Reference.
+    #[test]
+    fn the_documented_example_is_verified() {
+        let secret = AccessSecret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY").unwrap();
+        let verifies = |region, body, signature| {
+            let time = humantime::parse_rfc3339("2015-08-30T12:36:00Z").unwrap();
+            let headers = [
+                (
+                    "content-type",
+                    "application/x-www-form-urlencoded; charset=utf-8",
+                ),
+                ("host", "iam.amazonaws.com"),
+            ];
+            let target = "/?Action=ListUsers&Version=2010-05-08";
+            let request = SignableRequest::new(
+                "GET",
+                target,
+                headers.into_iter(),
+                SignableBody::Bytes(body),
+            );
+            secret.verifies(
+                SigningScope {
+                    time,
+                    region,
+                    service: "iam",
+                },
+                request.unwrap(),
+                signature,
+            )
+        };
+        let signature = "5d672d79c15b13162d9279b0855cfba6789a8edb4c82c400e06b5924a6f2b5d7";
+        assert!(verifies("us-east-1", b"", signature));
+        assert!(!verifies("us-east-2", b"", signature));
+        assert!(!verifies("us-east-1", b"{}", signature));
+        assert!(!verifies("us-east-1", b"", &signature[2..]));
+    }
+
+    #[test]
+    fn a_short_secret_is_refused_and_none_is_shown() {
+        assert!(AccessSecret::new("").is_err());
+        assert!(AccessSecret::new("0123456789abcde").is_err());
+        let secret = AccessSecret::new("0123456789abcdef").unwrap();
+        assert_eq!(format!("{secret:?}"), "AccessSecret(withheld)");
+        // The signer's trace lines show this.
+        assert!(!format!("{:?}", secret.0).contains("0123456789"));
+    }
+}

@@ -1,0 +1,74 @@
+//! Compares a plugin's verdict with the one that a test vector expects.
+
+use std::time::Duration;
+
+use super::format::{Expectation, Vector, VectorKind};
+use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
+
+/// How old a signature may be and how far ahead, where no source says it.
+const TOLERANCE: Duration = Duration::from_secs(300);
+/// Returns the verdict after the signed time was held against the vector's clock, as the pipeline does.
+pub(super) fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
+    let (Verdict::Accept(event), Some(now)) = (&verdict, vector.timestamp_now) else {
+        return verdict;
+    };
+    let now = now.saturating_mul(1000);
+    let signed = event.signed_at.unwrap_or(now);
+    let source = vector.configured();
+    let (most, direction) = match signed > now {
+        true => (source.map(|it| it.max_future), "ahead"),
+        false => (source.map(|it| it.max_age), "ago"),
+    };
+    let away = Duration::from_millis(signed.abs_diff(now));
+    if away <= most.unwrap_or(TOLERANCE) {
+        return verdict;
+    }
+    let reason = format!("signed {} s {direction}", away.as_secs());
+    Verdict::Reject(Rejection::new(RejectKind::Stale, reason))
+}
+
+pub(super) fn describe(verdict: &Verdict) -> String {
+    match verdict {
+        Verdict::Accept(Event { id: Some(id), .. }) => format!("accepted {id}"),
+        Verdict::Accept(_) => "accepted, without an id".into(),
+        Verdict::Respond(response) => format!("answered {} bytes", response.body.len()),
+        Verdict::Reject(rejection) => {
+            format!(
+                "refused as {}: {}",
+                rejection.kind.as_str(),
+                rejection.reason
+            )
+        }
+    }
+}
+
+/// Returns what is wrong with a verdict, if anything.
+pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> Option<String> {
+    match (vector.expect, verdict) {
+        (Expectation::Invalid, Verdict::Reject(_)) => None,
+        (Expectation::Invalid, _) => Some("it should have been refused".into()),
+        (Expectation::Valid, Verdict::Reject(_)) => Some("it is valid".into()),
+        (Expectation::Valid, Verdict::Accept(event)) => accept_objection(vector, event, is_batch),
+        (Expectation::Valid, Verdict::Respond(response)) => respond_objection(vector, response),
+    }
+}
+
+/// Returns whether ids fit: a batch's is made of all its items' ids, and a vector names one of them.
+fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
+    if vector.kind == VectorKind::Handshake {
+        return Some("a handshake should have been answered".into());
+    }
+    let expected = vector.event_id.as_ref()?;
+    let is_it =
+        |id: &String| id == expected || (is_batch && id.split(',').any(|one| one == expected));
+    (!event.id.as_ref().is_some_and(is_it)).then(|| format!("the id should have been {expected}"))
+}
+
+fn respond_objection(vector: &Vector, response: &Response) -> Option<String> {
+    if let Some(id) = &vector.event_id {
+        return Some(format!("the event {id} should have been accepted"));
+    }
+    let expected = vector.expected_response.as_ref()?;
+    (response.body != expected.as_bytes())
+        .then(|| format!("the answer should have been {expected}"))
+}

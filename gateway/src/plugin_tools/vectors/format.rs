@@ -1,0 +1,263 @@
+//! The JSON format of test vectors and of the options file.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use data_encoding::BASE64;
+use hookgate_plugin_host::SourceSetup;
+use hookgate_plugin_host::crypto::KeyForm;
+use hookgate_plugin_host::manifest::ChallengeSpec;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::{Deserialize, Serialize};
+
+use crate::config::secret::SecretValue;
+use crate::http::route;
+
+/// A delivery as a provider published it, and what must come of it.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "RawVector")]
+pub struct Vector {
+    /// The provider.
+    pub provider: String,
+    /// The signature scheme, as manifests name it.
+    pub scheme: String,
+    /// What it is.
+    pub kind: VectorKind,
+    /// The request's method.
+    pub method: Method,
+    /// The full URL that the provider called, where the scheme signs it.
+    pub url: Option<String>,
+    /// The headers as sent.
+    pub headers: HeaderMap,
+    /// The body's bytes.
+    pub body: Bytes,
+    /// The values of the options that the manifest requires and nothing else gives, in their order; then the
+    /// active values of its first secret, any of which may match.
+    pub secrets: Vec<String>,
+    /// The value of the manifest's first public key.
+    pub public_key: Option<String>,
+    /// What is found at the URL of a certificate. Published ones have expired: neither that nor who vouches for
+    /// them is held against it.
+    pub cert_pem: Option<String>,
+    /// The signature header's name, for a plugin that has it as its option `header`.
+    pub sig_header: Option<String>,
+    /// When to verify, in seconds since 1970; none: the tolerance is off.
+    pub timestamp_now: Option<u64>,
+    /// What must come of it.
+    pub expect: Expectation,
+    /// The id that must come out, where the delivery is valid.
+    pub event_id: Option<String>,
+    /// The body of the answer to a handshake.
+    pub expected_response: Option<String>,
+    /// Where it came to, if it was recorded.
+    pub recorded: Option<RecordedTarget>,
+}
+
+/// Where a recorded delivery came to. `Debug` shows none of it, since a path may hold a token.
+#[derive(Clone)]
+pub struct RecordedTarget {
+    /// Its path and query.
+    pub target: String,
+    /// The source of that path, once it is looked up.
+    pub source: Option<Arc<ConfiguredSource>>,
+}
+
+impl fmt::Debug for RecordedTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Recorded(withheld)")
+    }
+}
+
+/// A source as a configuration has it.
+pub struct ConfiguredSource {
+    /// What its plugin is told.
+    pub setup: Arc<SourceSetup>,
+    /// How old a signature may be.
+    pub max_age: Duration,
+    /// How far ahead a signature may be.
+    pub max_future: Duration,
+    /// The values of its first secret, for explanations.
+    pub secrets: Vec<SecretValue>,
+}
+
+impl Vector {
+    pub(super) fn configured(&self) -> Option<&ConfiguredSource> {
+        self.recorded.as_ref()?.source.as_deref()
+    }
+}
+
+/// What a vector is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum VectorKind {
+    /// An event's delivery.
+    Webhook,
+    /// A request that proves who listens at the URL, answered at once.
+    Handshake,
+}
+
+/// What must come of a vector.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Expectation {
+    /// It is authentic.
+    Valid,
+    /// It is refused.
+    Invalid,
+}
+
+/// A vector as it is written.
+#[derive(Deserialize)]
+struct RawVector {
+    provider: String,
+    scheme: String,
+    #[serde(default = "webhook")]
+    kind: VectorKind,
+    #[serde(default = "post")]
+    method: String,
+    url: Option<String>,
+    #[serde(default)]
+    headers: OrderedMembers,
+    body: Option<String>,
+    body_base64: Option<String>,
+    body_repeat: Option<RepeatedBody>,
+    #[serde(default)]
+    secrets: Vec<String>,
+    public_key: Option<String>,
+    cert_pem: Option<String>,
+    sig_header: Option<String>,
+    timestamp_now: Option<u64>,
+    expect: Expectation,
+    event_id: Option<String>,
+    expected_response: Option<String>,
+    hookgate_target: Option<String>,
+}
+
+fn webhook() -> VectorKind {
+    VectorKind::Webhook
+}
+
+fn post() -> String {
+    "POST".into()
+}
+
+#[derive(Deserialize)]
+struct RepeatedBody {
+    text: String,
+    times: usize,
+}
+
+impl TryFrom<RawVector> for Vector {
+    type Error = String;
+
+    fn try_from(fields: RawVector) -> Result<Self, String> {
+        Ok(Self {
+            body: body(&fields)?,
+            method: Method::from_bytes(fields.method.as_bytes())
+                .map_err(|_| format!("`method` is {:?}", fields.method))?,
+            headers: fields.headers.to_map()?,
+            provider: fields.provider,
+            scheme: fields.scheme,
+            kind: fields.kind,
+            url: fields.url,
+            secrets: fields.secrets,
+            public_key: fields.public_key,
+            cert_pem: fields.cert_pem,
+            sig_header: fields.sig_header,
+            timestamp_now: fields.timestamp_now,
+            expect: fields.expect,
+            event_id: fields.event_id,
+            expected_response: fields.expected_response,
+            recorded: fields.hookgate_target.map(recorded).transpose()?,
+        })
+    }
+}
+
+pub(super) fn recorded(target: String) -> Result<RecordedTarget, &'static str> {
+    let is_path = target.parse::<http::uri::PathAndQuery>().is_ok() && route(&target).is_some();
+    let source = None;
+    let recorded = is_path.then_some(RecordedTarget { target, source });
+    recorded.ok_or("`hookgate_target` is no path like /in/TENANT/SOURCE")
+}
+
+pub(super) fn body(fields: &RawVector) -> Result<Bytes, String> {
+    match (&fields.body, &fields.body_base64, &fields.body_repeat) {
+        (body, None, None) => Ok(body.clone().unwrap_or_default().into()),
+        (None, Some(text), None) => BASE64
+            .decode(text.as_bytes())
+            .map(Bytes::from)
+            .map_err(|error| format!("`body_base64`: {error}")),
+        (None, None, Some(repeat)) => Ok(repeat.text.repeat(repeat.times).into()),
+        _ => Err("it has more than one of `body`, `body_base64` and `body_repeat`".into()),
+    }
+}
+
+/// An object's members in their order, a name any number of times.
+#[derive(Default)]
+struct OrderedMembers(Vec<(String, String)>);
+
+impl OrderedMembers {
+    fn to_map(&self) -> Result<HeaderMap, String> {
+        let mut map = HeaderMap::new();
+        for (name, value) in &self.0 {
+            let header = HeaderName::from_bytes(name.as_bytes());
+            let value = HeaderValue::from_bytes(value.as_bytes());
+            let (Ok(header), Ok(value)) = (header, value) else {
+                return Err(format!("the header {name:?} cannot be sent"));
+            };
+            map.append(header, value);
+        }
+        Ok(map)
+    }
+}
+
+impl<'de> Deserialize<'de> for OrderedMembers {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct Members;
+        impl<'de> Visitor<'de> for Members {
+            type Value = OrderedMembers;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("headers as an object of strings")
+            }
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<OrderedMembers, A::Error> {
+                let mut pairs = Vec::new();
+                while let Some(pair) = map.next_entry()? {
+                    pairs.push(pair);
+                }
+                Ok(OrderedMembers(pairs))
+            }
+        }
+        from.deserialize_map(Members)
+    }
+}
+
+/// How a generic plugin is set up: by `"<scheme>/<provider>"`, else by `"<scheme>"`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(transparent)]
+pub struct OptionsFile(BTreeMap<String, VectorOptions>);
+
+impl OptionsFile {
+    pub(super) fn find(&self, vector: &Vector) -> Option<&VectorOptions> {
+        let of_provider = self
+            .0
+            .get(&format!("{}/{}", vector.scheme, vector.provider));
+        of_provider.or_else(|| self.0.get(&vector.scheme))
+    }
+}
+
+/// A source's setup, beside its secrets.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct VectorOptions {
+    #[serde(default)]
+    pub(super) options: BTreeMap<String, serde_json::Value>,
+    /// By the secret's name in the manifest.
+    #[serde(default)]
+    pub(super) key_forms: BTreeMap<String, KeyForm>,
+    /// What the provider's challenges are, where they are others than the plugin's.
+    pub(super) challenge: Option<ChallengeSpec>,
+}

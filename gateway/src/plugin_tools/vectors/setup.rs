@@ -1,0 +1,199 @@
+//! Builds the source and the delivery that a test vector describes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hookgate_plugin_host::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
+use hookgate_plugin_host::keys::{HostPattern, RemoteKeys};
+use hookgate_plugin_host::manifest::{SecretKind, SecretSpec};
+use hookgate_plugin_host::{Manifest, SourceSetup};
+
+use super::format::{OptionsFile, Vector, VectorKind, VectorOptions};
+use crate::delivery::Delivery;
+use crate::http::route;
+
+/// When a delivery arrives whose vector gives no time, in ms since 1970: no tolerance is held against it.
+const SOME_TIME_MS: u64 = 1_700_000_000_000;
+/// The URL of a source whose scheme does not sign it.
+const SOME_URL: &str = "https://example.test/";
+
+/// Returns the setup of the source that a vector was recorded for, or one that is made of the vector.
+pub(super) fn any_setup(
+    manifest: &Manifest,
+    vector: &Vector,
+    presets: &OptionsFile,
+    notes: &mut Vec<String>,
+) -> Result<Arc<SourceSetup>, String> {
+    match vector.configured() {
+        Some(source) => Ok(Arc::clone(&source.setup)),
+        None => setup(manifest, vector, presets.find(vector), notes).map(Arc::new),
+    }
+}
+
+pub(super) fn setup(
+    manifest: &Manifest,
+    vector: &Vector,
+    preset: Option<&VectorOptions>,
+    notes: &mut Vec<String>,
+) -> Result<SourceSetup, String> {
+    let mut options = options(manifest, vector, preset);
+    // What a source must have beside its secrets, such as a public half of them, comes first among the vector's.
+    let mut secrets = vector.secrets.iter();
+    for spec in manifest.options.iter().filter(|spec| spec.required) {
+        if !options.contains_key(&spec.name)
+            && let Some(value) = secrets.next()
+        {
+            options.insert(spec.name.clone(), value.clone());
+        }
+    }
+    let secrets = secrets.as_slice();
+    for option in manifest
+        .options
+        .iter()
+        .filter(|option| option.names_of.is_some())
+    {
+        let form = manifest
+            .secrets
+            .first()
+            .map(|spec| spec.form)
+            .unwrap_or_default();
+        let names: Vec<_> = secrets
+            .iter()
+            .filter_map(|value| form.name_of(value.as_bytes()))
+            .collect();
+        if !names.is_empty() {
+            options
+                .entry(option.name.clone())
+                .or_insert(names.join(" "));
+        }
+    }
+    let keys = keyring(manifest, vector, secrets, preset, notes)?;
+    let hosts = manifest.key_hosts.iter();
+    let hosts = hosts.filter_map(|host| HostPattern::new(host)).collect();
+    let remote = vector.cert_pem.as_ref().map(|pem| {
+        RemoteKeys::of_certificate(pem.as_bytes(), hosts)
+            .map_err(|error| format!("its certificate cannot be used: {error}"))
+    });
+    // Refused for its setup, an invalid delivery would pass without having been looked at.
+    let mut required = manifest.options.iter().filter(|spec| spec.required);
+    if let Some(spec) = required.find(|spec| !options.contains_key(&spec.name)) {
+        return Err(format!(
+            "its source has no option {:?}, which the manifest requires",
+            spec.name
+        ));
+    }
+    Ok(SourceSetup {
+        label: format!("{}/{}", vector.scheme, vector.provider),
+        keys,
+        options,
+        signed_body: manifest.signed_body,
+        public_url: Some(address(vector).0.to_owned()),
+        remote: remote.transpose()?,
+        // Where challenges are signed, what could be one is no delivery.
+        challenge: preset
+            .and_then(|preset| preset.challenge.clone())
+            .or_else(|| manifest.challenge.clone())
+            .filter(|_| vector.kind == VectorKind::Handshake),
+        lines: None,
+        odd_secrets: Vec::new(),
+    })
+}
+
+fn keyring(
+    manifest: &Manifest,
+    vector: &Vector,
+    secrets: &[String],
+    preset: Option<&VectorOptions>,
+    notes: &mut Vec<String>,
+) -> Result<Keyring, String> {
+    let is_public = |spec: &&SecretSpec| spec.kind == SecretKind::PublicKey;
+    let named = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
+    let form = |spec: &SecretSpec| named(spec).unwrap_or(spec.form);
+    let missing = "the manifest has no secret for the vector's";
+    let mut keys = manifest.keyring();
+    for value in secrets {
+        let spec = manifest.secrets.first().ok_or(missing)?;
+        for one in form(spec).split(value.as_bytes()) {
+            keys.add(&spec.name, key(form(spec), one, notes)?);
+        }
+        if let (Some(other), None) = (spec.other_form, named(spec))
+            && let Ok(key) = Key::decode(other, value.as_bytes(), false)
+        {
+            keys.add(&spec.name, key);
+        }
+    }
+    if let Some(value) = &vector.public_key {
+        let spec = manifest.secrets.iter().find(is_public).ok_or(missing)?;
+        let key = PublicKey::decode(form(spec), value.as_bytes(), spec.algorithm);
+        let key = key.map_err(|error| format!("its public key is none: {error}"))?;
+        keys.add_public(&spec.name, key);
+    }
+    Ok(keys)
+}
+
+pub(super) fn key(form: KeyForm, value: &[u8], notes: &mut Vec<String>) -> Result<Key, String> {
+    let decode = |value: &[u8], weak| Key::decode(form, value, weak);
+    let key = match decode(value, false) {
+        Err(error @ KeyError::TooShort { length }) => {
+            notes.push(format!("its key of {length} bytes is weak"));
+            decode(value, true).map_err(|_| error)
+        }
+        // No source can have it, but the delivery must be refused under any other as well.
+        Err(KeyError::Empty) => {
+            notes.push("another key stands in for its empty one".into());
+            Key::decode(KeyForm::Sha256, b"a key that nothing is signed with", true)
+        }
+        key => key,
+    };
+    key.map_err(|error| format!("its secret is no key: {error}"))
+}
+
+pub(super) fn options(
+    manifest: &Manifest,
+    vector: &Vector,
+    preset: Option<&VectorOptions>,
+) -> BTreeMap<String, String> {
+    let text = |value: &serde_json::Value| match value {
+        serde_json::Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let defaults = manifest.options.iter();
+    let defaults =
+        defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
+    let preset = preset.iter().flat_map(|preset| &preset.options);
+    let preset = preset.map(|(name, value)| (name.clone(), text(value)));
+    let mut options: BTreeMap<_, _> = defaults.chain(preset).collect();
+    if let Some(header) = &vector.sig_header {
+        options.insert("header".into(), header.clone());
+    }
+    options
+}
+
+pub(super) fn delivery(vector: &Vector) -> Delivery {
+    let (_, path, query) = address(vector);
+    let query = query.map(|query| format!("?{query}")).unwrap_or_default();
+    let recorded = vector.recorded.as_ref().map(|it| it.target.as_str());
+    Delivery {
+        id: uuid::Uuid::now_v7(),
+        received_at: vector
+            .timestamp_now
+            .map_or(SOME_TIME_MS, |s| s.saturating_mul(1000)),
+        method: vector.method.clone(),
+        target: recorded.map_or_else(|| format!("{path}{query}"), String::from),
+        rest: recorded.and_then(route).map_or("", |(_, rest)| rest).into(),
+        headers: vector.headers.clone(),
+        body: vector.body.clone(),
+    }
+}
+
+/// Returns the URL without its query, its path, and the query.
+fn address(vector: &Vector) -> (&str, &str, Option<&str>) {
+    let url = vector.url.as_deref().unwrap_or(SOME_URL);
+    let (base, query) = match url.split_once('?') {
+        Some((base, query)) => (base, Some(query)),
+        None => (url, None),
+    };
+    let host = base.find("://").map_or(0, |at| at + "://".len());
+    let path = base[host..].find('/').map_or("/", |at| &base[host + at..]);
+    (base, path, query)
+}

@@ -1,0 +1,176 @@
+use std::fs;
+use std::sync::LazyLock;
+
+use hookgate_plugin_host::SandboxLimits;
+use hookgate_test_guests::{ACCEPT, Guest};
+
+use super::*;
+
+static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
+    let limits = SandboxLimits {
+        concurrent_calls: 1,
+        ..SandboxLimits::default()
+    };
+    Sandbox::new(limits).unwrap()
+});
+
+/// Has `meta` compiled, on which the presets `instagram`, `messenger` and `whatsapp` stand.
+static BEFORE: LazyLock<Registry> = LazyLock::new(|| {
+    let loader = Loader {
+        sandbox: &SANDBOX,
+        pins: &PinnedDigests::new(),
+        before: &Registry::default(),
+    };
+    Registry::load(loader, None, ["meta"]).unwrap()
+});
+
+fn pinned(files: &[(&str, &[u8])], pins: &PinnedDigests, wanted: &[&str]) -> Registry {
+    let at = tempfile::tempdir().unwrap();
+    for (name, bytes) in files {
+        fs::write(at.path().join(name), bytes).unwrap();
+    }
+    let loader = Loader {
+        sandbox: &SANDBOX,
+        pins,
+        before: &BEFORE,
+    };
+    Registry::load(loader, Some(at.path()), wanted.iter().copied()).unwrap()
+}
+
+fn load(files: &[(&str, &[u8])], wanted: &[&str]) -> Registry {
+    pinned(files, &PinnedDigests::new(), wanted)
+}
+
+fn plugin(name: &str) -> Vec<u8> {
+    let manifest = format!(r#"{{"v":1,"name":"{name}","version":"own"}}"#);
+    Guest::new(ACCEPT).manifest(&manifest).wasm()
+}
+
+fn preset(name: &str, of: &str) -> Vec<u8> {
+    format!(r#"{{"v":1,"name":"{name}","version":"own","of":"{of}","options":{{}}}}"#).into()
+}
+
+fn version<'a>(registry: &'a Registry, name: &str) -> Option<&'a str> {
+    Some(&registry.get(name)?.manifest().version)
+}
+
+#[test]
+fn of_the_shipped_only_what_is_wanted_is_compiled_and_only_once() {
+    let registry = load(&[], &["whatsapp", "instagram", "no-such", "../meta"]);
+    let names: Vec<_> = registry.names().collect();
+    assert_eq!(names, ["instagram", "meta", "whatsapp"]);
+    assert_eq!(registry.compiled.len(), 1);
+    let [now, before] = [&registry, &BEFORE].map(|registry| registry.get("meta").unwrap());
+    assert!(Arc::ptr_eq(now, before));
+    assert!(registry.withheld("no-such").is_none());
+}
+
+#[test]
+fn a_file_goes_before_the_shipped_provider_that_its_manifest_names() {
+    let files = [
+        ("a.WASM", &plugin("stripe")[..]),
+        ("b.Json", &preset("github", "stripe")),
+        ("meta.wasm", &plugin("other")),
+    ];
+    let registry = load(&files, &["stripe", "github", "meta"]);
+    for (name, file) in [("stripe", "a.WASM"), ("github", "b.Json")] {
+        assert_eq!(version(&registry, name), Some("own"), "{name}");
+        assert!(registry.instead_of_shipped(name).unwrap().ends_with(file));
+    }
+    assert_eq!(version(&registry, "meta"), version(&BEFORE, "meta"));
+    let listed = registry.manifests();
+    assert_eq!(listed.len(), shipped::all().count() + 1);
+    assert_eq!(listed.iter().filter(|of| of.version == "own").count(), 3);
+}
+
+#[test]
+fn a_copy_of_a_shipped_provider_replaces_nothing() {
+    let copy = shipped::find("meta").unwrap().bytes();
+    let registry = load(&[("meta.wasm", copy)], &["meta"]);
+    assert!(registry.file("meta").is_some() && registry.refused.is_empty());
+    assert_eq!(registry.instead_of_shipped("meta"), None);
+}
+
+#[test]
+fn a_preset_stands_on_a_shipped_provider_also_on_that_of_its_own_name() {
+    let with_mark = ["\u{feff}".as_bytes(), &preset("acme", "instagram")].concat();
+    let files = [
+        ("acme.json", &with_mark[..]),
+        ("whatsapp.json", &preset("whatsapp", "whatsapp")),
+    ];
+    let registry = load(&files, &["whatsapp"]);
+    assert!(registry.refused.is_empty(), "{:?}", registry.refused);
+    for name in ["acme", "whatsapp"] {
+        assert_eq!(version(&registry, name), Some("own"), "{name}");
+    }
+}
+
+#[test]
+fn a_manifest_may_have_a_byte_order_mark_and_a_preset_in_utf16_is_told_so() {
+    let manifest = concat!("\u{feff}", r#"{"v":1,"name":"marked","version":"own"}"#);
+    let marked = Guest::new(ACCEPT).manifest(manifest).wasm();
+    let wide: Vec<_> = preset("wide", "meta")
+        .iter()
+        .flat_map(|byte| [*byte, 0])
+        .collect();
+    let registry = load(&[("marked.wasm", &marked), ("wide.json", &wide)], &[]);
+    assert_eq!(version(&registry, "marked"), Some("own"));
+    let reason = registry.refused[0].reason.to_string();
+    assert!(reason.ends_with("save the file as UTF-8"), "{reason}");
+}
+
+#[test]
+fn a_preset_never_stands_on_a_shipped_provider_that_a_later_file_replaces() {
+    let files = [
+        ("a.json", &preset("acme", "whatsapp")[..]),
+        ("z.json", &preset("whatsapp", "meta")),
+    ];
+    let registry = load(&files, &["acme", "whatsapp"]);
+    assert_eq!(version(&registry, "acme"), None);
+    assert_eq!(version(&registry, "whatsapp"), Some("own"));
+}
+
+#[test]
+fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
+    for (file, bytes) in [
+        ("meta.wasm", &b"junk"[..]),
+        ("Meta.wasm", b""),
+        ("meta.json", b"{"),
+        ("mine.json", &preset("meta", "no-such")),
+    ] {
+        let registry = load(&[(file, bytes)], &["meta", "whatsapp"]);
+        assert_eq!(registry.names().count(), 0, "{file}");
+        let why = registry.withheld("meta");
+        assert!(
+            matches!(why, Some(UnavailableReason::File(refused)) if refused.path.ends_with(file))
+        );
+        let why = registry.withheld("whatsapp");
+        let Some(UnavailableReason::Unusable(LoadError::Beneath(path))) = why else {
+            panic!("{file}: {why:?}");
+        };
+        assert!(path.ends_with(file));
+        assert!(registry.manifests().iter().all(|of| of.name != "meta"));
+    }
+}
+
+#[test]
+fn a_pin_holds_for_a_shipped_provider_as_for_a_file() {
+    let shipped = crypto::sha256(shipped::find("meta").unwrap().bytes());
+    let own = plugin("meta");
+    let pin = |digest| PinnedDigests::from([("meta".to_owned(), digest)]);
+    let names = |registry: Registry| registry.names().count();
+    assert_eq!(names(pinned(&[], &pin(shipped), &["whatsapp"])), 2);
+    // The pinned file is gone.
+    let registry = pinned(&[], &pin(crypto::sha256(&own)), &["meta", "whatsapp"]);
+    assert!(matches!(
+        registry.withheld("meta"),
+        Some(UnavailableReason::Unusable(LoadError::Pinned { .. }))
+    ));
+    assert_eq!(names(registry), 0);
+    let registry = pinned(&[("a.wasm", &own)], &pin(shipped), &["meta"]);
+    assert!(matches!(
+        registry.withheld("meta"),
+        Some(UnavailableReason::File(_))
+    ));
+    assert_eq!(names(registry), 0);
+}
