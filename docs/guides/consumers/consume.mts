@@ -1,6 +1,7 @@
 // A consumer in TypeScript: `npm install @aws-sdk/client-sqs`, then `QUEUE_URL=… npx tsx consume.mts`.
 //
-// It takes one message at a time, so the queue keeps each key in order. Run several for more speed; stop them at any moment.
+// It processes one message at a time, so the events of each ordering key stay in order.
+// Run several instances for more throughput. It is safe to stop an instance at any time.
 import { setTimeout } from "node:timers/promises";
 import { type Message, SQS } from "@aws-sdk/client-sqs";
 
@@ -8,7 +9,7 @@ const QueueUrl = process.env.QUEUE_URL!;
 const VisibilityTimeout = 60;
 const sqs = new SQS({});
 
-/** Your work. It may be called twice with one `effect`: store that under a unique key, in the same transaction. */
+/** Put your code here. An event can arrive twice, so insert `effect`, its idempotency key, into a unique column in your transaction. */
 async function handle({ effect, type, body }: ReturnType<typeof read>) {
   console.log("%s %s %d %s", effect, type, body.length, body.toString());
 }
@@ -22,7 +23,7 @@ function read(message: Message) {
   return { effect, type: attribute("ce-type"), body: Buffer.from(text, context.encoding === "base64" ? "base64" : "utf8") };
 }
 
-/** Keeps the message hidden while it is handled, and deletes it only once that has succeeded. */
+/** Extends the message's visibility timeout while `handle` runs, and deletes the message only if `handle` succeeds. */
 async function consume(message: Message) {
   const receipt = { QueueUrl, ReceiptHandle: message.ReceiptHandle };
   const extend = () => sqs.changeMessageVisibility({ ...receipt, VisibilityTimeout }).catch(console.error);
