@@ -24,16 +24,15 @@ hint: infra/tests/setup.sh"
 
 step "format" terraform -chdir=infra fmt -check -diff -recursive
 
-# What the READMEs show is valid as it stands there, but for where the module is.
+# The example in infra/README.md must be valid as written, apart from the module's path.
 shown=$target/infra-readme
 rm -rf "$shown"
-for readme in README.md infra/README.md; do
-    file=$shown/$readme/main.tf
-    mkdir -p "$shown/$readme"
-    sed -n '/^```hcl$/,/^```$/{/^```/d;p}' "$readme" | sed "s|\"./infra\"|\"$root/infra\"|" >"$file"
-    [ -s "$file" ] || fail "$readme shows no module
+readme=infra/README.md
+file=$shown/$readme/main.tf
+mkdir -p "$shown/$readme"
+sed -n '/^```hcl$/,/^```$/{/^```/d;p}' "$readme" | sed "s|\"./infra\"|\"$root/infra\"|" >"$file"
+[ -s "$file" ] || fail "$readme shows no module
 hint: put one into a block of hcl"
-done
 
 # Without a warning, such as of what a provider has deprecated.
 is_valid() { terraform -chdir="$1" validate -no-color | tee -a /dev/stderr | grep -x 'Success! The configuration is valid.'; }
@@ -50,7 +49,7 @@ trap stop_provider EXIT
 for version in "${providers[@]}"; do
     use_provider "$version"
     # With each, the modules that it calls: together all of them.
-    for directory in infra infra/examples/* "$shown"/{,infra/}README.md; do
+    for directory in infra infra/examples/* "$shown/$readme"; do
         tf_init "$directory"
         step "aws $version: ${directory#"$shown"/} is valid" is_valid "$directory"
     done

@@ -1,5 +1,5 @@
 """Names that infra/ shares with the gateway and the worker are theirs: metrics and their labels, keys of the
-configuration, outcomes and steps, actions; and every alarm is explained in docs/operations/aws.md, and no other.
+configuration, outcomes and steps, actions; and every alarm is explained in docs/operations/alarms.md, and no other.
 
     names.py            compares with the documentation and the code
     names.py METRICS    and with what a running gateway tells at /metrics
@@ -231,9 +231,9 @@ same("queue: consumer_policy", set(re.findall(r'"sqs:(\w+)"', text("infra/module
 # Alarms and the runbook.
 alarms = set(re.findall(r"^    ([a-z0-9-]+) = \{\n      (?:what|load_balancer)", text("infra/modules/observability/main.tf"), re.M))
 alarms |= set(re.findall(r'^      page\s+= "([a-z0-9-]+)"', worker_alarms, re.M))
-explained = set(re.findall(r"^### `([a-z0-9-]+)`", text("docs/operations/aws.md"), re.M))
+explained = set(re.findall(r"^### `([a-z0-9-]+)`", text("docs/operations/alarms.md"), re.M))
 if not alarms or alarms != explained:
-    problems.append(f"docs/operations/aws.md explains other alarms than there are: {sorted(alarms ^ explained)}")
+    problems.append(f"docs/operations/alarms.md explains other alarms than there are: {sorted(alarms ^ explained)}")
 
 for problem in problems:
     print(problem, file=sys.stderr)

@@ -129,7 +129,7 @@ fn each_log_line_of_the_service_and_the_pipeline_names_its_target() {
 
 #[test]
 fn the_fixed_targets_are_those_that_the_manual_promises() {
-    let manual = include_str!("../../../docs/operations/aws.md");
+    let manual = include_str!("../../../docs/operations/logging.md");
     let code = include_str!("../../src/telemetry/target.rs").lines();
     let targets: Vec<_> = code
         .filter_map(|line| line.strip_suffix("\";")?.rsplit('"').next())

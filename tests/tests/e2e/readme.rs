@@ -9,7 +9,13 @@ use tokio::process::Command;
 
 use crate::world::{self, blocks, port, until};
 
-const README: &str = include_str!("../../../README.md");
+/// The README and the introductory guides that it links to.
+const README: &str = concat!(
+    include_str!("../../../README.md"),
+    include_str!("../../../docs/guides/getting-started.md"),
+    include_str!("../../../docs/guides/providers.md"),
+    include_str!("../../../docs/guides/multiple-gateways.md"),
+);
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
 #[tokio::test]
