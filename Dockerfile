@@ -1,15 +1,15 @@
 # syntax=docker/dockerfile:1
 #
-# Two images. The gateway, whose providers are built in, or the worker; and nothing else: no shell, no package
-# manager, nothing writable but volumes. They run as nobody in particular with a read-only root; the configuration comes in
-# HOOKGATE_CONFIG or WORKER_CONFIG, and the worker keeps what it parks in a volume at /parking.
+# Builds two images: the gateway with its built-in providers, and the worker. Neither has a shell or a package manager,
+# and only volumes are writable. Both run as an unprivileged user with a read-only root filesystem. The configuration is
+# passed in HOOKGATE_CONFIG or WORKER_CONFIG. The worker stores parked events in a volume at /parking.
 #
 #   docker build --tag hookgate:dev .
 #   docker build --tag hookgate-worker:dev --target worker .
-#   docker buildx build --platform linux/amd64,linux/arm64 --tag … --push .    # on a builder with both
+#   docker buildx build --platform linux/amd64,linux/arm64 --tag … --push .    # needs a builder for both platforms
 #
-# What the last stages hold is put together of the packages' files by infra/image/root.sh, which `make infra-image`
-# tries without Docker.
+# infra/image/root.sh assembles the contents of the final stages from the same files as the packages. `make infra-image`
+# tests that script without Docker.
 
 ARG RUST_VERSION=1.95.0
 
@@ -19,7 +19,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends ca-certifica
     && rustup target add wasm32-unknown-unknown
 WORKDIR /src
 COPY . .
-# One architecture's cache is no use to another.
+# Each architecture gets a separate build cache.
 ARG TARGETARCH
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
@@ -31,7 +31,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 
 FROM scratch AS worker
 COPY --from=build /worker /
-# A new volume takes over whose this is.
+# A new volume mounted at /parking inherits the owner of this directory.
 COPY --from=build --chown=65532:65532 --chmod=0700 /parking /parking
 USER 65532:65532
 EXPOSE 8090
@@ -43,7 +43,8 @@ CMD ["run", "--config", "env:WORKER_CONFIG"]
 
 FROM scratch
 COPY --from=build /image /
-# For the last good copy of a configuration in S3. Fargate gives a volume this owner only where it is declared here.
+# Caches the last valid configuration from S3. Fargate only gives the volume this owner if the image declares the
+# volume.
 COPY --from=build --chown=65532:65532 --chmod=0700 /config-cache /config-cache
 VOLUME ["/config-cache"]
 USER 65532:65532

@@ -1,10 +1,12 @@
-# Hookgate on AWS: claim store, queue, secrets, gateways, alarms, and the worker if wanted. Each part is a module that can be used by itself.
+# Hookgate on AWS: claim store, queue, secrets, gateways, alarms and an optional worker. Each part is a module that can
+# also be used separately.
 
 data "aws_partition" "this" {}
 data "aws_region" "this" {}
 
 locals {
-  # Provider 6 deprecates `name`, and 5 has no `region`; without `[*]` either is noticed before `try` is reached.
+  # AWS provider 6 deprecates `name`, and provider 5 has no `region`. Without `[*]`, Terraform would report either
+  # problem before it evaluates `try`.
   region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name))
 
   uses_redis = var.store == "redis"
@@ -22,7 +24,7 @@ locals {
 
   kms_key_arn = var.kms_key_arn == null ? module.key[0].arn : var.kms_key_arn
 
-  # An image in ECR names the repository that Fargate must be allowed to pull from.
+  # For each image hosted in ECR, derives the ARN of the repository that Fargate needs permission to pull from.
   repository_arns = {
     for container, image in { gateway = var.image, collector = var.collector_image, worker = try(var.worker.image, "") } : container => [
       for of in regexall("^(?P<account>[0-9]{12})\\.dkr\\.ecr\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com(?:\\.cn)?/(?P<name>[^:@]+)", image) :
@@ -30,7 +32,8 @@ locals {
     ]
   }
 
-  # To an application load balancer, a valid header's name has only letters, digits and hyphens.
+  # Whether any source reads a header that an application load balancer considers invalid. Valid header names contain
+  # only letters, digits and hyphens.
   reads_invalid_headers = anytrue(flatten([
     for sources in values(var.tenants) : [
       for source in values(sources) : [
@@ -40,16 +43,17 @@ locals {
     ]
   ]))
 
-  # A password for Redis has its place beside the providers' secrets.
+  # The Redis password is stored in Secrets Manager along with the providers' secrets.
   redis_password = "HOOKGATE_REDIS_PASSWORD"
   secret_names   = merge(var.secrets, local.uses_redis ? { (local.redis_password) = "The password of the claim store (ElastiCache's auth token)" } : {})
   secret_arns    = merge(var.secret_arns, module.secrets.arns)
 
-  # Only those that the configuration names: the gateway gets no secret that it does not use.
+  # The gateway receives only the secrets that its configuration refers to.
   needed  = module.configuration.needed_variables
   missing = [for name in local.needed : name if !contains(concat(keys(local.secret_names), keys(var.secret_arns)), name)]
 
-  # Fargate's role names each by its ARN. Those of new secrets are not known to a plan, but their length is.
+  # The task execution role lists each secret by ARN. The ARNs of new secrets are unknown at plan time, but their length
+  # is known.
   secret_policy_bytes = length(jsonencode(toset([
     for name in local.needed : lookup(var.secret_arns, name, "arn:aws:secretsmanager:${local.region}:123456789012:secret:${var.name}/${name}-123456")
   ])))
@@ -289,25 +293,25 @@ module "firewall" {
   tags                   = var.tags
 }
 
-# What no part can see by itself.
+# Checks that involve more than one module.
 resource "terraform_data" "rules" {
   input = { sources = length(var.tenants) }
 
   lifecycle {
     precondition {
       condition     = length(local.missing) == 0
-      error_message = "The configuration names secrets that nobody makes: ${join(", ", local.missing)}.\nhint: add each to `secrets`, which makes a place for its value, or to `secret_arns`, where it exists already."
+      error_message = "The configuration refers to undefined secrets: ${join(", ", local.missing)}.\nhint: add each one to `secrets` to create it, or to `secret_arns` if it already exists."
     }
 
     precondition {
-      # The policy's other statements take more than 600.
+      # A role's policy is limited to 10240 bytes, and the other statements need more than 600 of them.
       condition     = local.secret_policy_bytes <= 10240 - 600
-      error_message = "${length(local.needed)} secrets in environment variables are too many: their ARNs take ${local.secret_policy_bytes} bytes, and all of a role's policy has at most 10240.\nhint: name them by reference, as \"secretsmanager:NAME\", and give secret_paths."
+      error_message = "${length(local.needed)} secrets in environment variables are too many: their ARNs need ${local.secret_policy_bytes} bytes, and a role's whole policy is limited to 10240 bytes.\nhint: name them by reference, as \"secretsmanager:NAME\", and set secret_paths."
     }
 
     precondition {
       condition     = var.requests_per_5_minutes == null || var.load_balancer == "application"
-      error_message = "requests_per_5_minutes is given, but a web ACL stands before an application load balancer alone, and this one is `${var.load_balancer}`.\nhint: leave it out, or use load_balancer = \"application\"."
+      error_message = "requests_per_5_minutes requires an application load balancer, but load_balancer is `${var.load_balancer}`.\nhint: remove requests_per_5_minutes, or use load_balancer = \"application\"."
     }
   }
 }

@@ -1,20 +1,20 @@
 output "configuration" {
-  description = "The gateway's configuration as it is deployed: what `hookgate check --config FILE` can be asked about."
+  description = "The deployed gateway configuration. Save it to a file to validate it with `hookgate check --config FILE`."
   value       = module.configuration.toml
 }
 
 output "configuration_url" {
-  description = "Where the configuration is in S3, for `hookgate … --config`; null without `configuration_object`."
+  description = "S3 URL of the configuration, for `hookgate … --config`. Null if `configuration_object` is not set."
   value       = module.fetched.url
 }
 
 output "claim_ttl_seconds" {
-  description = "How long an event is remembered."
+  description = "How long an event is remembered for deduplication."
   value       = module.configuration.claim_ttl_seconds
 }
 
 output "dns_name" {
-  description = "The load balancer's name: what the public name points to."
+  description = "DNS name of the load balancer. Point your public DNS name to it."
   value       = module.service.dns_name
 }
 
@@ -24,12 +24,12 @@ output "zone_id" {
 }
 
 output "secret_arns" {
-  description = "Where the secrets' values belong, by environment variable."
+  description = "ARNs of the created secrets, keyed by environment variable name. Store the secret values there."
   value       = module.secrets.arns
 }
 
 output "queue_url" {
-  description = "The queue that consumers read."
+  description = "URL of the queue that consumers read."
   value       = module.queue.url
 }
 
@@ -39,71 +39,71 @@ output "queue_arn" {
 }
 
 output "dead_letter_queue_url" {
-  description = "The dead-letter queue."
+  description = "URL of the dead-letter queue."
   value       = module.queue.dead_letter_url
 }
 
 output "consumer_policy" {
-  description = "What a consumer's role needs, as an IAM policy in JSON."
+  description = "IAM policy (JSON) with the permissions that a queue consumer needs."
   value       = module.queue.consumer_policy
 }
 
 output "task_role_arn" {
-  description = "The gateways' role."
+  description = "ARN of the gateways' task role."
   value       = module.service.task_role_arn
 }
 
 output "task_policy" {
-  description = "What the gateways' role is allowed, as JSON."
+  description = "IAM policy (JSON) of the gateways' task role."
   value       = module.service.task_policy
 }
 
 output "execution_policy" {
-  description = "What Fargate's role is allowed, as JSON."
+  description = "IAM policy (JSON) of the task execution role, which Fargate uses to start tasks."
   value       = module.service.execution_policy
 }
 
 output "alarm_names" {
-  description = "The alarms by what they are about."
+  description = "Full CloudWatch alarm names, keyed by short name."
   value       = merge(module.observability.alarm_names, module.worker[*].alarm_names...)
 }
 
 output "worker_configuration" {
-  description = "The worker's configuration as it is deployed: what `hookgate-worker check --config FILE` can be asked about."
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`."
   value       = one(module.worker[*].toml)
 }
 
 output "worker_parked_configuration" {
-  description = "The same without secrets: enough for `hookgate-worker parked` and `replay`."
+  description = "The worker configuration without secrets, which is sufficient for `hookgate-worker parked` and `replay`."
   value       = one(module.worker[*].parked_toml)
 }
 
 output "worker_operator_policy" {
-  description = "What a person needs for `hookgate-worker parked` and `replay`, as an IAM policy in JSON."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked` and `replay`."
   value       = one(module.worker[*].operator_policy)
 }
 
 output "worker_task_role_arn" {
-  description = "The worker's role."
+  description = "ARN of the worker's task role."
   value       = one(module.worker[*].task_role_arn)
 }
 
 output "worker_task_policy" {
-  description = "What the worker's role is allowed, as JSON."
+  description = "IAM policy (JSON) of the worker's task role."
   value       = one(module.worker[*].task_policy)
 }
 
 output "worker_execution_policy" {
-  description = "What Fargate's role for the worker is allowed, as JSON."
+  description = "IAM policy (JSON) of the worker's task execution role."
   value       = one(module.worker[*].execution_policy)
 }
 
 output "cache_id" {
-  description = "The replication group of `store = \"redis\"`."
+  description = "ID of the ElastiCache replication group, if `store = \"redis\"`."
   value       = one(module.cache[*].id)
 }
 
 output "access_log_policy" {
-  description = "What the policy of `access_log_bucket` must allow, as JSON."
+  description = "Bucket policy (JSON) that lets the load balancer write to `access_log_bucket`."
   value       = module.service.access_log_policy
 }

@@ -1,58 +1,58 @@
 variable "name" {
-  description = "What everything is called. One deployment a name and region."
+  description = "Name of the deployment, used in all resource names. Must be unique within a region."
   type        = string
   default     = "hookgate"
 
   validation {
     condition     = can(regex("^[a-z][a-z0-9-]{0,24}[a-z0-9]$", var.name))
-    error_message = "`${var.name}` cannot name a deployment.\nhint: use 2 to 26 lower-case letters, digits and hyphens, a letter first and no hyphen last: a load balancer's name has 32 characters at most."
+    error_message = "`${var.name}` is not a valid deployment name.\nhint: use 2 to 26 lower-case letters, digits and hyphens. Start with a letter and do not end with a hyphen. Load balancer names are limited to 32 characters."
   }
 }
 
 variable "vpc_id" {
-  description = "The VPC."
+  description = "ID of the VPC."
   type        = string
 }
 
 variable "load_balancer_subnet_ids" {
-  description = "Public subnets for the load balancer, in two zones at least."
+  description = "Public subnets for the load balancer, in at least two availability zones."
   type        = list(string)
 
   validation {
     condition     = length(distinct(var.load_balancer_subnet_ids)) >= 2
-    error_message = "The load balancer has ${length(distinct(var.load_balancer_subnet_ids))} subnet, and would be lost with its zone.\nhint: name subnets in two zones at least."
+    error_message = "The load balancer has ${length(distinct(var.load_balancer_subnet_ids))} subnet, so it would not survive the loss of an availability zone.\nhint: list subnets in at least two zones."
   }
 }
 
 variable "task_subnet_ids" {
-  description = "Private subnets for gateways and cache, in two zones at least, with a way to AWS: VPC endpoints or NAT."
+  description = "Private subnets for the gateways and the cache, in at least two availability zones. They must reach AWS APIs through VPC endpoints or NAT."
   type        = list(string)
 
   validation {
     condition     = length(distinct(var.task_subnet_ids)) >= 2
-    error_message = "The gateways have ${length(distinct(var.task_subnet_ids))} subnet, and would be lost with its zone.\nhint: name subnets in two zones at least."
+    error_message = "The gateways have ${length(distinct(var.task_subnet_ids))} subnet, so they would not survive the loss of an availability zone.\nhint: list subnets in at least two zones."
   }
 }
 
 variable "image" {
-  description = "The gateway's image, with a tag that never moves, or a digest."
+  description = "The gateway's container image, pinned by an immutable tag or a digest."
   type        = string
 }
 
 variable "collector_image" {
-  description = "The image of the metrics' collector. Without a way to the internet, a private copy."
+  description = "Container image of the metrics collector. Use a private copy if tasks have no internet access."
   type        = string
   default     = "public.ecr.aws/aws-observability/aws-otel-collector:v0.43.3"
 }
 
 variable "repository_arns" {
-  description = "ECR repositories to pull from, beside those that the images name as `ACCOUNT.dkr.ecr.REGION.amazonaws.com/REPOSITORY`."
+  description = "Additional ECR repositories that tasks may pull from. Repositories of images named `ACCOUNT.dkr.ecr.REGION.amazonaws.com/REPOSITORY` are allowed automatically."
   type        = list(string)
   default     = []
 }
 
 variable "tenants" {
-  description = "The sources of each tenant, by tenant and source, as in modules/configuration. Secrets are named by their environment variable, or by reference: `secretsmanager:NAME`, `secretsmanager:NAME#key` or `ssm:NAME`."
+  description = "Webhook sources, keyed by tenant name and then source name (see modules/configuration). Each secret is an environment variable name or a reference: `secretsmanager:NAME`, `secretsmanager:NAME#key` or `ssm:NAME`."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -79,66 +79,66 @@ variable "tenants" {
 }
 
 variable "secrets" {
-  description = "Secrets to make a place for, by environment variable, each with what it is. Values are put there outside of Terraform."
+  description = "Secrets to create, as a map from environment variable name to description. Set their values outside Terraform."
   type        = map(string)
   default     = {}
 }
 
 variable "secret_arns" {
-  description = "Secrets that exist already, by environment variable."
+  description = "ARNs of existing secrets, keyed by environment variable name."
   type        = map(string)
   default     = {}
 }
 
 variable "secret_paths" {
-  description = "What the references in `tenants` begin with, such as `secretsmanager:hookgate/sources/` or `ssm:/hookgate/sources/`. The gateways may read every secret whose name begins so."
+  description = "Prefixes of the secret references in `tenants`, such as `secretsmanager:hookgate/sources/` or `ssm:/hookgate/sources/`. The gateways may read every secret under these prefixes."
   type        = list(string)
   default     = []
 }
 
 variable "secret_refresh_seconds" {
-  description = "How often gateways read the secrets again that are named by reference. Default: every minute."
+  description = "How often gateways re-read secrets that are given as references. Default: every minute."
   type        = number
   default     = null
 }
 
 variable "configuration_object" {
-  description = "Puts the configuration into a `bucket` of yours in this region, so that tenants change without new tasks. `key`: default `NAME/hookgate.toml`. Default: it stands in the task definition."
+  description = "Stores the configuration in an existing S3 `bucket` in this region, so that tenants can change without new tasks. `key` defaults to `NAME/hookgate.toml`. If unset, the configuration is part of the task definition."
   type        = object({ bucket = string, key = optional(string) })
   default     = null
 }
 
 variable "secret_key_arns" {
-  description = "The customer managed keys of the secrets in `secret_arns` and below `secret_paths`, where they have their own."
+  description = "Customer managed keys that encrypt the secrets in `secret_arns` and under `secret_paths`, if they differ from the deployment's key."
   type        = list(string)
   default     = []
 }
 
 variable "kms_key_arn" {
-  description = "The customer managed key for everything at rest. Default: one is made. Your own must let CloudWatch Logs use it."
+  description = "Customer managed key for all data at rest. Its policy must allow CloudWatch Logs to use it. Default: a new key is created."
   type        = string
   default     = null
 }
 
 variable "store" {
-  description = "Where claims are: `dynamodb` or `redis` (ElastiCache)."
+  description = "Backend for claims, the records that deduplicate events: `dynamodb` or `redis` (ElastiCache)."
   type        = string
   default     = "dynamodb"
 
   validation {
     condition     = contains(["dynamodb", "redis"], var.store)
-    error_message = "There is no claim store `${var.store}`.\nhint: use \"dynamodb\" or \"redis\"."
+    error_message = "Unknown claim store `${var.store}`.\nhint: use \"dynamodb\" or \"redis\"."
   }
 }
 
 variable "claims_table_name" {
-  description = "The claim table's name, where it is not `NAME-claims`: a table that was restored has another."
+  description = "Name of the claim table. Default: `NAME-claims`. Set it after a restore, because a restored table has a new name."
   type        = string
   default     = null
 }
 
 variable "redis" {
-  description = "The cache of `store = \"redis\"`. `wait_replicas`: how many replicas have to confirm a settlement."
+  description = "ElastiCache settings for `store = \"redis\"`. `wait_replicas` is the number of replicas that must confirm when a claim is settled (its event is recorded as queued)."
   type = object({
     node_type     = optional(string, "cache.t4g.small")
     replicas      = optional(number, 1)
@@ -153,103 +153,103 @@ variable "redis" {
 }
 
 variable "retention_seconds" {
-  description = "How long the queue keeps a message that nobody takes."
+  description = "How long the queue retains a message that has not been consumed."
   type        = number
   default     = 345600
 }
 
 variable "dead_letter_retention_seconds" {
-  description = "How long the dead-letter queue keeps a message, from the moment it comes there."
+  description = "How long the dead-letter queue retains a message, counted from its arrival there."
   type        = number
   default     = 1209600
 }
 
 variable "max_receive_count" {
-  description = "How often a message is handed out before it goes to the dead-letter queue. Default: 3; with the worker, which counts its attempts itself, 100: there each restart counts, and every 12 hours of waiting."
+  description = "Number of receives before a message moves to the dead-letter queue. Default: 3, or 100 with the worker. The worker counts attempts itself, and receives a waiting message again after each restart and every 12 hours."
   type        = number
   default     = null
 }
 
 variable "visibility_timeout_seconds" {
-  description = "How long a consumer has for a message before another gets it."
+  description = "How long a received message stays hidden from other consumers."
   type        = number
   default     = 60
 }
 
 variable "claim_ttl_seconds" {
-  description = "How long an event is remembered. Default: both retentions and two days, or a day more than providers retry. Too short a value is refused with the numbers."
+  description = "How long an event is remembered for deduplication. Default: the retention of both queues plus two days, or `retry_window_seconds` plus one day if that is longer. A value that is too short fails the plan, and the error shows the minimum."
   type        = number
   default     = null
 }
 
 variable "retry_window_seconds" {
-  description = "How long the most patient provider goes on retrying, as in modules/configuration."
+  description = "The longest time for which any provider retries a delivery (see modules/configuration)."
   type        = number
   default     = 259200
 }
 
 variable "load_balancer" {
-  description = "`network`: TLS is passed through to the gateways; `application`: the load balancer ends TLS."
+  description = "Load balancer type. `network` passes TLS through to the gateways, and `application` terminates TLS."
   type        = string
   default     = "network"
 }
 
 variable "tls" {
-  description = "The environment variables (of `secrets` or `secret_arns`) that hold the gateways' certificate and key as PEM. Needed behind a network load balancer."
+  description = "Names of the environment variables (from `secrets` or `secret_arns`) that contain the gateways' PEM certificate and key. Required with a network load balancer."
   type        = object({ certificate = string, key = string })
   default     = null
 }
 
 variable "certificate_arn" {
-  description = "The certificate of an application load balancer."
+  description = "ARN of the certificate for an application load balancer."
   type        = string
   default     = null
 }
 
 variable "drop_invalid_headers" {
-  description = "Whether an application load balancer drops headers with `_` or `.` in their names, such as Walmart's signature. Default: it does, unless a source is `walmart` or its options name such a header."
+  description = "Whether an application load balancer drops headers with `_` or `.` in their names, such as Walmart's signature header. Default: true, unless a source uses `walmart` or its options name such a header."
   type        = bool
   default     = null
 }
 
 variable "internal" {
-  description = "Whether the load balancer has private addresses alone."
+  description = "Whether the load balancer has only private addresses."
   type        = bool
   default     = false
 }
 
 variable "provider_cidrs" {
-  description = "Who may call."
+  description = "CIDR blocks that may connect to the load balancer."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }
 
 variable "egress_cidrs" {
-  description = "Where the gateways may connect to on port 443. With VPC endpoints for everything, the VPC's own; sources with `key_hosts` fetch keys from their providers."
+  description = "CIDR blocks that the gateways may connect to on port 443. The VPC's range is enough if every AWS service has a VPC endpoint, but sources with `key_hosts` must also reach their providers to fetch keys."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }
 
 variable "egress_prefix_lists" {
-  description = "The services that tasks reach through gateway endpoints where `egress_cidrs` is narrower than `0.0.0.0/0`. Leave out one that has an interface endpoint."
+  description = "Services that tasks reach through gateway VPC endpoints when `egress_cidrs` is narrower than `0.0.0.0/0`. Omit any service that has an interface endpoint."
   type        = list(string)
   default     = ["dynamodb", "s3"]
 }
 
 variable "access_log_bucket" {
-  description = "A bucket for an application load balancer's access logs. Default: none are kept."
+  description = "S3 bucket for the access logs of an application load balancer. Default: no access logs."
   type        = string
   default     = null
 }
 
 variable "attach_access_log_policy" {
-  description = "Whether the output `access_log_policy` becomes the policy of `access_log_bucket`, replacing any that it has."
+  description = "Whether to attach the output `access_log_policy` to `access_log_bucket`. This replaces the existing bucket policy."
   type        = bool
   default     = false
 }
 
 variable "requests_per_5_minutes" {
-  description = "The most requests that one address may send in five minutes; an application load balancer's alone. Default: no such bound."
+  description = "Maximum number of requests from one IP address in five minutes. Requires an application load balancer. Default: no limit."
   type        = number
   default     = null
 }
@@ -261,7 +261,7 @@ variable "architecture" {
 }
 
 variable "cpu" {
-  description = "CPU units of a task; 1024 are one processor."
+  description = "CPU units per task (1024 is one vCPU)."
   type        = number
   default     = 1024
 }
@@ -273,43 +273,43 @@ variable "memory" {
 }
 
 variable "min_tasks" {
-  description = "The fewest gateways. Two survive the loss of a zone."
+  description = "Minimum number of gateway tasks. Two tasks survive the loss of an availability zone."
   type        = number
   default     = 2
 }
 
 variable "max_tasks" {
-  description = "The most gateways."
+  description = "Maximum number of gateway tasks."
   type        = number
   default     = 10
 }
 
 variable "cpu_target_percent" {
-  description = "The CPU use that autoscaling aims at."
+  description = "Autoscaling target for CPU utilization."
   type        = number
   default     = 50
 }
 
 variable "requests_target_per_minute" {
-  description = "The deliveries a minute of each task that autoscaling aims at."
+  description = "Autoscaling target for inbound webhook requests per task per minute."
   type        = number
   default     = 30000
 }
 
 variable "drain_delay_seconds" {
-  description = "How long a gateway that was told to stop serves on; also an application load balancer's deregistration delay."
+  description = "How long a gateway keeps serving after SIGTERM. Also used as the deregistration delay of an application load balancer."
   type        = number
   default     = 10
 }
 
 variable "stop_timeout_seconds" {
-  description = "When Fargate kills a task that was told to stop: later than drain_delay, a lease (30 s) and 30 s for settles; at most 120."
+  description = "How long Fargate waits after SIGTERM before it kills a task. Must exceed `drain_delay_seconds` plus 30 s for in-flight deliveries (one lease) plus 30 s for settling claims. The maximum is 120."
   type        = number
   default     = 90
 }
 
 variable "execute_command" {
-  description = "Whether `aws ecs execute-command` works on the gateways and workers. Their containers then have a writable root and the default capabilities."
+  description = "Enables `aws ecs execute-command` on the gateways and workers. Their containers then have a writable root filesystem and the default Linux capabilities."
   type        = bool
   default     = false
 }
@@ -321,7 +321,7 @@ variable "log_retention_days" {
 }
 
 variable "server" {
-  description = "Limits of `[server]`, as in docs/reference/configuration.md."
+  description = "Limits for the `[server]` section (see docs/reference/configuration.md)."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -339,7 +339,7 @@ variable "server" {
 }
 
 variable "plugins" {
-  description = "Limits of `[plugins]`, as in docs/reference/configuration.md."
+  description = "Limits for the `[plugins]` section (see docs/reference/configuration.md)."
   type = object({
     fuel             = optional(number)
     memory           = optional(string)
@@ -351,7 +351,7 @@ variable "plugins" {
 }
 
 variable "sqs" {
-  description = "How messages are batched, as in `[queue.sqs]`."
+  description = "Message batching settings for the `[queue.sqs]` section."
   type = object({
     linger  = optional(string)
     batches = optional(number)
@@ -360,7 +360,7 @@ variable "sqs" {
 }
 
 variable "pressure" {
-  description = "From how many messages in the queue on new events are refused."
+  description = "Queue depths, in messages, at which the gateways start to reject new events (see modules/configuration)."
   type = object({
     high_water = optional(number, 100000)
     low_water  = optional(number)
@@ -369,12 +369,12 @@ variable "pressure" {
 }
 
 variable "alarm_actions" {
-  description = "Whom alarms tell, as ARNs of SNS topics. With an empty list they only show."
+  description = "ARNs of the SNS topics that alarms notify. With an empty list, alarms are only visible in CloudWatch."
   type        = list(string)
 }
 
 variable "thresholds" {
-  description = "When alarms ring, as in modules/observability."
+  description = "Alarm thresholds (see modules/observability)."
   type = object({
     oldest_message_seconds = optional(number, 900)
     depth_percent          = optional(number, 70)
@@ -390,7 +390,7 @@ variable "thresholds" {
 }
 
 variable "worker" {
-  description = "The worker, which takes events to HTTP destinations: `image`, `destinations` and `routes` at least, as in modules/worker. Secrets are of `secrets` or `secret_arns`. Default: none, and the consumers are yours."
+  description = "Settings of the worker, which delivers events to HTTP destinations (see modules/worker). `image`, `destinations` and `routes` are required. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
   type = object({
     image           = string
     repository_arns = optional(list(string), [])
@@ -440,7 +440,7 @@ variable "worker" {
 }
 
 variable "claim_check_bucket" {
-  description = "A bucket for bodies too large for a message. The gateway does not use it yet. `expire_days`: default as claims."
+  description = "S3 bucket for bodies that are too large for a queue message. The gateway does not use it yet. `expire_days` defaults to the claim TTL."
   type = object({
     name        = string
     expire_days = optional(number)
@@ -449,13 +449,13 @@ variable "claim_check_bucket" {
 }
 
 variable "deletion_protection" {
-  description = "Whether tables and load balancer refuse to be deleted."
+  description = "Enables deletion protection for the tables and the load balancer."
   type        = bool
   default     = true
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

@@ -1,5 +1,5 @@
-# A trial on one machine: the gateway with claims in Redis and events in a stand-in for SQS, and the worker, which takes
-# the events to a destination that prints what it gets. Not for production: nothing here is durable.
+# A local trial. The gateway stores claims in Redis and queues events in an SQS emulator. The worker delivers the events
+# to a destination that prints them. Do not use this in production, because nothing here is durable.
 #
 #   docker compose --file infra/image/compose.yaml up --build
 #   docker compose --file infra/image/compose.yaml exec gateway /hookgate send acme/github --config env:HOOKGATE_CONFIG
@@ -82,7 +82,7 @@ services:
 
   gateway:
     <<: *gateway
-    # Longer than drain_delay (10 s), a lease (30 s) and 30 s for settles.
+    # Must exceed drain_delay (10 s) + 30 s for in-flight deliveries + 30 s for settling claims.
     stop_grace_period: 90s
     ports:
       - "8080:8080"
@@ -120,7 +120,7 @@ services:
         to = ["printer"]
     volumes:
       - parking:/parking
-    # Longer than queue.drain (25 s).
+    # Must exceed queue.drain (25 s).
     stop_grace_period: 40s
     ports:
       - "127.0.0.1:8090:8090"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The image's root filesystem, put together as in the Dockerfile and started as a container engine would: as a user
-# without rights, with a read-only root, no capabilities, and nothing of this machine but its network.
+# Tests the image's root filesystem. Assembles it as the Dockerfile does and starts it as a container engine would: as
+# an unprivileged user, with a read-only root and no capabilities, sharing only the network with the host.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -9,7 +9,7 @@ binary=${HOOKGATE:-$target/debug/hookgate}
 say() { printf 'image: %s\n' "$*"; }
 fail() { printf 'image: %s\n' "$*" >&2; exit 1; }
 
-command -v bwrap >/dev/null 2>&1 || fail "bwrap is missing, which starts the image without a container engine
+command -v bwrap >/dev/null 2>&1 || fail "bwrap is missing; it is needed to start the image without a container engine
 hint: apt-get install bubblewrap"
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/hookgate-image.XXXXXX")
@@ -28,13 +28,13 @@ infra/image/root.sh "$work/tree" hookgate "$image"
 infra/image/root.sh "$work/tree" hookgate-worker "$worker"
 chmod 0755 "$work"
 
-# As user 65532 outside, too, where this runs as root.
+# When this script runs as root, use user 65532 outside the user namespace too.
 as_user=()
 if [ "$(id -u)" = 0 ]; then as_user=(setpriv --reuid 65532 --regid 65532 --clear-groups); fi
 secret="a secret of the image's test"
-# run CONFIGURATION ARGUMENTS...: the gateway
+# run CONFIGURATION ARGUMENTS...: runs the gateway inside its image.
 run() { local config=$1; shift; inside "$image" HOOKGATE_CONFIG "$config" /hookgate "$@"; }
-# work CONFIGURATION ARGUMENTS...: the worker
+# work CONFIGURATION ARGUMENTS...: runs the worker inside its image.
 work() { local config=$1; shift; inside "$worker" WORKER_CONFIG "$config" /hookgate-worker "$@"; }
 # inside ROOT VARIABLE CONFIGURATION PROGRAM ARGUMENTS...
 inside() {
@@ -53,41 +53,41 @@ openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=hooks.example.com \
     -keyout "$work/tls/tls.key" -out "$work/tls/tls.crt" 2>/dev/null
 chmod -R a+rX "$work/secrets" "$work/tls"
 
-# --- What is in it.
-[ -z "$(find "$image" -perm /0222)" ] || wrong "something is writable: $(find "$image" -perm /0222 | head -3)"
-[ -z "$(find "$image" -perm /6000)" ] || wrong "something has a set-user-id bit"
-[ "$(find "$image" -type f -perm /0111 -not -path '*/lib*' | wc -l)" = 1 ] || wrong "there is another program than the gateway"
+# --- Contents of the images.
+[ -z "$(find "$image" -perm /0222)" ] || wrong "the gateway image has writable files: $(find "$image" -perm /0222 | head -3)"
+[ -z "$(find "$image" -perm /6000)" ] || wrong "a file has a set-user-id bit"
+[ "$(find "$image" -type f -perm /0111 -not -path '*/lib*' | wc -l)" = 1 ] || wrong "the image contains a program other than the gateway"
 [ "$(run "" providers --plugins /plugins | wc -l)" -gt 200 ] || wrong "providers are missing"
-ok "the root has one program with its providers, and its libraries; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with $(basename "$(dirname "$binary")")'s program"
+ok "the gateway image contains only the program, its providers and its libraries; nothing is writable; $(du -sh --apparent-size "$image" | cut -f1) with the $(basename "$(dirname "$binary")") build"
 
-[ -z "$(find "$worker" -perm /0222)" ] || wrong "something of the worker's is writable"
-[ "$(find "$worker" -type f -perm /0111 -not -path '*/lib*')" = "$worker/hookgate-worker" ] || wrong "the worker's root has another program"
-[ ! -e "$worker/plugins" ] || wrong "the worker's root has plugins"
-ok "the worker's root has its program and libraries; $(du -sh --apparent-size "$worker" | cut -f1)"
+[ -z "$(find "$worker" -perm /0222)" ] || wrong "the worker image has writable files"
+[ "$(find "$worker" -type f -perm /0111 -not -path '*/lib*')" = "$worker/hookgate-worker" ] || wrong "the worker image contains a program other than the worker"
+[ ! -e "$worker/plugins" ] || wrong "the worker image contains plugins"
+ok "the worker image contains only its program and libraries; $(du -sh --apparent-size "$worker" | cut -f1)"
 
 for program in "$image/hookgate" "$worker/hookgate-worker"; do
     name=${program##*/}
-    cmp "$program" "$work/tree/bin/$name" || wrong "$name is not the packages'"
+    cmp "$program" "$work/tree/bin/$name" || wrong "$name differs from the packaged program"
     for file in LICENSE "$name.licenses.txt" "$name.cdx.json"; do
-        cmp "${program%/*}/usr/share/doc/hookgate/$file" "$work/tree/share/doc/hookgate/$file" || wrong "$file is not the packages'"
+        cmp "${program%/*}/usr/share/doc/hookgate/$file" "$work/tree/share/doc/hookgate/$file" || wrong "$file differs from the packaged file"
     done
 done
-ok "programs, licences and SBOMs are those of the packages"
+ok "programs, licences and SBOMs match the packages"
 
 for root in image worker; do
     grep -q "^COPY --from=build /$root /\$" Dockerfile && grep -q "infra/image/root.sh .* /$root\( .*\)\?$" Dockerfile ||
-        wrong "the Dockerfile does not copy what root.sh makes in /$root"
+        wrong "the Dockerfile does not copy the output of root.sh from /$root"
 done
 [ "$(sed -n '/^FROM scratch/,$p' Dockerfile | grep -E '^(COPY|ADD|RUN)' | grep -vcE ' (/parking|/config-cache) \1$')" = 2 ] ||
-    wrong "the Dockerfile's last stages hold more than what root.sh makes"
-ok "the Dockerfile's last stages are what root.sh makes"
+    wrong "the Dockerfile's final stages contain more than the output of root.sh"
+ok "the Dockerfile's final stages contain only the output of root.sh"
 
 [[ $(sed -n 's/^ARG RUST_VERSION=//p' Dockerfile) == "$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)"* ]] ||
-    wrong "the Dockerfile builds with another Rust than Cargo.toml states"
+    wrong "the Dockerfile uses a different Rust version than Cargo.toml"
 ok "the Dockerfile builds with Rust $(sed -n 's/^ARG RUST_VERSION=//p' Dockerfile), as Cargo.toml states"
 
-# --- It runs.
-run "" --version >"$work/said" 2>&1 || wrong "it does not start" "$work/said"
+# --- Startup.
+run "" --version >"$work/said" 2>&1 || wrong "the gateway does not start" "$work/said"
 ok "$(cat "$work/said")"
 work "" --version >"$work/said" 2>&1 || wrong "the worker does not start" "$work/said"
 ok "$(cat "$work/said")"
@@ -109,18 +109,18 @@ kind = \"memory\"
 plugin = \"github\"
 secrets.secret = [\"env:GITHUB_WEBHOOK_SECRET\"]
 "
-if run "$config" health --config env:HOOKGATE_CONFIG >"$work/said" 2>&1; then wrong "there is health without a gateway" "$work/said"; fi
+if run "$config" health --config env:HOOKGATE_CONFIG >"$work/said" 2>&1; then wrong "the health check passes although no gateway is running" "$work/said"; fi
 run "$config" --log-format json serve --config env:HOOKGATE_CONFIG >"$work/served" 2>"$work/log" &
 gateway=$!
 deadline=$((SECONDS + 60))
 until run "$config" health --config env:HOOKGATE_CONFIG >"$work/said" 2>&1; do
-    [ $SECONDS -lt $deadline ] || wrong "it does not become ready" "$work/log" "$work/said"
-    kill -0 "$gateway" || wrong "it has ended" "$work/log"
+    [ $SECONDS -lt $deadline ] || wrong "the gateway does not become ready" "$work/log" "$work/said"
+    kill -0 "$gateway" || wrong "the gateway has exited" "$work/log"
 done
-[ "$(cat "$work/said")" = ready ] || wrong "it says something else than ready" "$work/said"
-ok "its health check: $(cat "$work/said")"
+[ "$(cat "$work/said")" = ready ] || wrong "the health check did not print 'ready'" "$work/said"
+ok "the health check prints: $(cat "$work/said")"
 
-# --- As whom: the process whose program is the image's.
+# --- Privileges of the running gateway, which is found by its executable.
 inside=
 for pid in $(ps -e -o pid= -o comm= | awk '$2 == "hookgate" { print $1 }'); do
     if [ "/proc/$pid/exe" -ef "$image/hookgate" ]; then inside=$pid; fi
@@ -128,39 +128,39 @@ done
 [ -n "$inside" ] || wrong "the gateway's process is not found"
 field() { awk -v name="$1:" '$1 == name { print $2 }' "/proc/$inside/status"; }
 if [ "$(id -u)" = 0 ]; then
-    [ "$(field Uid)" = 65532 ] || wrong "it runs as user $(field Uid)"
+    [ "$(field Uid)" = 65532 ] || wrong "the gateway runs as user $(field Uid)"
 fi
-[ "$(field Uid)" != 0 ] || wrong "it runs as root"
-[ "$(field CapEff)" = 0000000000000000 ] || wrong "it has capabilities: $(field CapEff)"
-[ "$(field NoNewPrivs)" = 1 ] || wrong "it may gain privileges"
-awk '$5 == "/" { print $6 }' "/proc/$inside/mountinfo" | grep -qE '(^|,)ro(,|$)' || wrong "its root is writable" "/proc/$inside/mountinfo"
+[ "$(field Uid)" != 0 ] || wrong "the gateway runs as root"
+[ "$(field CapEff)" = 0000000000000000 ] || wrong "the gateway has capabilities: $(field CapEff)"
+[ "$(field NoNewPrivs)" = 1 ] || wrong "the gateway can gain privileges"
+awk '$5 == "/" { print $6 }' "/proc/$inside/mountinfo" | grep -qE '(^|,)ro(,|$)' || wrong "the root filesystem is writable" "/proc/$inside/mountinfo"
 ok "user $(field Uid), no capabilities, no new privileges, read-only root"
 
-# --- It works.
-run "$config" send acme/github --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "a delivery is refused" "$work/said" "$work/log"
-grep -q '^202' "$work/said" || wrong "a delivery is accepted" "$work/said"
-run "$config" providers --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "it lists no providers" "$work/said"
-ok "a delivery is accepted; it knows $(($(wc -l <"$work/said") - 1)) providers"
-# The embedded store would write below the root.
+# --- Serving deliveries.
+run "$config" send acme/github --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "a delivery was rejected" "$work/said" "$work/log"
+grep -q '^202' "$work/said" || wrong "expected 202 for a new delivery" "$work/said"
+run "$config" providers --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "the gateway lists no providers" "$work/said"
+ok "a delivery is accepted; the gateway lists $(($(wc -l <"$work/said") - 1)) providers"
+# The embedded store must fail to start, because it writes to the root filesystem.
 code=0
 run "${config//\"memory\"/\"embedded\"}" serve --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || code=$?
-[ "$code" != 0 ] && grep -qi 'read-only' "$work/said" || wrong "it can write to its root" "$work/said"
-ok "it cannot write: $(grep -i -m1 'read-only' "$work/said")"
+[ "$code" != 0 ] && grep -qi 'read-only' "$work/said" || wrong "the gateway can write to its root filesystem" "$work/said"
+ok "the gateway cannot write: $(grep -i -m1 'read-only' "$work/said")"
 
-# --- It ends.
+# --- Shutdown.
 kill -TERM "$inside"
 code=0
 wait "$gateway" || code=$?
 gateway=
-[ "$code" = 0 ] || wrong "it ends with $code" "$work/log"
-grep -q '"stopped"' "$work/log" || wrong "it did not drain" "$work/log"
-ok "SIGTERM: it ends with 0"
+[ "$code" = 0 ] || wrong "the gateway exited with code $code" "$work/log"
+grep -q '"stopped"' "$work/log" || wrong "the gateway did not drain" "$work/log"
+ok "the gateway exits with code 0 after SIGTERM"
 
-# --- The configuration that the Kubernetes manifests and compose.yaml carry is one that it takes.
+# --- The configurations in the Kubernetes manifests and in compose.yaml must be valid.
 for file in infra/kubernetes/config.yaml infra/image/compose.yaml; do
     config=$(python3 infra/image/config_of.py "$file" HOOKGATE_CONFIG hookgate.toml)
-    run "$config" check --offline --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "check refuses the configuration of $file" "$work/said"
-    # Notes tell how something works; anything else is a problem.
+    run "$config" check --offline --config env:HOOKGATE_CONFIG >"$work/said" 2>&1 || wrong "check rejects the configuration of $file" "$work/said"
+    # Notes are informational. Any other output is a problem.
     [ "$(grep -v '^env:HOOKGATE_CONFIG:[0-9]*: note: ' "$work/said")" = "no problems in env:HOOKGATE_CONFIG" ] ||
         wrong "the configuration of $file has problems" "$work/said"
     ok "$file: $(tail -n1 "$work/said")"
@@ -168,7 +168,7 @@ done
 for file in infra/kubernetes/worker*/worker.yaml infra/image/compose.yaml; do
     config=$(python3 infra/image/config_of.py "$file" WORKER_CONFIG worker.toml)
     work "$config" check --offline --config env:WORKER_CONFIG >"$work/said" 2>&1 && [ "$(cat "$work/said")" = ok ] ||
-        wrong "the worker refuses the configuration of $file" "$work/said"
-    ok "$file: the worker says $(cat "$work/said")"
+        wrong "the worker rejects the configuration of $file" "$work/said"
+    ok "$file: the worker's check prints $(cat "$work/said")"
 done
 printf '%d passed, 0 failed\n' "$passed"

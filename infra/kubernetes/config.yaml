@@ -1,5 +1,5 @@
-# The configuration, checked by `make infra-image`. It is mounted as a file, so tenants and sources are changed while
-# gateways serve; a change of listeners, backends or limits needs
+# The gateway's configuration, which `make infra-image` checks. It is mounted as a file, so tenants and sources can
+# change without a restart. After changing listeners, backends or limits, run
 # `kubectl --namespace hookgate rollout restart deployment/hookgate`.
 apiVersion: v1
 kind: ConfigMap
@@ -12,11 +12,11 @@ data:
     listen = "0.0.0.0:8080"
     tls_certificate = "/tls/tls.crt"
     tls_key = "/tls/tls.key"
-    # A network load balancer sends new connections to a deregistered pod for 120 s and more.
+    # A network load balancer keeps sending new connections to a deregistered pod for 120 s or more.
     drain_delay = "180s"
-    # What a message of `queue.max_message` holds beside its attributes.
+    # `queue.max_message` minus the space for message attributes.
     max_body = "244KiB"
-    # Connections come from the ingress's pods or, through kube-proxy, from nodes.
+    # No limit per address: all connections appear to come from ingress pods or, through kube-proxy, from nodes.
     max_connections_per_address = 0
 
     [admin]

@@ -4,7 +4,8 @@ metadata:
   name: hookgate
   namespace: hookgate
   annotations:
-    # A role with the statements of modules/claims and modules/queue (IRSA; or EKS Pod Identity, without this line).
+    # The IAM role (IRSA) with the statements from modules/claims and modules/queue. Remove this annotation if you use
+    # EKS Pod Identity.
     eks.amazonaws.com/role-arn: arn:aws:iam::123456789012:role/hookgate-gateway
 automountServiceAccountToken: false
 ---
@@ -18,7 +19,7 @@ metadata:
     checkov.io/skip1: CKV_K8S_11=No limit on CPU, since a throttled gateway misses its leases; memory has one
     checkov.io/skip2: CKV_K8S_15=The image is named by its digest, so one that is there is the right one
 spec:
-  # The number is the autoscaler's.
+  # `replicas` is omitted because the autoscaler manages it.
   selector:
     matchLabels: { app.kubernetes.io/name: hookgate }
   strategy:
@@ -33,14 +34,14 @@ spec:
     spec:
       serviceAccountName: hookgate
       automountServiceAccountToken: false
-      # Longer than drain_delay (180 s), the longest lease (30 s) and 30 s for settles. There is no preStop hook: after
-      # SIGTERM the gateway itself serves on for drain_delay, while endpoints are taken away.
+      # Must exceed drain_delay (180 s) + 30 s for in-flight deliveries + 30 s for settling claims. No preStop hook is
+      # needed, because the gateway keeps serving for drain_delay after SIGTERM while its endpoints are removed.
       terminationGracePeriodSeconds: 250
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        # Which may read the secrets.
+        # Lets the gateway's group read the mounted secrets.
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
@@ -51,7 +52,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: hookgate }
       containers:
         - name: gateway
-          # Yours, by its digest.
+          # Replace this with your image, pinned by digest.
           image: registry.example/hookgate@sha256:0000000000000000000000000000000000000000000000000000000000000000
           args: [--log-format, json, serve, --config, /config/hookgate.toml]
           ports:
@@ -68,7 +69,7 @@ spec:
           resources:
             requests: { cpu: "1", memory: 1Gi }
             limits: { memory: 2Gi }
-          # Plugins are compiled first.
+          # Allows time for compiling plugins at startup.
           startupProbe:
             httpGet: { path: /healthz, port: admin }
             periodSeconds: 2
@@ -78,7 +79,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 2
-          # Not readiness: a restart mends no backend.
+          # Uses /healthz rather than /readyz, because a restart would not fix a backend outage.
           livenessProbe:
             httpGet: { path: /healthz, port: admin }
             periodSeconds: 10

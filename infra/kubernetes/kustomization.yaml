@@ -1,5 +1,5 @@
-# Gateways on Kubernetes, with claims in DynamoDB and events in SQS (or what config.yaml says). The secrets
-# `hookgate-secrets` and `hookgate-tls` and the image are yours: see README.md.
+# Runs the gateways on Kubernetes, with claims in DynamoDB and events in SQS unless you change config.yaml. You provide
+# the image and the secrets `hookgate-secrets` and `hookgate-tls`. See README.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: hookgate

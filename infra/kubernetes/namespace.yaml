@@ -3,8 +3,8 @@ kind: Namespace
 metadata:
   name: hookgate
   labels:
-    # Nothing here needs more, and nothing else is let in.
+    # Hookgate's pods meet the `restricted` standard. Pods that do not are rejected.
     pod-security.kubernetes.io/enforce: restricted
-    # A new pod is ready only once the load balancer finds it healthy, which takes minutes. Without this a rollout ends
-    # the old pods before then, and no target is left.
+    # Marks a new pod ready only after the load balancer finds it healthy, which takes minutes. Without this label, a
+    # rollout would stop the old pods earlier and leave the load balancer without targets.
     elbv2.k8s.aws/pod-readiness-gate-inject: enabled

@@ -1,5 +1,6 @@
-# Deliveries from anywhere; the admin listener, which authenticates nobody, from the load balancer's subnets (its health
-# checks) and from Prometheus alone. Kubelets, whose probes come from the pod's own node, are always let in.
+# Allows webhook deliveries from anywhere. The admin listener has no authentication here, so only the load balancer's
+# subnets (for health checks) and Prometheus may reach it. Kubelet probes come from the pod's node and are always
+# allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -24,6 +25,6 @@ spec:
         - { port: 443, protocol: TCP }
         - { port: 53, protocol: UDP }
         - { port: 53, protocol: TCP }
-        # EKS Pod Identity and IRSA's STS use 80 and 443; Redis, where claims are in it, 6379.
+        # EKS Pod Identity uses port 80, and STS (for IRSA) uses 443. Port 6379 is for a Redis claim store.
         - { port: 80, protocol: TCP }
         - { port: 6379, protocol: TCP }

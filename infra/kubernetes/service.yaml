@@ -5,7 +5,7 @@ metadata:
   namespace: hookgate
   labels: { app.kubernetes.io/name: hookgate }
   annotations:
-    # A network load balancer that passes TLS through, by the AWS Load Balancer Controller.
+    # Asks the AWS Load Balancer Controller for a network load balancer that passes TLS through.
     service.beta.kubernetes.io/aws-load-balancer-type: external
     service.beta.kubernetes.io/aws-load-balancer-scheme: internet-facing
     service.beta.kubernetes.io/aws-load-balancer-nlb-target-type: ip

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # build.sh PROGRAMS DESTINATION
 #
-# Writes the archive and the Debian package for this machine's architecture and C library, each with its checksum. The
-# same programs and commit give the same bytes.
+# Builds the archive and the Debian package, with checksums, for this machine's architecture and C library. The build is
+# reproducible: the same programs and commit produce the same bytes.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 . "$here/../../scripts/install.sh"
 
 [ $# = 2 ] || fail "usage: build.sh PROGRAMS DESTINATION"
-command -v dpkg-shlibdeps >/dev/null 2>&1 || apt_install "which makes Debian packages" dpkg-dev
+command -v dpkg-shlibdeps >/dev/null 2>&1 || apt_install "which builds Debian packages" dpkg-dev
 version=$("$here/version.sh")
 for name in hookgate hookgate-worker; do
-    [ "$("$1/$name" --version)" = "$name ${version%+*}" ] || fail "$1/$name is not of version ${version%+*}: build it anew"
+    [ "$("$1/$name" --version)" = "$name ${version%+*}" ] || fail "$1/$name is not version ${version%+*}: rebuild it"
 done
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$here" log -1 --format=%ct 2>/dev/null || date +%s)}
 umask 022
@@ -34,7 +34,7 @@ tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_D
 echo "package: $deb"
 mkdir -p staged/DEBIAN debian
 mv "$folder" staged/usr
-# Where Debian has these.
+# Debian expects the zsh completions and the copyright file at these paths.
 mv staged/usr/share/zsh/{site-functions,vendor-completions}
 ln -s LICENSE staged/usr/share/doc/hookgate/copyright
 touch debian/control

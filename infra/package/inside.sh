@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# What machine.sh runs in its empty Debian: the package from installation to purge, then the archive.
+# Runs inside the minimal Debian container that machine.sh boots. Tests the package from installation to purge, and then
+# the archive.
 set -euo pipefail
 [ "$(systemd-detect-virt --container)" = systemd-nspawn ] && [ "$0" = /opt/inside.sh ] ||
-    { echo "this installs and purges Hookgate: only machine.sh runs it" >&2; exit 1; }
+    { echo "this script installs and purges Hookgate, so run it only through machine.sh" >&2; exit 1; }
 cd /tmp
 
 passed=0
@@ -15,9 +16,9 @@ wrong() {
     echo "$passed passed, 1 failed"
     exit 1
 }
-# does COMMAND...: it succeeds
+# does COMMAND...: asserts that the command succeeds.
 does() { "$@" >said 2>&1 || wrong "$*"; }
-# within COMMAND...: it succeeds before long
+# within COMMAND...: retries the command until it succeeds, for up to 30 s.
 within() {
     local deadline=$((SECONDS + 30))
     until "$@" >said 2>&1; do
@@ -25,18 +26,18 @@ within() {
         sleep 0.05
     done
 }
-says() { grep -q -- "$1" said || wrong "it does not say: $1"; }
+says() { grep -q -- "$1" said || wrong "the output does not contain: $1"; }
 gateway() { hookgate "$@" --config /etc/hookgate/hookgate.toml; }
 worker() { hookgate-worker "$@" --config /etc/hookgate/worker.toml; }
-is() { [ "$(systemctl is-active hookgate hookgate-worker | xargs)" = "$1" ] || wrong "the services are not: $1"; }
+is() { [ "$(systemctl is-active hookgate hookgate-worker | xargs)" = "$1" ] || wrong "expected these service states: $1"; }
 cannot() { ! runuser -u "$1" -- test "$2" "$3" || wrong "$1 has $2 of $3"; }
 
-# --- Installed.
+# --- Installation.
 begun=$(now)
 does dpkg --install /opt/hookgate.deb
 installed=$(now)
 is "inactive inactive"
-# By root and before the first start: it must leave nothing that the service cannot open.
+# Running `check` as root before the first start must not create files that the service cannot open.
 does gateway check
 does systemctl enable --now hookgate
 does gateway send acme/github --id first
@@ -44,15 +45,15 @@ says '^202'
 ok "installed in $((installed - begun)) ms; checked, started and the first delivery accepted $(($(now) - installed)) ms later"
 does dpkg --verify hookgate
 does systemd-analyze verify --man=no hookgate.service hookgate-worker.service
-[ ! -s said ] || wrong "systemd objects to a unit"
+[ ! -s said ] || wrong "systemd reports a problem in a unit"
 cannot hookgate-worker -r /etc/hookgate/github.key
 cannot hookgate-worker -r /var/lib/hookgate
 cannot hookgate -r /etc/hookgate/app.key
 cannot hookgate -w /etc/hookgate/hookgate.toml
 cannot nobody -r /etc/hookgate/worker.key
-ok "systemd verifies the units; each service reads its own secrets alone"
+ok "systemd verifies the units; each service can read only its own secrets"
 
-# --- Configured. The worker's application is a second source, which verifies its signature.
+# --- Configuration. The worker delivers to a second source of the gateway, which verifies the worker's signature.
 cat >>/etc/hookgate/hookgate.toml <<'TOML'
 [tenants.acme.sources.app]
 plugin = "standard-webhooks"
@@ -66,7 +67,7 @@ printf '[[routes]]\nsource = "app"\nto = []\n' >>/etc/hookgate/worker.toml
 does systemctl restart hookgate
 does systemctl reload hookgate
 does systemctl enable --now hookgate-worker
-# accepted SOURCE: its count since the gateway's start
+# accepted SOURCE: prints the number of deliveries accepted from that source since the gateway started.
 accepted() {
     exec 3<>/dev/tcp/127.0.0.1/8081
     printf 'GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3
@@ -75,9 +76,9 @@ accepted() {
 has_come() { [ "$(accepted app)" = 1 ]; }
 within has_come
 is "active active"
-ok "the worker brings the event to its destination, signed"
+ok "the worker delivers the event to its destination, signed"
 
-# --- Upgraded.
+# --- Upgrade.
 dpkg-deb --raw-extract /opt/hookgate.deb next
 sed -i 's/^Version: .*/&.1/' next/DEBIAN/control
 dpkg-deb -Znone --build next next.deb >/dev/null
@@ -87,7 +88,7 @@ dpkg --install next.deb >upgrade 2>&1 &
 is_draining() { ! gateway health && [ "$(systemctl is-active hookgate)" = deactivating ]; }
 within is_draining
 does gateway send acme/github --id during
-[ "$(stat -c %i /usr/bin/hookgate)" = "$program" ] || wrong "the program is replaced before it has drained"
+[ "$(stat -c %i /usr/bin/hookgate)" = "$program" ] || wrong "the program was replaced before the gateway had drained"
 wait $! || { cp upgrade said; wrong "the upgrade fails"; }
 is "active inactive"
 [ "$(sha256sum /etc/hookgate/*)" = "$before" ] || wrong "the configuration has changed"
@@ -95,33 +96,33 @@ does gateway send acme/github --id first
 says '^200'
 does systemctl start hookgate-worker
 within has_come
-ok "an upgrade drains first, keeps configuration, claims and an event that came meanwhile, and starts only what ran"
+ok "an upgrade drains first, keeps the configuration, the claims and an event received during the drain, and restarts only the services that were running"
 
 begun=$(now)
 does dpkg --install next.deb
 is "active active"
-ok "both run again after the next, which took $(($(now) - begun)) ms with 3 s of drain_delay"
+ok "both services are running after another upgrade, which took $(($(now) - begun)) ms with 3 s of drain_delay"
 
 echo 'nonsense' >>/etc/hookgate/worker.toml
-! dpkg --install next.deb >said 2>&1 || wrong "a worker that does not start goes unnoticed"
-says "hookgate-worker does not start"
+! dpkg --install next.deb >said 2>&1 || wrong "the upgrade succeeded although the worker failed to start"
+says "hookgate-worker failed to start"
 is "active failed"
 sed -i '$d' /etc/hookgate/worker.toml
 does dpkg --configure hookgate
 is "active active"
-ok "a service that does not start again is told, and started once it is mended"
+ok "a service that fails to restart is reported, and is started after the fix"
 
-# --- Removed.
+# --- Removal.
 does dpkg --remove hookgate
 is "inactive inactive"
 [ "$(sha256sum /etc/hookgate/*)" = "$before" ] || wrong "a removal changes the configuration"
 rm /etc/hookgate/hookgate.env
 does dpkg --purge hookgate
 says "kept /var/lib/hookgate:"
-[ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/hookgate.redb ] || wrong "a purge leaves the configuration, or takes the data"
+[ ! -e /etc/hookgate ] && [ -s /var/lib/hookgate/hookgate.redb ] || wrong "a purge left the configuration, or deleted the data"
 ok "a removal keeps the configuration; a purge keeps the data"
 
-# --- The archive, for the machine.
+# --- The archive, installed system-wide.
 hash -r
 does tar --extract --file /opt/hookgate.tar.gz --strip-components=1 --directory /usr/local --keep-directory-symlink --no-overwrite-dir
 does /usr/local/libexec/hookgate/setup
@@ -138,9 +139,9 @@ does systemctl restart hookgate
 does gateway send
 says '^POST http://127.0.0.1:443/'
 does systemctl disable --now hookgate hookgate-worker
-ok "the archive in /usr/local serves by the same units, on the data that was kept; on port 443 once that is granted"
+ok "the archive in /usr/local works with the same units and the existing data, and can bind port 443 when given the capability"
 
-# --- The archive, for one user.
+# --- The archive, installed for one user.
 useradd --create-home someone
 begun=$(now)
 does runuser --login someone --command 'set -e

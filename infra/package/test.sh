@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Archive and Debian package of the development build: what they hold, and a first delivery from a home folder.
-# machine.sh installs the package.
+# Builds the archive and the Debian package from the debug build, checks their contents, and sends a first delivery to a
+# gateway unpacked in a home folder. machine.sh tests installing the package.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/install.sh
@@ -18,13 +18,14 @@ ok() { passed=$((passed + 1)); echo "package: ok: $*"; }
 wrong() { echo "package: failed: $1" >&2; shift; [ $# = 0 ] || cat "$@" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
 cd "$work"
 
-# --- The version. told VERSION CHANGELOG WORDS
+# --- Version check.
+# told VERSION CHANGELOG PATTERN: asserts that the output of version.sh matches the pattern.
 told() {
     printf '[workspace.package]\nversion = "%s"\n' "$1" >Cargo.toml
     printf '%b' "$2" >CHANGELOG.md
     GIT_CEILING_DIRECTORIES=$(dirname "$work") "$project/infra/package/version.sh" . >said 2>&1 || echo refused >>said
-    # shellcheck disable=SC2053 # A pattern.
-    [[ $(cat said) == $3 ]] || wrong "of version $1 it does not say: $3" CHANGELOG.md said
+    # shellcheck disable=SC2053 # The right side is a glob pattern.
+    [[ $(cat said) == $3 ]] || wrong "for version $1, the output does not match: $3" CHANGELOG.md said
 }
 told 0.10.0 '## Unreleased\r\n\r\n## 0.10.0 (2027-01-04)\r\n- a\r\n## 0.9.0\r\n' 0.10.0
 told 0.1.0 '## Unreleased\n- a\n## 0.1.0\n' 0.1.0+dev
@@ -32,9 +33,9 @@ told 0.2.0 '## Unreleased\n- a\n## 0.1.0\n' '*has version 0.2.0, but the newest 
 told 0.1.0 '## 0.2.0\n## 0.1.0\n' '*has version 0.1.0, but the newest in CHANGELOG.md is 0.2.0*refused'
 told 0.1.0 '## 0.1.0\n## 0.2.0\n' '*the newest first*refused'
 told 0.1.0 '## 0.1.0\n## Unreleased\n' '*has the heading "## Unreleased"*refused'
-ok "a version and a changelog that differ are refused"
+ok "a version that does not match the changelog is rejected"
 
-# --- What is in them.
+# --- Package contents.
 "$project/infra/package/build.sh" "$programs" out
 (cd out && [ "$(sha256sum --check ./*.sha256 | grep -c ': OK$')" = 2 ]) || wrong "a checksum is wrong or missing"
 mkdir -p home/.local
@@ -51,14 +52,14 @@ for name in hookgate hookgate-worker; do
         "${how[-2]}" "$2" rep "$2"; echo "${COMPREPLY[*]}"' - "$completion" "$name")" = replay ] ||
         wrong "bash does not complete \"$name rep\""
 done
-ok "checksums hold; each program has a unit, manual pages, and completions that bash can use"
+ok "checksums match; each program has a unit, manual pages, and completions that bash can use"
 
 dpkg-deb --raw-extract out/*.deb deb
 mv deb/usr/share/zsh/{vendor-completions,site-functions}
 diff --recursive --exclude copyright deb/usr "$prefix" >said || wrong "archive and package differ" said
-[ "$(dpkg-deb --field out/*.deb Version)" = "$("$project/infra/package/version.sh")" ] || wrong "the package has another version"
-grep -q '^Depends: libc6 (>= ' deb/DEBIAN/control || wrong "the package names no C library" deb/DEBIAN/control
-ok "the Debian package holds the same files; $(grep ^Depends deb/DEBIAN/control)"
+[ "$(dpkg-deb --field out/*.deb Version)" = "$("$project/infra/package/version.sh")" ] || wrong "the package has the wrong version"
+grep -q '^Depends: libc6 (>= ' deb/DEBIAN/control || wrong "the package does not depend on the C library" deb/DEBIAN/control
+ok "the Debian package contains the same files; $(grep ^Depends deb/DEBIAN/control)"
 
 python3 - "$prefix/share/doc/hookgate" <<'PYTHON' || wrong "an SBOM or a list of licences is wrong"
 import json, sys
@@ -76,18 +77,19 @@ for program, holds, lacks in [
         assert is_listed == ("hashes" in part) != part["name"].startswith("hookgate"), part
     assert "Permission is hereby granted" in licences
 PYTHON
-ok "SBOMs and licences list what is linked in, and no tool of the build"
+ok "SBOMs and licences list the linked crates and no build tools"
 
-# --- The units. It looks for their programs, which are not installed here.
+# --- The systemd units. systemd-analyze requires the programs to exist, so ExecStart is pointed at the unpacked
+# archive.
 for name in hookgate hookgate-worker; do
     sed "s|^ExecStart=|&$prefix/bin/|" "$prefix/lib/systemd/system/$name.service" >"$name.service"
     systemd-analyze verify --man=no --recursive-errors=no "./$name.service" >said 2>&1 && ! grep -q hookgate said ||
-        wrong "systemd objects to $name.service" said
-    systemd-analyze security --offline=yes --threshold=20 "./$name.service" >said 2>&1 || wrong "$name.service is exposed" said
+        wrong "systemd reports a problem in $name.service" said
+    systemd-analyze security --offline=yes --threshold=20 "./$name.service" >said 2>&1 || wrong "$name.service is not sufficiently sandboxed" said
     ok "systemd-analyze verifies $name.service; $(grep -o 'exposure level.*: [0-9.]*' said) of 10"
 done
 
-# --- A home folder.
+# --- First delivery from a home folder.
 cd home
 export PATH=$prefix/bin:$PATH
 hookgate init >/dev/null
@@ -97,11 +99,11 @@ hookgate serve >served 2>log &
 gateway=$!
 deadline=$((SECONDS + 60))
 until read -r _ _ url _ <served; do
-    [ $SECONDS -lt $deadline ] && kill -0 "$gateway" || wrong "it does not become ready" log
+    [ $SECONDS -lt $deadline ] && kill -0 "$gateway" || wrong "the gateway does not become ready" log
     sleep 0.05
 done
 hookgate send --to "$url" >said 2>&1 && grep -q '^202' said || wrong "the first delivery is not accepted" said log
-kill "$gateway" && wait "$gateway" || wrong "it does not stop well" log
+kill "$gateway" && wait "$gateway" || wrong "the gateway does not exit cleanly" log
 gateway=
 ok "from the archive in a home folder, the first delivery is accepted"
 printf '%d passed, 0 failed\n' "$passed"

@@ -1,17 +1,18 @@
 #!/bin/sh
 # tree.sh PROGRAMS DESTINATION
 #
-# Puts together what is installed below a prefix such as /usr. Archive, Debian package and images are made of it.
+# Assembles the files that are installed under a prefix such as /usr. The archive, the Debian package and the images are
+# all built from this tree.
 set -eu
 
 fail() { printf 'tree.sh: %s\n' "$*" >&2; exit 1; }
 
 [ $# = 2 ] || fail "usage: tree.sh PROGRAMS DESTINATION"
 programs=$1 tree=$2 here=$(dirname "$0")
-[ -e "$tree" ] && fail "$tree is there already: name a directory that is not, or remove it"
+[ -e "$tree" ] && fail "$tree already exists: remove it, or choose a path that does not exist"
 for name in hookgate hookgate-worker; do
     [ -x "$programs/$name" ] ||
-        fail "there is no program $programs/$name: run \`cargo build --release --package hookgate --package hookgate-consumer\`"
+        fail "the program $programs/$name does not exist: run \`cargo build --release --package hookgate --package hookgate-consumer\`"
 done
 
 umask 022
@@ -19,7 +20,7 @@ share=$tree/share
 mkdir -p "$tree/bin" "$share/bash-completion/completions" "$share/zsh/site-functions" "$share/fish/vendor_completions.d"
 for name in hookgate hookgate-worker; do
     program=$tree/bin/$name
-    # Names of functions stay, for backtraces; what a debugger wants is three quarters of the file.
+    # Keeps function names for backtraces, but removes debug information, which is three quarters of the file.
     strip --strip-debug -o "$program" "$programs/$name"
     chmod 0755 "$program"
     "$program" completions bash >"$share/bash-completion/completions/$name"

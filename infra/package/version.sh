@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Holds CHANGELOG.md and Cargo.toml to one version, and prints the packages' version: that one, with the commit after it
-# while changes are unreleased, so that each build is an upgrade of the one before.
+# Checks that CHANGELOG.md and Cargo.toml have the same version, and prints the package version. If the changelog has
+# unreleased changes, the commit is appended so that each build counts as an upgrade of the previous one.
 #
 #   version.sh [CHECKOUT]
 set -euo pipefail

@@ -1,4 +1,4 @@
-# The rule on how long claims live, and the text that comes of the variables.
+# Tests the minimum claim TTL and the TOML that is rendered from the variables.
 
 variables {
   tenants                       = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } } } }
@@ -18,12 +18,12 @@ run "the_ttl_is_both_retentions_and_two_days" {
 
   assert {
     condition     = output.claim_ttl_seconds == 345600 + 1209600 + 2 * 86400
-    error_message = "It is ${output.claim_ttl_seconds} s."
+    error_message = "The claim TTL is ${output.claim_ttl_seconds} s."
   }
 
   assert {
     condition     = strcontains(output.toml, "\nclaim_ttl = \"1728000s\"\n")
-    error_message = "The text has another one:\n${output.toml}"
+    error_message = "The rendered configuration has a different claim TTL:\n${output.toml}"
   }
 }
 
@@ -40,7 +40,7 @@ run "the_ttl_outlives_a_patient_provider_where_that_is_longer" {
 
   assert {
     condition     = output.claim_ttl_seconds == 31 * 86400
-    error_message = "It is ${output.claim_ttl_seconds} s."
+    error_message = "The claim TTL is ${output.claim_ttl_seconds} s."
   }
 }
 
@@ -71,7 +71,7 @@ run "a_second_more_is_taken" {
 
   assert {
     condition     = output.claim_ttl_seconds == 1641601
-    error_message = "It is ${output.claim_ttl_seconds} s."
+    error_message = "The claim TTL is ${output.claim_ttl_seconds} s."
   }
 }
 
@@ -211,7 +211,7 @@ run "redis_takes_the_tables_place" {
 
   assert {
     condition     = contains(output.needed_variables, "REDIS_PASSWORD")
-    error_message = "The password's variable is not asked for."
+    error_message = "The password's environment variable is missing from needed_variables."
   }
 }
 
@@ -228,7 +228,7 @@ run "a_short_header_timeout_leaves_the_idle_timeout_at_its_default" {
 
   assert {
     condition     = output.idle_timeout_seconds == 75
-    error_message = "It is ${output.idle_timeout_seconds} s."
+    error_message = "The idle timeout is ${output.idle_timeout_seconds} s."
   }
 }
 
@@ -245,7 +245,7 @@ run "a_long_header_timeout_is_the_idle_timeout" {
 
   assert {
     condition     = output.idle_timeout_seconds == 120
-    error_message = "It is ${output.idle_timeout_seconds} s."
+    error_message = "The idle timeout is ${output.idle_timeout_seconds} s."
   }
 }
 
@@ -262,7 +262,7 @@ run "an_idle_timeout_goes_first_and_may_have_several_parts" {
 
   assert {
     condition     = output.idle_timeout_seconds == 42
-    error_message = "It is ${output.idle_timeout_seconds} s."
+    error_message = "The idle timeout is ${output.idle_timeout_seconds} s."
   }
 }
 

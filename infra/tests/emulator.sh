@@ -17,14 +17,14 @@ finish() {
 trap finish EXIT
 
 ok() { passed=$((passed + 1)); say "ok: $*"; }
-# wrong WHAT FILE: what was seen instead, and the end.
+# wrong WHAT FILE: reports a failed check, prints the file and exits.
 wrong() { say "failed: $1" >&2; cat "$2" >&2; printf '%d passed, 1 failed\n' "$passed"; exit 1; }
-# until WHAT COMMAND...: polls, with a deadline that only something broken meets.
+# until_true WHAT COMMAND...: polls until the command succeeds. The deadline is only reached if something is broken.
 until_true() {
     local what=$1 deadline=$((SECONDS + 60))
     shift
     until "$@" >/dev/null 2>&1; do
-        [ $SECONDS -lt $deadline ] || wrong "this did not come about in 60 s: $what" "$work/log"
+        [ $SECONDS -lt $deadline ] || wrong "timed out after 60 s waiting until: $what" "$work/log"
         sleep 0.05
     done
 }
@@ -32,10 +32,10 @@ until_true() {
 emulator_port=$(scripts/free_ports.py 1)
 endpoint="http://127.0.0.1:$emulator_port"
 
-# An access key of twelve digits is an account of the stand-in's.
+# The emulator uses a twelve-digit access key as the account ID.
 export AWS_ACCESS_KEY_ID=123456789012 AWS_SECRET_ACCESS_KEY=none AWS_EC2_METADATA_DISABLED=true
 unset AWS_PROFILE AWS_SESSION_TOKEN AWS_CA_BUNDLE
-# With AUTH it checks signatures and IAM policies.
+# AUTH=true makes the emulator check signatures and IAM policies.
 AUTH=true GATEWAY_PORT=$emulator_port BIND_HOST=127.0.0.1 MINISTACK_HOST=127.0.0.1 LOG_LEVEL=WARNING "$ministack" >"$work/log" 2>&1 &
 pids+=($!)
-until_true "the stand-in answers" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"
+until_true "the emulator responds" python3 -c "import urllib.request; urllib.request.urlopen('$endpoint/_ministack/health')"

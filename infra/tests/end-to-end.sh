@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Queue, claims, secrets and worker applied to a stand-in for AWS; gateway and workers run on exactly what was made, with
-# the configurations and policies that came of it; the runbook typed; no drift after that; destroyed.
+# Applies the queue, claims, secrets and worker modules to an AWS emulator. Runs a gateway and workers with the
+# resulting resources, configurations and policies, executes the runbook's commands, checks for drift, and destroys
+# everything.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh
@@ -20,100 +21,100 @@ redis-server --port "$redis_port" --bind 127.0.0.1 --dir "$work" --appendonly ye
     --requirepass "$redis_password" >"$work/redis.log" 2>&1 &
 pids+=($!)
 
-# --- Applied.
+# --- Apply.
 export TF_DATA_DIR="$work/terraform"
 export TF_VAR_endpoint=$endpoint TF_VAR_redis="redis://127.0.0.1:$redis_port"
 export TF_VAR_port=$port TF_VAR_admin_port=$admin_port TF_VAR_plugin_directory="$work/plugins"
-# Those that its sources use: every command here compiles what is in the directory.
+# Copies only the plugins that the sources use, because every command compiles all plugins in the directory.
 mkdir "$work/plugins"
 cp "$target"/plugins/{github,stripe,hmac}.wasm "$work/plugins"
 tf() { terraform -chdir=infra/tests/end-to-end "$@" -no-color; }
-# Whichever service the provider asks, it asks the stand-in.
+# Sends the provider's requests for every AWS service to the emulator.
 AWS_ENDPOINT_URL=$endpoint use_provider "${providers[0]}"
 tf_init infra/tests/end-to-end
 tf apply -auto-approve -state="$work/state" >"$work/log" 2>&1 || wrong "apply" "$work/log"
 ok "$(grep '^Apply complete' "$work/log")"
 
-# --- A secret's value is put by hand, and is in no state.
+# --- Secret values are set outside Terraform and must not appear in the state.
 secret=$(python3 -c 'import secrets; print(secrets.token_hex(32))')
-# By name: the environment variable and the secret's ARN.
+# Writes one line per secret: the environment variable name and the ARN.
 tf output -json -state="$work/state" secret_arns | python3 -c 'import json, sys
 for name, arn in json.load(sys.stdin).items(): print(name, arn)' >"$work/arns"
 while read -r name arn; do
     case $name in STRIPE_*) value="whsec_$secret" ;; *) value=$secret ;; esac
     at_stand_in put "$arn" "$value"
 done <"$work/arns"
-if grep -q "$secret" "$work/state"; then wrong "a secret stands in the state" "$work/state"; fi
+if grep -q "$secret" "$work/state"; then wrong "a secret appears in the state" "$work/state"; fi
 ok "the secrets have values, and the state has none"
 
-# --- What ECS does: each secret into the environment, the configuration too.
+# --- Imitates ECS by putting each secret and the configuration into the environment.
 while read -r name arn; do
     value=$(at_stand_in get "$arn")
     export "$name=$value"
 done <"$work/arns"
 HOOKGATE_CONFIG=$(tf output -raw -state="$work/state" configuration)
 export HOOKGATE_CONFIG
-# And the role's credentials, from an address that the task is told.
+# ECS also serves the role's credentials at a URL that it passes to the task.
 export AWS_CONTAINER_AUTHORIZATION_TOKEN=token-of-the-task
 policy=$(tf output -raw -state="$work/state" task_policy)
-# Not by way of a function: its own process is what is ended.
+# Not run through a shell function, so that `$!` is the process that must be killed at exit.
 "$target/venv/bin/python" "$root/infra/tests/stand_in.py" "$endpoint" credentials "$credentials_port" "$policy" >/dev/null 2>&1 &
 pids+=($!)
-until_true "credentials are handed out" python3 -c "import socket; socket.create_connection(('127.0.0.1', $credentials_port))"
+until_true "the credentials endpoint is listening" python3 -c "import socket; socket.create_connection(('127.0.0.1', $credentials_port))"
 as_task=(env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:$credentials_port/")
 config=(--config env:HOOKGATE_CONFIG)
 cd "$work"
 
-"${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 || wrong "check refuses what Terraform made" check
-# Notes tell how something works; anything else is a problem.
+"${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 || wrong "check rejects the resources that Terraform created" check
+# Notes are informational. Any other output is a problem.
 is_clean() { [ "$(grep -v '^env:HOOKGATE_CONFIG:[0-9]*: note: ' check)" = "no problems in env:HOOKGATE_CONFIG" ]; }
-is_clean || wrong "check is not clean" check
+is_clean || wrong "check reports problems" check
 ok "check, with credentials as Fargate gives them: $(tail -n1 check)"
 AWS_CONTAINER_AUTHORIZATION_TOKEN=wrong "${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 &&
-    wrong "check needs no credentials" check
+    wrong "check passed without valid credentials" check
 
 with_redis=$(cd "$root" && tf output -raw -state="$work/state" toml_redis)
 HOOKGATE_CONFIG=$with_redis REDIS_PASSWORD=$redis_password "$hookgate" check "${config[@]}" >check 2>&1 ||
-    wrong "check refuses the configuration with Redis" check
-is_clean || wrong "check with Redis is not clean" check
+    wrong "check rejects the configuration with Redis" check
+is_clean || wrong "check with Redis reports problems" check
 HOOKGATE_CONFIG=$with_redis REDIS_PASSWORD=wrong "$hookgate" check "${config[@]}" >check 2>&1 &&
-    wrong "check never asked Redis" check
-ok "with claims in Redis too"
+    wrong "check passed with the wrong Redis password" check
+ok "check also passes with claims in Redis"
 
-if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "there is health without a gateway" health; fi
+if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "the health check passes although no gateway is running" health; fi
 "${as_task[@]}" "$hookgate" serve "${config[@]}" >served 2>log &
 gateway=$!
 pids+=("$gateway")
 until_true "the gateway is ready" "$hookgate" health "${config[@]}"
-ok "the gateway is ready by its health check"
+ok "the gateway passes its health check"
 
-"$hookgate" send acme/github "${config[@]}" --id one --count 3 >sent 2>&1 || wrong "deliveries are refused" sent
-[ "$(grep -c '^202' sent) $(grep -c '^200' sent)" = "1 2" ] || wrong "one copy is accepted, two are duplicates" sent
+"$hookgate" send acme/github "${config[@]}" --id one --count 3 >sent 2>&1 || wrong "deliveries were rejected" sent
+[ "$(grep -c '^202' sent) $(grep -c '^200' sent)" = "1 2" ] || wrong "expected one accepted copy and two duplicates" sent
 for number in 1 2 3 4 5; do
-    "$hookgate" send acme/stripe "${config[@]}" --id "event-$number" >sent 2>&1 || wrong "a delivery is refused" sent
-    grep -q '^202' sent || wrong "it is accepted" sent
+    "$hookgate" send acme/stripe "${config[@]}" --id "event-$number" >sent 2>&1 || wrong "a delivery was rejected" sent
+    grep -q '^202' sent || wrong "expected 202 for a new delivery" sent
 done
 GITHUB_WEBHOOK_SECRET=another-secret-of-some-length "$hookgate" send acme/github "${config[@]}" --id forged >sent 2>&1 &&
-    wrong "a forgery is taken" sent
-grep -q '^401' sent || wrong "a forgery is answered 401" sent
-ok "deliveries: 6 accepted, 2 duplicates, 1 forgery refused"
+    wrong "a forged delivery was accepted" sent
+grep -q '^401' sent || wrong "expected 401 for a forged delivery" sent
+ok "deliveries: 6 accepted, 2 duplicates, 1 forgery rejected"
 "$hookgate" rejects list --admin "127.0.0.1:$admin_port" >rejects 2>&1 || wrong "rejects fails in the task's environment" rejects
 grep -q acme/github rejects || wrong "rejects does not show the forgery" rejects
-ok "what the manual runs by execute-command shows the forgery"
+ok "the command that the manual runs through execute-command shows the forgery"
 
 at_stand_in() { "$target/venv/bin/python" "$root/infra/tests/stand_in.py" "$endpoint" "$@"; }
 (cd "$root" && terraform -chdir=infra/tests/end-to-end output -raw -state="$work/state" queue_url) >url
 at_stand_in messages "$(cat url)" >messages
-# Where a provider's retries carry the same bytes, an event's id ends in `~` and the body's digest.
+# For providers whose retries have identical bodies, the event ID ends in `~` and a digest of the body.
 [ "$(awk '{ sub("~.*", "", $2); print $2 }' messages | sort | tr '\n' ' ')" = "event-1 event-2 event-3 event-4 event-5 one " ] ||
-    wrong "each event is in the queue exactly once" messages
-[ "$(awk '$2 ~ /^event-/ { print $1 }' messages | sort -u | wc -l)" = 1 ] || wrong "a source in order is one group" messages
+    wrong "expected each event in the queue exactly once" messages
+[ "$(awk '$2 ~ /^event-/ { print $1 }' messages | sort -u | wc -l)" = 1 ] || wrong "expected one message group for an ordered source" messages
 "$hookgate" claims show "acme/github/$(awk '$2 ~ /^one/ { print $2 }' messages)" "${config[@]}" >claim 2>&1 ||
-    wrong "the claim is not there" claim
-grep -q 'accepted: its message' claim || wrong "the claim is accepted" claim
+    wrong "the claim is missing" claim
+grep -q 'accepted: its message' claim || wrong "expected the claim to be in the accepted state" claim
 ok "6 messages in the queue, each event once; 5 of one source in one group"
 
-# --- The workers, through each trouble of their runbook.
+# --- Runs the workers through each failure scenario in the runbook.
 mkdir runbook
 while read -r shown; do ok "$shown"; done < <(
     cd runbook && "$target/venv/bin/python" -B "$root/infra/tests/runbook.py" "$endpoint" "$target" "$work/state" 2>said &&
@@ -121,19 +122,19 @@ while read -r shown; do ok "$shown"; done < <(
 )
 [ ! -e runbook/said ] || wrong "the runbook" runbook/said
 
-# --- The metrics that alarms, dashboard and autoscaling are made of are those that it tells.
+# --- The gateway must export every metric that the alarms, the dashboard and autoscaling use.
 python3 -c "import urllib.request; print(urllib.request.urlopen('http://127.0.0.1:$admin_port/metrics').read().decode())" >metrics
-python3 "$root/infra/tests/names.py" metrics >names 2>&1 || wrong "infra names metrics that the gateway does not tell" names
+python3 "$root/infra/tests/names.py" metrics >names 2>&1 || wrong "infra uses metrics that the gateway does not export" names
 ok "$(tail -1 names)"
 
-# --- It ends when it is told to, with the drain delay that the module sets.
+# --- The gateway exits after SIGTERM, using the drain delay that the module sets.
 kill -TERM "$gateway"
 until_true "the gateway drains" grep -q draining log
-if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "a gateway that drains is healthy" health; fi
-wait "$gateway" || wrong "the gateway ends badly" log
-ok "SIGTERM: it drains, is unhealthy meanwhile, and ends with 0"
+if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "the health check passes while the gateway is draining" health; fi
+wait "$gateway" || wrong "the gateway exited with an error" log
+ok "SIGTERM: the gateway drains, fails its health check meanwhile, and exits with code 0"
 
-# --- From S3 and by reference: one process takes a new tenant and a rotated secret.
+# --- With the configuration in S3 and secret references, a running gateway loads a new tenant and a rotated secret.
 export AWS_ENDPOINT_URL=$endpoint AWS_REGION=eu-central-1
 output() { (cd "$root" && tf output -raw -state="$work/state" "$1"); }
 since() { echo "$(((${EPOCHREALTIME/[.,]/} - ${1/[.,]/}) / 1000)) ms"; }
@@ -142,67 +143,67 @@ of_task="$(output sections_digest) $policy"
 "${as_task[@]}" "$hookgate" serve "${from_s3[@]}" >served 2>log &
 gateway=$!
 pids+=("$gateway")
-until_true "the gateway is ready on the object" "$hookgate" health --admin "127.0.0.1:$admin_port"
+until_true "the gateway is ready with the configuration from S3" "$hookgate" health --admin "127.0.0.1:$admin_port"
 
 at_stand_in parameter /hookgate/sources/globex "$secret"
 export TF_VAR_more_tenants='["globex"]'
 (cd "$root" && tf apply -auto-approve -state="$work/state" -target=module.fetched) >applied 2>&1 || wrong "apply" applied
 begun=$EPOCHREALTIME
-until_true "the tenant is taken" grep -q 'were taken' log
+until_true "the new tenant is loaded" grep -q 'were taken' log
 took=$(since "$begun")
-"$hookgate" send globex/github "${from_s3[@]}" >sent 2>&1 || wrong "the new tenant is refused" sent
-[ "$(output sections_digest) $(output task_policy)" = "$of_task" ] || wrong "a tenant changes the task or its role" applied
+"$hookgate" send globex/github "${from_s3[@]}" >sent 2>&1 || wrong "a delivery for the new tenant was rejected" sent
+[ "$(output sections_digest) $(output task_policy)" = "$of_task" ] || wrong "adding a tenant changed the task or its role" applied
 ok "a tenant is served $took after the apply, without a new task"
 
 at_stand_in put hookgate/GITHUB_WEBHOOK_SECRET "rotated-$secret"
 begun=$EPOCHREALTIME
-until_true "the secret is taken" grep -q '/acme/github takes a new secret' log
+until_true "the new secret is loaded" grep -q '/acme/github takes a new secret' log
 took=$(since "$begun")
-"$hookgate" send acme/github "${from_s3[@]}" >sent 2>&1 || wrong "the new secret is refused" sent
+"$hookgate" send acme/github "${from_s3[@]}" >sent 2>&1 || wrong "the new secret was rejected" sent
 "$hookgate" send acme/github "${config[@]}" >sent 2>&1 || true
-grep -q '^401' sent || wrong "the old secret is still taken" sent
-ok "a rotated secret is in force after $took, read every 2 s"
+grep -q '^401' sent || wrong "the old secret is still accepted" sent
+ok "a rotated secret takes effect after $took, with a refresh interval of 2 s"
 kill -TERM "$gateway"
-wait "$gateway" || wrong "the gateway ends badly" log
+wait "$gateway" || wrong "the gateway exited with an error" log
 
 at_stand_in parameter /elsewhere "$secret"
 sed 's|GITHUB_WEBHOOK_SECRET"|SHOP_SIGNING_SECRET", "ssm:/elsewhere"|' config-cache/*.toml >outside.toml
 "${as_task[@]}" "$hookgate" check --config outside.toml >check 2>&1 || true
 [ "$(grep -c 'error: tenants.acme.*AccessDenied' check) $(grep -c 'error: ' check)" = "2 2" ] ||
-    wrong "exactly the two secrets outside the paths are denied" check
+    wrong "expected access to be denied for exactly the two secrets outside the paths" check
 ok "the role reads no secret outside its paths"
 
-# --- No drift, also from a state that has the parking table at its former address.
+# --- The plan must show no drift, even if the state has the parking table at its former address.
 cd "$root"
 terraform -chdir=infra/tests/end-to-end state mv -state="$work/state" \
     module.worker.module.parking.aws_dynamodb_table.this module.worker.aws_dynamodb_table.parking >"$work/log" 2>&1 ||
     wrong "the parking table is not in the state" "$work/log"
 tf plan -state="$work/state" >"$work/log" 2>&1 || wrong "plan" "$work/log"
 grep -q 'aws_dynamodb_table.parking has moved to' "$work/log" || wrong "the parking table is not moved" "$work/log"
-# Of all lines that show a change, only those may stand that the stand-in causes by forgetting these attributes.
+# The only changes allowed are to these attributes, which the emulator does not store.
 forgotten='actions_enabled|alarm_description|treat_missing_data|availability_zone_rebalancing'
 if grep -E '^ *[-+~][-+/]* ' "$work/log" |
     grep -Ev "^  ~ (update in-place|resource \"aws_(cloudwatch_metric_alarm|ecs_service)\")|^      [+~] ($forgotten) " >"$work/drift"; then
-    wrong "plan finds a drift" "$work/drift"
+    wrong "plan shows drift" "$work/drift"
 fi
-ok "plan: no drift but of what the stand-in forgets; the parking table of an older state is kept"
+ok "plan: no drift except in attributes that the emulator does not store; the parking table of an older state is kept"
 
-# --- The rule on claims, with its numbers, against what is live: nothing is changed by it.
+# --- A claim TTL that is too short must fail the plan with the relevant numbers. This step changes no resources.
 if TF_VAR_claim_ttl_seconds=1641600 tf plan -state="$work/state" >"$work/log" 2>&1; then
-    wrong "a claim TTL of the retentions and a day is taken" "$work/log"
+    wrong "a claim TTL equal to both retentions plus one day was accepted" "$work/log"
 fi
 said=$(tr -s '\n│ ' ' ' <"$work/log")
 for words in "A claim TTL of 1641600 s is too short" "345600 s" "1209600 s more" "needs more than 1641600 s" "1728000 s"; do
-    [[ $said == *"$words"* ]] || wrong "the refusal does not say: $words" "$work/log"
+    [[ $said == *"$words"* ]] || wrong "the error message does not contain: $words" "$work/log"
 done
-ok "a claim TTL that is too short is refused with the numbers"
-# And so does the gateway, of the same text with the lower number.
+ok "a claim TTL that is too short is rejected, and the error shows the numbers"
+# The gateway must also reject the configuration with that TTL.
 code=0
 HOOKGATE_CONFIG=${HOOKGATE_CONFIG/1728000s/1641600s} "$hookgate" check "${config[@]}" >"$work/check" 2>&1 || code=$?
-[ "$code" = 78 ] || wrong "the gateway takes what Terraform refuses" "$work/check"
-ok "the gateway refuses the same"
+[ "$code" = 78 ] || wrong "the gateway accepts a claim TTL that Terraform rejects" "$work/check"
+ok "the gateway rejects the same claim TTL"
 
-# --- Destroyed.
+# --- Destroy.
 tf destroy -auto-approve -state="$work/state" >"$work/log" 2>&1 || wrong "destroy" "$work/log"
 ok "$(grep '^Destroy complete' "$work/log")"
 

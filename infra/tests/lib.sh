@@ -1,4 +1,4 @@
-# What the scripts here share. Sourced, with the working directory at the project's root.
+# Shared setup for the scripts in this directory. Source it from the project's root directory.
 
 say() { printf 'infra: %s\n' "$*"; }
 fail() { printf 'infra: %s\n' "$*" >&2; exit 1; }
@@ -6,9 +6,9 @@ fail() { printf 'infra: %s\n' "$*" >&2; exit 1; }
 root=$PWD
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
 python="$target/infra/bin/python"
-# What the checks are made with; the modules take newer ones.
+# The Terraform version that the checks use. The modules also support newer versions.
 terraform=1.11.4
-# Of the provider for AWS: the oldest that the modules take, and one of the next major version.
+# AWS provider versions to test: the oldest supported one, and one from the next major version.
 providers=(5.100.0 6.46.0)
 [ -z "${OLDEST_PROVIDER_ONLY:-}" ] || providers=("${providers[0]}")
 
@@ -16,27 +16,28 @@ command -v terraform >/dev/null 2>&1 ||
     fail "terraform is missing
 hint: install $terraform (developer.hashicorp.com/terraform/install), then run this again"
 
-# Nothing of the user's, whose file may even be named and missing.
+# Ignores the user's Terraform settings. Their TF_CLI_CONFIG_FILE may even point to a missing file.
 export TF_CLI_CONFIG_FILE="$root/infra/tests/terraform.rc"
 export TF_IN_AUTOMATION=1 TF_INPUT=0 CHECKPOINT_DISABLE=1
-# Terraform collects its garbage less often: more memory, less time.
+# Makes Terraform collect garbage less often, which trades memory for speed.
 export GOGC=400
 
 found=$(terraform version | sed -n 's/^Terraform v//p')
 if [ "$found" != "$terraform" ]; then
-    # As with warnings of the compiler: CI is strict, a person may go on.
+    # A different Terraform version is an error in CI, but only a warning elsewhere.
     [ -z "${CI:-}" ] || fail "terraform is $found, and CI checks with $terraform
-hint: install that one, or state the new one in infra/tests/lib.sh"
+hint: install that version, or update the version in infra/tests/lib.sh"
     say "terraform is $found; CI checks with $terraform"
 fi
 
-# find_provider VERSION: its program, if a directory of unpacked providers has it
+# find_provider VERSION: prints the path of the provider's executable, if it is installed.
 find_provider() {
     find -H ${TF_PLUGIN_DIR:+"$TF_PLUGIN_DIR"} "$target/terraform-providers" /opt /usr/local /usr/share \
         -path "*/hashicorp/aws/$1/*" -name 'terraform-provider-aws_*' -print -quit 2>/dev/null || true
 }
 
-# fetch_provider VERSION: from conda-forge where micromamba is installed, else from Terraform's registry
+# fetch_provider VERSION: installs the provider from conda-forge if micromamba is available, otherwise from the
+# Terraform registry.
 fetch_provider() (
     . scripts/install.sh
     local to=$target/terraform-providers/$1 partial=$target/terraform-provider.partial
@@ -54,15 +55,15 @@ fetch_provider() (
     mkdir -p "$(dirname "$to")" && mv "$partial" "$to"
 )
 
-# use_provider VERSION: for the commands that follow, until `stop_provider`. One process serves them all: by itself
-# Terraform starts the provider several times for each, which is most of their time.
+# use_provider VERSION: starts one provider process for all following commands, until `stop_provider`. Otherwise
+# Terraform would start the provider several times per command, which accounts for most of the run time.
 use_provider() {
     stop_provider
     provider=$1
     [ -n "$(find_provider "$1")" ] || fetch_provider "$1"
     local program said deadline=$((SECONDS + 120))
     program=$(find_provider "$1")
-    # ROOT/REGISTRY/hashicorp/aws/…
+    # The executable's path has the form ROOT/REGISTRY/hashicorp/aws/…, and Terraform needs ROOT.
     plugin_dir=$(dirname "${program%%/hashicorp/aws/*}")
     said=$(mktemp)
     TF_LOG_SDK=off TF_LOG_PROVIDER_AWS=off "$program" -debug >"$said" 2>/dev/null &
@@ -82,11 +83,11 @@ stop_provider() {
     unset provider_pid TF_REATTACH_PROVIDERS
 }
 
-# tf_init DIRECTORY: fails if a module there does not take the provider's version
+# tf_init DIRECTORY: runs `terraform init`. Fails if a module there does not support the provider's version.
 tf_init() {
     printf 'provider "registry.terraform.io/hashicorp/aws" {\n  version = "%s"\n}\n' "$provider" >"$1/.terraform.lock.hcl"
     env -u TF_REATTACH_PROVIDERS terraform -chdir="$1" init -backend=false -no-color -plugin-dir="$plugin_dir" \
         >"$target/infra-init.log" 2>&1 || { cat "$target/infra-init.log" >&2; fail "init of $1 failed"; }
-    # Or each command would read the whole provider for its checksum.
+    # With a lock file, every command would read the whole provider to verify its checksum.
     rm "$1/.terraform.lock.hcl"
 }

@@ -1,4 +1,4 @@
-# The smaller modules: table, secrets, cache, bucket, firewall, alarms.
+# Tests the smaller modules: table, secrets, cache, bucket, firewall and alarms.
 
 mock_provider "aws" {
   source = "./tests/mocks"
@@ -26,7 +26,7 @@ run "the_table_is_on_demand_encrypted_restorable_and_protected" {
       aws_dynamodb_table.this.point_in_time_recovery[0].enabled && aws_dynamodb_table.this.deletion_protection_enabled &&
       one(aws_dynamodb_table.this.server_side_encryption).kms_key_arn == var.kms_key_arn
     )
-    error_message = "The table is not as it must be."
+    error_message = "The table has unexpected settings."
   }
 
   assert {
@@ -49,7 +49,7 @@ run "secrets_are_places_without_values" {
 
   assert {
     condition     = aws_secretsmanager_secret.this["GITHUB_WEBHOOK_SECRET"].name == "hookgate/GITHUB_WEBHOOK_SECRET"
-    error_message = "It has another name."
+    error_message = "The secret has an unexpected name."
   }
 }
 
@@ -143,7 +143,7 @@ run "a_bucket_whose_objects_end_with_claims_is_taken" {
 
   assert {
     condition     = aws_s3_bucket_lifecycle_configuration.this.rule[0].expiration[0].days == 20
-    error_message = "The days are others."
+    error_message = "The bucket's objects expire after an unexpected number of days."
   }
 }
 

@@ -99,7 +99,7 @@ for example in ["minimal", "redis", "complete"]:
     print(f"examples/{example}, from the state of 0.1.0: {plan.summary}")
 
 plan = Plan("complete", old_main=True, old_state=True)
-plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 alone.*hint: use at most 120000")
+plan.says("high_water is 500000, but SQS FIFO looks .* first 120000 only.*hint: use at most 120000")
 assert plan.deleted() == [], plan.deleted()
 print("the complete example as 0.1.0 had it keeps everything, and is warned of its high_water")
 
@@ -122,7 +122,7 @@ plan = Plan("complete", arguments="""
       routes       = [{ to = ["shop"] }]
     }
 """)
-plan.says("in ECR Public.*hint: name a private copy", "after 20 s, .* idle timeout is 19 s.*hint: .* at least 31 s")
+plan.says("in ECR Public.*hint: set collector_image to a private copy", "after 20 s, .* idle timeout is 19 s.*hint: .* at least 31 s")
 plan.check_descriptions()
 assert plan.change(f"{SERVICE}.aws_lb.this")["after"]["idle_timeout"] == 19
 assert plan.change(f"{SERVICE}.aws_lb.this")["after"]["drop_invalid_header_fields"] is False, "Walmart's signature is dropped"
@@ -148,17 +148,17 @@ Plan("minimal", fails=True, arguments="""
     egress_prefix_lists      = ["sqs"]
     attach_access_log_policy = true
 """).says(
-    'idle_timeout is "90", which is no duration.*hint: give each number its unit',
+    'idle_timeout is "90", which is not a valid duration.*hint: give each number a lower-case unit',
     "egress_prefix_lists names sqs.*hint: .* egress_cidrs",
-    "no bucket to attach it to.*hint: give access_log_bucket",
+    "no bucket to attach it to.*hint: set access_log_bucket",
 )
 print("a duration without unit, an unknown prefix list and a policy without bucket are refused")
 
 MANY = 'tenants = { for n in range(500) : "tenant-${n}" => { github = { plugin = "github", secrets = { secret = ["%s${n}"] } } } }\n'
 Plan("minimal", fails=True, arguments=MANY % "GITHUB_").says(
-    "500 sources and 502 secrets take at least .* 64 KiB.*hint: give configuration_object",
+    "500 sources and 502 secrets need at least .* 64 KiB.*hint: set configuration_object",
     "502 secrets in environment variables are too many.*hint: name them by reference",
-    "secrets that nobody makes",
+    "undefined secrets",
 )
 plan = Plan("minimal", old_state=True, arguments=MANY % "ssm:/hookgate/sources/tenants/github/" + """
     configuration_object = { bucket = "acme" }
@@ -186,7 +186,7 @@ Plan("minimal", fails=True, arguments="""
     secret_paths           = ["ssm:/*"]
     secret_refresh_seconds = -1
     tenants                = { acme = { github = { plugin = "github", secrets = { secret = ["env:A"] } } } }
-""").says("a stray `/`", "without a wildcard", "give whole seconds", "neither an environment variable nor a reference")
+""").says("a stray `/`", "without a wildcard", "use whole seconds", "neither an environment variable nor a reference")
 print("a reference outside the paths is refused, and so are malformed references, paths and keys")
 
 # The commands for the cache's token, with `aws` and `terraform` only saying how they were called.

@@ -1,4 +1,4 @@
-# Queues in high-throughput mode, with a dead-letter queue, and what their users may do.
+# Tests the high-throughput queue, its dead-letter queue, and the IAM permissions for both.
 
 mock_provider "aws" {
   source = "./tests/mocks"
@@ -21,7 +21,7 @@ run "both_queues_are_fifo_in_high_throughput_mode" {
       queue.fifo_queue && !queue.content_based_deduplication && queue.deduplication_scope == "messageGroup" &&
       queue.fifo_throughput_limit == "perMessageGroupId" && queue.sqs_managed_sse_enabled
     ])
-    error_message = "A queue is not as it must be."
+    error_message = "A queue has unexpected settings."
   }
 
   assert {
@@ -53,7 +53,7 @@ run "with_a_key_messages_are_encrypted_with_it_and_both_sides_may_use_it" {
 
   assert {
     condition     = aws_sqs_queue.this.kms_master_key_id == var.kms_key_arn && aws_sqs_queue.dead_letters.kms_master_key_id == var.kms_key_arn
-    error_message = "The key is not the queue's."
+    error_message = "The queue is not encrypted with the given key."
   }
 
   assert {

@@ -1,4 +1,4 @@
-# All parts together.
+# Tests the root module, which combines all other modules.
 
 mock_provider "aws" {
   source = "./tests/mocks"
@@ -25,7 +25,7 @@ run "what_is_deployed_is_what_is_put_out" {
 
   assert {
     condition     = output.claim_ttl_seconds == 1728000
-    error_message = "The claims live ${output.claim_ttl_seconds} s."
+    error_message = "The claim TTL is ${output.claim_ttl_seconds} s."
   }
 }
 
@@ -162,13 +162,13 @@ run "a_worker_works_on_the_queue_with_its_own_secret_and_table" {
     error_message = jsonencode(output.alarm_names)
   }
 
-  # What the worker holds through an outage is received anew by each restart.
+  # During an outage, each worker restart receives the waiting messages again, so the limit must be high.
   assert {
     condition     = module.queue.max_receive_count == 100
-    error_message = "A message is handed out ${module.queue.max_receive_count} times."
+    error_message = "max_receive_count is ${module.queue.max_receive_count}."
   }
 
-  # Neither may what the other may.
+  # The gateway and the worker must not have each other's permissions.
   assert {
     condition     = !strcontains(output.worker_task_policy, "SendMessage") && !strcontains(output.task_policy, "ReceiveMessage") && !strcontains(output.configuration, "BILLING")
     error_message = "${output.worker_task_policy}\n${output.task_policy}"
@@ -292,7 +292,7 @@ run "a_header_with_an_underscore_is_kept_for_the_source_that_reads_it" {
 
   assert {
     condition     = local.reads_invalid_headers
-    error_message = "It would be dropped."
+    error_message = "The load balancer would drop a header that a source needs."
   }
 }
 

@@ -1,4 +1,4 @@
-# The gateways: what they may do, how they stop, and what is refused before anything exists.
+# Tests the gateway service: its permissions, its shutdown timing, and the inputs that fail at plan time.
 
 mock_provider "aws" {
   source = "./tests/mocks"
@@ -103,7 +103,7 @@ run "the_network_load_balancer_passes_tls_through_and_drains_for_five_minutes" {
 
   assert {
     condition     = aws_lb_target_group.this.health_check[0].path == "/readyz" && aws_lb_target_group.this.health_check[0].port == "8081"
-    error_message = "It checks ${aws_lb_target_group.this.health_check[0].path}."
+    error_message = "The health check path is ${aws_lb_target_group.this.health_check[0].path}."
   }
 }
 
@@ -119,7 +119,7 @@ run "the_admin_listener_is_reached_by_the_load_balancer_alone" {
       for rule in values(aws_vpc_security_group_ingress_rule.from_load_balancer) :
       rule.cidr_ipv4 == null && rule.referenced_security_group_id == aws_security_group.load_balancer.id
     ])
-    error_message = "A rule lets others in."
+    error_message = "A security group rule allows unexpected clients."
   }
 }
 
@@ -164,7 +164,7 @@ run "behind_a_network_load_balancer_the_gateways_own_count_scales" {
       ]),
       "hookgate_deliveries_total",
     )
-    error_message = "Autoscaling counts something else."
+    error_message = "Autoscaling uses an unexpected metric."
   }
 }
 
@@ -183,7 +183,7 @@ run "behind_an_application_load_balancer_its_count_scales" {
 
   assert {
     condition     = aws_appautoscaling_policy.requests.target_tracking_scaling_policy_configuration[0].predefined_metric_specification[0].predefined_metric_type == "ALBRequestCountPerTarget"
-    error_message = "Autoscaling counts something else."
+    error_message = "Autoscaling uses an unexpected metric."
   }
 
   assert {
@@ -379,12 +379,12 @@ run "an_application_load_balancer_keeps_its_minute_and_the_drain_delay" {
 
   assert {
     condition     = aws_lb.this.idle_timeout == 60
-    error_message = "Its idle timeout is ${aws_lb.this.idle_timeout} s."
+    error_message = "The load balancer's idle timeout is ${aws_lb.this.idle_timeout} s."
   }
 
   assert {
     condition     = aws_lb_target_group.this.deregistration_delay == "10"
-    error_message = "The delay is ${aws_lb_target_group.this.deregistration_delay} s."
+    error_message = "The deregistration delay is ${aws_lb_target_group.this.deregistration_delay} s."
   }
 }
 
@@ -403,7 +403,7 @@ run "it_closes_idle_connections_before_a_gateway_that_has_that_minute_too" {
 
   assert {
     condition     = aws_lb.this.idle_timeout == 59
-    error_message = "Its idle timeout is ${aws_lb.this.idle_timeout} s."
+    error_message = "The load balancer's idle timeout is ${aws_lb.this.idle_timeout} s."
   }
 }
 
@@ -422,7 +422,7 @@ run "a_buckets_policy_is_left_alone_and_what_it_needs_is_put_out" {
 
   assert {
     condition     = length(aws_s3_bucket_policy.access_logs) == 0
-    error_message = "The policy is replaced."
+    error_message = "The bucket policy would be replaced."
   }
 
   assert {

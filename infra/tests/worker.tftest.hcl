@@ -1,4 +1,5 @@
-# The worker: what it is told, what it may do, what it keeps, how it stops, and what is refused before anything exists.
+# Tests the worker service: its configuration, permissions, parking table and shutdown timing, and the inputs that fail
+# at plan time.
 
 mock_provider "aws" {
   source = "./tests/mocks"
@@ -252,7 +253,7 @@ run "the_parking_table_is_on_demand_encrypted_restorable_and_protected" {
       aws_dynamodb_table.this.point_in_time_recovery[0].enabled && aws_dynamodb_table.this.deletion_protection_enabled &&
       one(aws_dynamodb_table.this.server_side_encryption).kms_key_arn == var.kms_key_arn
     )
-    error_message = "The table is not as it must be."
+    error_message = "The parking table has unexpected settings."
   }
 }
 
@@ -297,12 +298,12 @@ run "nobody_is_let_in_and_only_tls_is_let_out" {
     egress_cidrs = ["10.0.0.0/16", "192.0.2.0/24"]
   }
 
-  # A rule that must not be there has no name to ask for.
+  # A test cannot refer to a resource that must not exist, so this searches the module's source files.
   assert {
     condition = aws_security_group.worker.name == "hookgate-worker" && !anytrue([
       for file in fileset("modules/worker", "*.tf") : can(regex("ingress|aws_security_group_rule|portMappings", file("modules/worker/${file}")))
     ])
-    error_message = "A rule lets somebody in."
+    error_message = "A security group rule allows inbound traffic."
   }
 
   assert {
@@ -310,12 +311,12 @@ run "nobody_is_let_in_and_only_tls_is_let_out" {
       for rule in values(aws_vpc_security_group_egress_rule.tls) :
       rule.security_group_id == aws_security_group.worker.id && rule.ip_protocol == "tcp" && rule.from_port == 443 && rule.to_port == 443
     ]) && toset([for rule in values(aws_vpc_security_group_egress_rule.tls) : rule.cidr_ipv4]) == toset(var.egress_cidrs)
-    error_message = "A rule lets something else out."
+    error_message = "A security group rule allows unexpected outbound traffic."
   }
 
   assert {
     condition     = one(aws_ecs_service.this.network_configuration).assign_public_ip == false && one(aws_ecs_service.this.network_configuration).security_groups == toset([aws_security_group.worker.id]) && length(aws_ecs_service.this.load_balancer) == 0
-    error_message = "A task is to be reached."
+    error_message = "A task is exposed to inbound connections."
   }
 }
 
@@ -335,7 +336,7 @@ run "several_tasks_are_replaced_one_by_one_and_a_deployment_that_fails_rolls_bac
       aws_ecs_service.this.desired_count == 5 && aws_ecs_service.this.deployment_minimum_healthy_percent == 100 &&
       aws_ecs_service.this.deployment_circuit_breaker[0].enable && aws_ecs_service.this.deployment_circuit_breaker[0].rollback
     )
-    error_message = "The service is not as it must be."
+    error_message = "The service has unexpected settings."
   }
 }
 
@@ -370,7 +371,7 @@ run "there_is_an_alarm_for_each_destination_and_for_each_thing_that_can_go_wrong
       worker-circuit-open-billing = "Hookgate hookgate_worker_circuit_open {\"destination\":\"billing\",\"service\":\"hookgate-worker\"}"
       worker-circuit-open-builds  = "Hookgate hookgate_worker_circuit_open {\"destination\":\"builds\",\"service\":\"hookgate-worker\"}"
     }
-    error_message = "An alarm watches something else."
+    error_message = "An alarm watches an unexpected metric."
   }
 
   assert {
@@ -378,12 +379,12 @@ run "there_is_an_alarm_for_each_destination_and_for_each_thing_that_can_go_wrong
     error_message = "Something can be parked without an alarm."
   }
 
-  # Nobody hears of what is silent: no worker, no metrics.
+  # Without a running worker there are no metrics, so some alarms must treat missing data as a breach.
   assert {
     condition = toset([for name, alarm in aws_cloudwatch_metric_alarm.this : name if alarm.treat_missing_data == "breaching"]) == toset(["worker-stopped", "worker-no-metrics"]) && alltrue([
       for alarm in values(aws_cloudwatch_metric_alarm.this) : tolist(alarm.alarm_actions) == var.alarm_actions
     ])
-    error_message = "An alarm is silent, or rings of silence."
+    error_message = "An alarm does not notify, or treats missing data incorrectly."
   }
 }
 
@@ -400,7 +401,7 @@ run "raised_thresholds_leave_the_alarm_on_the_first_parked_key" {
 
   assert {
     condition     = [for name in ["", "-events", "-oldest"] : aws_cloudwatch_metric_alarm.this["worker-parked${name}"].threshold] == [0, 1000, 86400]
-    error_message = "A threshold is not taken, or is taken by another alarm."
+    error_message = "A threshold is ignored, or is applied to the wrong alarm."
   }
 }
 

@@ -1,5 +1,5 @@
-# Everything: an application load balancer with a rate rule, two tenants, a secret that is being rotated, alarms that
-# tell somebody, longer retention, a worker with two destinations, a bucket for claim checks.
+# A full deployment: an application load balancer with a rate limit, two tenants, a secret that is being rotated, alarms
+# that notify an SNS topic, longer retention, a worker with two destinations, and a bucket for large bodies.
 
 module "hookgate" {
   source = "../.."
@@ -67,7 +67,7 @@ module "hookgate" {
     repository_arns = var.repository_arns
     tasks           = 3
 
-    # `worker-parked` rings at the first parked key; these two then remind.
+    # The `worker-parked` alarm fires as soon as one key is parked. These two thresholds trigger later reminders.
     thresholds = { parked_events = 1000, parked_oldest_seconds = 86400 }
 
     destinations = {

@@ -1,32 +1,32 @@
 output "dns_name" {
-  description = "What the public name points to."
+  description = "DNS name of the load balancer. Point your public DNS name to it."
   value       = module.hookgate.dns_name
 }
 
 output "configuration" {
-  description = "The gateway's configuration as it is deployed."
+  description = "The deployed gateway configuration."
   value       = module.hookgate.configuration
 }
 
 output "secret_arns" {
-  description = "Where the secrets' values belong."
+  description = "ARNs of the created secrets. Store the secret values there."
   value       = module.hookgate.secret_arns
 }
 
 output "access_log_policy" {
-  description = "What the policy of `access_log_bucket` must allow, as JSON."
+  description = "Bucket policy (JSON) that lets the load balancer write to `access_log_bucket`."
   value       = module.hookgate.access_log_policy
 }
 
-# What docs/operations/runbook.md works with.
+# The commands in docs/operations/runbook.md use the following outputs.
 
 output "queue_url" {
-  description = "The queue of events."
+  description = "URL of the event queue."
   value       = module.hookgate.queue_url
 }
 
 output "dead_letter_queue_url" {
-  description = "The dead-letter queue."
+  description = "URL of the dead-letter queue."
   value       = module.hookgate.dead_letter_queue_url
 }
 
@@ -36,11 +36,11 @@ output "worker_parked_configuration" {
 }
 
 output "worker_operator_policy" {
-  description = "What a person needs for those commands."
+  description = "IAM policy that an operator needs to run `hookgate-worker parked` and `replay`."
   value       = module.hookgate.worker_operator_policy
 }
 
 output "task_policy" {
-  description = "What the gateways may do, and a person needs for `hookgate claims`."
+  description = "IAM policy of the gateways' task role. An operator needs the same permissions to run `hookgate claims`."
   value       = module.hookgate.task_policy
 }

@@ -1,11 +1,11 @@
 variable "region" {
-  description = "The region."
+  description = "The AWS region."
   type        = string
   default     = "eu-central-1"
 }
 
 variable "vpc_id" {
-  description = "The VPC."
+  description = "ID of the VPC."
   type        = string
 }
 
@@ -20,12 +20,12 @@ variable "private_subnet_ids" {
 }
 
 variable "image" {
-  description = "The gateway's image, pinned."
+  description = "The gateway's container image, pinned by tag or digest."
   type        = string
 }
 
 variable "worker_image" {
-  description = "The worker's image, pinned."
+  description = "The worker's container image, pinned by tag or digest."
   type        = string
 }
 
@@ -40,22 +40,22 @@ variable "certificate_arn" {
 }
 
 variable "access_log_bucket" {
-  description = "The bucket of its access logs."
+  description = "S3 bucket for the load balancer's access logs."
   type        = string
 }
 
 variable "attach_access_log_policy" {
-  description = "Whether to replace that bucket's policy by one that lets the load balancer write: true for a new bucket."
+  description = "Whether to replace the policy of `access_log_bucket` with one that lets the load balancer write. Set it to true for a new bucket."
   type        = bool
   default     = false
 }
 
 variable "alarm_topic_arn" {
-  description = "The SNS topic that alarms go to."
+  description = "The SNS topic that alarms notify."
   type        = string
 }
 
 variable "claim_check_bucket" {
-  description = "The name of the bucket for claim checks."
+  description = "Name of the bucket for bodies that are too large for a queue message."
   type        = string
 }

@@ -1,4 +1,4 @@
-# The least that is production: claims in DynamoDB, TLS ended by the gateways, one source.
+# The smallest production setup: claims in DynamoDB, TLS terminated by the gateways, and one source.
 
 module "hookgate" {
   source = "../.."

@@ -1,14 +1,14 @@
 output "dns_name" {
-  description = "What the public name points to."
+  description = "DNS name of the load balancer. Point your public DNS name to it."
   value       = module.hookgate.dns_name
 }
 
 output "configuration" {
-  description = "The gateway's configuration as it is deployed."
+  description = "The deployed gateway configuration."
   value       = module.hookgate.configuration
 }
 
 output "secret_arns" {
-  description = "Where the secrets' values belong."
+  description = "ARNs of the created secrets. Store the secret values there."
   value       = module.hookgate.secret_arns
 }

@@ -1,4 +1,4 @@
-# Claims in ElastiCache. The cache gets its auth token before the gateways start: see modules/cache/README.md.
+# Stores claims in ElastiCache. Set the cache's auth token before the gateways start (see modules/cache/README.md).
 
 module "hookgate" {
   source = "../.."

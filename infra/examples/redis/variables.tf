@@ -1,11 +1,11 @@
 variable "region" {
-  description = "The region."
+  description = "The AWS region."
   type        = string
   default     = "eu-central-1"
 }
 
 variable "vpc_id" {
-  description = "The VPC."
+  description = "ID of the VPC."
   type        = string
 }
 
@@ -20,6 +20,6 @@ variable "private_subnet_ids" {
 }
 
 variable "image" {
-  description = "The gateway's image, pinned."
+  description = "The gateway's container image, pinned by tag or digest."
   type        = string
 }

@@ -1,5 +1,5 @@
-# Any number of workers on Kubernetes, which park in one table of DynamoDB. The secret `hookgate-worker-secrets`, the
-# table and the image are yours.
+# Runs any number of workers, which park failed events in a shared DynamoDB table. You provide the table, the image and
+# the secret `hookgate-worker-secrets`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: hookgate

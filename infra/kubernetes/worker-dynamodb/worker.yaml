@@ -49,7 +49,7 @@ spec:
     spec:
       serviceAccountName: hookgate-worker
       automountServiceAccountToken: false
-      # Longer than `queue.drain` and 10 s to give messages back.
+      # Must exceed `queue.drain` plus 10 s for releasing unfinished messages to the queue.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -65,7 +65,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: hookgate-worker }
       containers:
         - name: worker
-          # Yours, by its digest.
+          # Replace this with your image, pinned by digest.
           image: registry.example/hookgate-worker@sha256:0000000000000000000000000000000000000000000000000000000000000000
           args: [run, --config, /config/worker.toml]
           ports:
@@ -83,7 +83,7 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5
-          # Not readiness: a restart mends no queue.
+          # Uses /healthz rather than /readyz, because a restart would not fix a queue outage.
           livenessProbe:
             httpGet: { path: /healthz, port: admin }
             periodSeconds: 10

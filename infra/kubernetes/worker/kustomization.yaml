@@ -1,5 +1,5 @@
-# The worker on Kubernetes, beside the gateways: one, since what it parks is in a file of its own. The secret
-# `hookgate-worker-secrets` and the image are yours.
+# Runs a single worker, which parks failed events in a local file that other workers could not share. You provide the
+# image and the secret `hookgate-worker-secrets`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: hookgate

@@ -34,7 +34,7 @@ metadata:
     checkov.io/skip1: CKV_K8S_11=No limit on CPU, since a throttled worker loses its messages' visibility; memory has one
 spec:
   serviceName: hookgate-worker
-  # Never two: a key that one has parked would go on at the other, out of order.
+  # Never run two replicas. If one parked an ordering key, the other would deliver that key's later events out of order.
   replicas: 1
   selector:
     matchLabels: { app.kubernetes.io/name: hookgate-worker }
@@ -48,7 +48,7 @@ spec:
     spec:
       serviceAccountName: hookgate-worker
       automountServiceAccountToken: false
-      # Longer than `queue.drain` and 10 s to give messages back.
+      # Must exceed `queue.drain` plus 10 s for releasing unfinished messages to the queue.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -58,7 +58,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: worker
-          # Yours, by its digest.
+          # Replace this with your image, pinned by digest.
           image: registry.example/hookgate-worker@sha256:0000000000000000000000000000000000000000000000000000000000000000
           args: [run, --config, /config/worker.toml]
           ports:
@@ -77,7 +77,7 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5
-          # Not readiness: a restart mends no queue.
+          # Uses /healthz rather than /readyz, because a restart would not fix a queue outage.
           livenessProbe:
             httpGet: { path: /healthz, port: admin }
             periodSeconds: 10

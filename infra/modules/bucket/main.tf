@@ -1,10 +1,10 @@
-# A bucket for bodies that are too large for a message (claim checks). The gateway does not use it yet: larger events
-# are answered 413. It is here so that its lifecycle is right from the first day.
+# An S3 bucket for bodies that are too large for a queue message (the claim check pattern). The gateway does not use it
+# yet, and responds with 413 to such events. The module exists so that the lifecycle rules are correct from the start.
 
 resource "aws_s3_bucket" "this" {
-  #checkov:skip=CKV2_AWS_62:Nobody waits for these objects: the message that names one is the notification
-  #checkov:skip=CKV_AWS_18:CloudTrail data events record access where that is wanted; a bucket of logs would need the same waiver
-  #checkov:skip=CKV_AWS_144:An object lives in the home region of its tenant, as its message and its claim do
+  #checkov:skip=CKV2_AWS_62:No event notifications are needed, because the queue message that refers to an object is the notification
+  #checkov:skip=CKV_AWS_18:CloudTrail data events can record access if needed, and a log bucket would need the same exemption
+  #checkov:skip=CKV_AWS_144:An object stays in its tenant's home region, like its message and its claim
 
   bucket = var.name
   tags   = var.tags
@@ -47,7 +47,7 @@ resource "aws_s3_bucket_versioning" "this" {
   }
 }
 
-# The gateway never deletes: an object lives as long as any message or claim that names it.
+# The gateway never deletes objects. An object must live as long as any message or claim that refers to it.
 resource "aws_s3_bucket_lifecycle_configuration" "this" {
   bucket = aws_s3_bucket.this.id
 
@@ -73,7 +73,7 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
   lifecycle {
     precondition {
       condition     = var.expire_days * 86400 >= var.claim_ttl_seconds
-      error_message = "Objects would expire after ${var.expire_days} days (${var.expire_days * 86400} s), before the claims of ${var.claim_ttl_seconds} s that stand for their events.\nhint: use at least ${ceil(var.claim_ttl_seconds / 86400)} days, or leave expire_days out at the root."
+      error_message = "Objects would expire after ${var.expire_days} days (${var.expire_days * 86400} s), which is shorter than the claim TTL of ${var.claim_ttl_seconds} s.\nhint: use at least ${ceil(var.claim_ttl_seconds / 86400)} days, or omit expire_days in the root module."
     }
   }
 

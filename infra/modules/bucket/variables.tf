@@ -1,15 +1,15 @@
 variable "name" {
-  description = "The bucket's name, unique in all of AWS."
+  description = "Name of the bucket. Must be globally unique."
   type        = string
 }
 
 variable "expire_days" {
-  description = "After how many days objects expire. No sooner than claims do."
+  description = "Days until objects expire. Must not be shorter than the claim TTL."
   type        = number
 }
 
 variable "claim_ttl_seconds" {
-  description = "How long claims live."
+  description = "Time to live of claims, the records that deduplicate events."
   type        = number
 }
 
@@ -19,7 +19,7 @@ variable "kms_key_arn" {
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

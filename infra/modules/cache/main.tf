@@ -1,8 +1,9 @@
-# Claims in Valkey or Redis, where DynamoDB's price or its few milliseconds are too much: TLS, a replica in another
-# zone, and no eviction, since an evicted claim makes a new event of the next delivery.
+# The claim store in Valkey or Redis, for deployments where DynamoDB's cost or its few milliseconds of latency are too
+# high. It uses TLS and a replica in another zone. Eviction is off, because a retry of an event whose claim was evicted
+# would be treated as a new event.
 #
-# Replication is asynchronous: a failover may forget the newest claims, and their next deliveries are queued again
-# unless the queue's window still knows them. `wait_replicas` narrows that.
+# Replication is asynchronous, so a failover can lose the newest claims. Retries of those events are then queued again,
+# unless they arrive within the queue's deduplication window. `wait_replicas` reduces this risk.
 
 resource "aws_elasticache_parameter_group" "this" {
   name        = var.name
@@ -40,8 +41,8 @@ resource "aws_vpc_security_group_ingress_rule" "gateways" {
 }
 
 resource "aws_elasticache_replication_group" "this" {
-  #checkov:skip=CKV_AWS_31:TLS is on; the auth token is set by hand after the apply, since it would stand in the state (README.md)
-  #checkov:skip=CKV2_AWS_50:Failover is on wherever there is a replica, which is the default; the scanner does not compute that
+  #checkov:skip=CKV_AWS_31:TLS is on. The auth token is set manually after the apply to keep it out of the state (see README.md)
+  #checkov:skip=CKV2_AWS_50:Failover is enabled whenever there is a replica, which is the default. The scanner cannot evaluate that expression
 
   replication_group_id       = var.name
   description                = "Hookgate ${var.name}: claims"
@@ -65,7 +66,7 @@ resource "aws_elasticache_replication_group" "this" {
   tags                       = var.tags
 
   lifecycle {
-    # Set by hand, so that it never stands in the state; see README.md.
+    # The auth token is set manually so that it is never stored in the state. See README.md.
     ignore_changes = [auth_token, auth_token_update_strategy]
   }
 }

@@ -1,5 +1,5 @@
 output "node" {
-  description = "The primary, for `store.redis.nodes`."
+  description = "URL of the primary node, for `store.redis.nodes`."
   value       = "rediss://${aws_elasticache_replication_group.this.primary_endpoint_address}:${local.port}"
 }
 
@@ -9,7 +9,7 @@ output "id" {
 }
 
 output "member_ids" {
-  description = "The nodes as CloudWatch knows them."
+  description = "IDs of the cache nodes, as used in CloudWatch dimensions."
   value       = [for number in range(1, 2 + var.replicas) : "${var.name}-${format("%03d", number)}"]
 }
 

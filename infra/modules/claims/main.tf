@@ -1,6 +1,6 @@
-# The claim store: one item for each event, which says what became of it.
+# The claim store, which deduplicates events. Each item records the state of one event.
 #
-# The gateway judges expiry by itself, in conditions; the time to live only tidies up.
+# The gateway checks expiry itself in condition expressions. DynamoDB's time to live only removes old items.
 
 data "aws_region" "this" {}
 
@@ -32,9 +32,9 @@ resource "aws_dynamodb_table" "this" {
 }
 
 locals {
-  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # Exactly the calls of gateway/src/store/dynamodb.rs, and those by which `check` looks at the table.
+  # Allows exactly the API calls in gateway/src/store/dynamodb.rs, plus those that `check` uses to inspect the table.
   statements = [
     {
       Sid    = "Claims"
@@ -50,7 +50,7 @@ locals {
       Resource = [aws_dynamodb_table.this.arn]
     },
     {
-      # DynamoDB decrypts the table's key in the name of whoever reads or writes.
+      # DynamoDB decrypts the table key on behalf of the caller, so the caller needs this permission.
       Sid       = "ClaimsKey"
       Effect    = "Allow"
       Action    = ["kms:Decrypt"]

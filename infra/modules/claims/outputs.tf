@@ -9,6 +9,6 @@ output "arn" {
 }
 
 output "gateway_statements" {
-  description = "What the gateway's role is allowed, as IAM statements."
+  description = "IAM statements for the gateway's role."
   value       = local.statements
 }

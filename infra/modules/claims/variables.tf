@@ -9,13 +9,13 @@ variable "kms_key_arn" {
 }
 
 variable "deletion_protection" {
-  description = "Whether the table refuses to be deleted. A deleted table forgets every event: each delivery that comes again is a new one."
+  description = "Enables deletion protection. If the table is deleted, every retry of an earlier event is treated as a new event."
   type        = bool
   default     = true
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

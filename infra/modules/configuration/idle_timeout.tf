@@ -1,7 +1,7 @@
-# When the gateway closes an idle connection, in seconds: a load balancer must close its own earlier.
+# Computes the gateway's idle connection timeout in seconds. The load balancer's idle timeout must be shorter.
 
 locals {
-  # The units of a duration as the gateway reads them.
+  # The duration units that the gateway accepts.
   unit_seconds = merge([
     for names, seconds in {
       "ns nsec nanos"             = 0.000000001
@@ -17,7 +17,7 @@ locals {
     } : { for name in split(" ", names) : name => seconds }
   ]...)
 
-  # Without `idle_timeout` it is 75 s, or `header_timeout` where that is longer.
+  # If `idle_timeout` is not set, the gateway uses 75 s or `header_timeout`, whichever is longer.
   default_idle_seconds = 75
 
   idle_key   = var.server.idle_timeout == null ? "header_timeout" : "idle_timeout"

@@ -1,22 +1,22 @@
-# The gateway's configuration, as the TOML that `hookgate check` accepts, and the rule on how long claims live.
+# Renders the gateway's configuration as TOML that `hookgate check` accepts, and enforces the minimum claim TTL.
 #
-# Makes nothing and asks nobody: what it says is known before anything exists.
+# This module creates no resources and calls no API, so it can be evaluated before anything exists.
 
 locals {
   day = 86400
 
-  # A claim must outlive every message that it stands for: the queue's retention, then the dead-letter queue's,
-  # which starts anew in FIFO queues, then a day. Else a delivery that comes again is a new event beside a message
-  # that still waits. The gateway itself refuses less.
+  # A claim must outlive its queue message: the queue's retention, plus the dead-letter queue's retention (which starts
+  # from zero for FIFO queues), plus one day. Otherwise a retry could be queued as a new event while the first message
+  # is still waiting. The gateway also rejects a shorter TTL.
   retained  = var.retention_seconds + var.dead_letter_retention_seconds
   least_ttl = local.retained + local.day
 
-  # One more day as margin, as the gateway's own "auto" has it.
+  # The default adds one more day as a margin, like the gateway's `claim_ttl = "auto"`.
   claim_ttl = coalesce(var.claim_ttl_seconds, max(local.least_ttl + local.day, var.retry_window_seconds + local.day))
 
   low_water = coalesce(var.pressure.low_water, floor(var.pressure.high_water * 4 / 5))
 
-  # A JSON string, number, boolean or list of strings is TOML as well.
+  # A JSON string, number, boolean or list of strings is also valid TOML.
   lines = { for section, values in local.sections : section => [for key, value in values : "${key} = ${jsonencode(value)}" if value != null] }
 
   sections = {
@@ -27,10 +27,10 @@ locals {
         tls_certificate = try("env:${var.tls.certificate}", null)
         tls_key         = try("env:${var.tls.key}", null)
       },
-      # What is not said is null, and would take the place of the above.
+      # Unset attributes are null. Drop them so that they do not override the values above.
       { for key, value in var.server : key => value if value != null },
     )
-    # Health checks come from the load balancer; security groups let nobody else in.
+    # Listens on all interfaces for the load balancer's health checks. Security groups block all other clients.
     admin   = { listen = "0.0.0.0:${var.admin_port}" }
     plugins = merge({ directory = var.plugin_directory }, var.plugins)
     store   = { kind = var.redis == null ? "dynamodb" : "redis", claim_ttl = "${local.claim_ttl}s" }
@@ -77,17 +77,18 @@ locals {
 
   toml = join("\n", concat(local.section_tables, local.source_tables))
 
-  # A first plan knows the sources, but not the queue's URL, and so not the whole text.
+  # The first plan knows the sources but not the queue URL, so the size check cannot use the complete text.
   source_bytes = length(jsonencode(join("\n", local.source_tables)))
   secret_bytes = length(jsonencode([for name in local.needed : { name = name, valueFrom = "arn:aws:secretsmanager:us-east-1:123456789012:secret:a-123456" }]))
 
-  # Of a task definition's 65536 bytes, the other sections, both containers and the collector's settings take more than 4000.
+  # A task definition is limited to 65536 bytes. The other sections, the two containers and the collector's settings use
+  # more than 4000 of them.
   most_source_bytes = 61440
 
-  # Environment variables, and references, which have a colon.
+  # All secret names: environment variables, and references (which contain a colon).
   secrets = flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]])
 
-  # What the sources and the servers need in their environment.
+  # The environment variables that the sources, TLS and Redis need.
   needed = distinct(concat(
     [for name in local.secrets : name if !strcontains(name, ":")],
     var.tls == null ? [] : [var.tls.certificate, var.tls.key],
@@ -98,6 +99,6 @@ locals {
 check "high_water" {
   assert {
     condition     = var.pressure.high_water <= 120000
-    error_message = "pressure.high_water is ${var.pressure.high_water}, but SQS FIFO looks for messages to hand out in the first 120000 alone: a long backlog of one key would hold up all keys after it.\nhint: use at most 120000; from there on providers are told to come again."
+    error_message = "pressure.high_water is ${var.pressure.high_water}, but SQS FIFO looks for available messages among the first 120000 only. A long backlog for one ordering key would block all keys after it.\nhint: use at most 120000. Above that depth, providers are asked to retry later."
   }
 }

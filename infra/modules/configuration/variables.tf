@@ -1,5 +1,5 @@
 variable "tenants" {
-  description = "The sources of each tenant, by tenant and source. The keys are those of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` names environment variables without `env:`, and no files."
+  description = "Webhook sources, keyed by tenant name and then source name. The attributes are the keys of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` lists environment variables without `env:` and cannot refer to files."
   type = map(map(object({
     plugin             = string
     secrets            = optional(map(list(string)), {})
@@ -30,12 +30,12 @@ variable "tenants" {
         for name in concat([tenant], keys(sources)) : can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))
       ]
     ]))
-    error_message = "These are no names of tenants or sources: ${join(", ", distinct(flatten([for tenant, sources in var.tenants : [for name in concat([tenant], keys(sources)) : name if !can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))]])))}.\nhint: use 1 to 63 lower-case letters, digits and hyphens, no hyphen first."
+    error_message = "Invalid tenant or source names: ${join(", ", distinct(flatten([for tenant, sources in var.tenants : [for name in concat([tenant], keys(sources)) : name if !can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))]])))}.\nhint: use 1 to 63 lower-case letters, digits and hyphens, and do not start with a hyphen."
   }
 
   validation {
     condition     = alltrue(flatten([for sources in values(var.tenants) : [for source in values(sources) : [for key in concat(keys(source.secrets), keys(source.key_forms), keys(source.options)) : can(regex("^[A-Za-z0-9_-]+$", key))]]]))
-    error_message = "A key of `secrets`, `key_forms` or `options` holds more than letters, digits, `_` and `-`.\nhint: write it as the plugin's manifest does; `hookgate plugin inspect` shows it."
+    error_message = "A key in `secrets`, `key_forms` or `options` contains characters other than letters, digits, `_` and `-`.\nhint: use the spelling from the plugin's manifest, which `hookgate plugin inspect` shows."
   }
 
   validation {
@@ -45,13 +45,13 @@ variable "tenants" {
 }
 
 variable "table" {
-  description = "The claim table's name. Needed unless claims are in Redis."
+  description = "Name of the DynamoDB claim table. Required unless `redis` is set."
   type        = string
   default     = null
 }
 
 variable "redis" {
-  description = "Where claims are, if not in DynamoDB: the servers' URLs, the environment variable that holds the password, and how many replicas have to confirm."
+  description = "Redis claim store, as an alternative to DynamoDB: the server URLs, the environment variable that contains the password, and the number of replicas that must confirm a write."
   type = object({
     nodes         = list(string)
     password      = optional(string)
@@ -67,7 +67,7 @@ variable "queue_url" {
 }
 
 variable "max_message_bytes" {
-  description = "The largest message that the queue takes."
+  description = "Maximum message size of the queue."
   type        = number
   default     = 262144
 }
@@ -78,65 +78,65 @@ variable "retention_seconds" {
 }
 
 variable "dead_letter_retention_seconds" {
-  description = "How long the dead-letter queue keeps messages, from the moment they come there."
+  description = "How long the dead-letter queue retains a message, counted from its arrival there."
   type        = number
 }
 
 variable "claim_ttl_seconds" {
-  description = "How long an event is remembered. Default: both retentions and two days, or a day more than `retry_window_seconds` where that is longer."
+  description = "How long an event is remembered for deduplication. Default: the retention of both queues plus two days, or `retry_window_seconds` plus one day if that is longer."
   type        = number
   default     = null
 }
 
 variable "retry_window_seconds" {
-  description = "How long the most patient provider goes on retrying. Most give up within three days; DocuSign after 15, Amazon SNS after 23: say so here for such a source, or give it `claim_ttl = \"auto\"`. `hookgate check` names a source whose provider retries longer."
+  description = "The longest time for which any provider retries a delivery. Most stop within three days, but DocuSign retries for 15 days and Amazon SNS for 23. For such a source, raise this value or set `claim_ttl = \"auto\"` on the source. `hookgate check` reports sources whose provider retries for longer."
   type        = number
   default     = 259200
 }
 
 variable "region" {
-  description = "The region of table and queue."
+  description = "AWS region of the table and the queue."
   type        = string
 }
 
 variable "endpoint" {
-  description = "The endpoint of a stand-in for AWS. Default: AWS's own."
+  description = "Endpoint URL of an AWS emulator. Default: the real AWS endpoints."
   type        = string
   default     = null
 }
 
 variable "tls" {
-  description = "The environment variables that hold the certificate and its key as PEM. Default: no TLS in the gateway."
+  description = "Names of the environment variables that contain the PEM certificate and key. Default: the gateway does not serve TLS."
   type        = object({ certificate = string, key = string })
   default     = null
 }
 
 variable "port" {
-  description = "The port that deliveries come to."
+  description = "Port on which the gateway receives webhooks."
   type        = number
   default     = 8080
 }
 
 variable "admin_port" {
-  description = "The port of health checks and metrics."
+  description = "Port for health checks and metrics."
   type        = number
   default     = 8081
 }
 
 variable "plugin_directory" {
-  description = "Where the image has your own plugins."
+  description = "Directory in the image that contains your custom plugins."
   type        = string
   default     = "/plugins"
 }
 
 variable "drain_delay_seconds" {
-  description = "How long a gateway that was told to stop serves on."
+  description = "How long a gateway keeps serving after SIGTERM."
   type        = number
   default     = 10
 }
 
 variable "server" {
-  description = "Limits of `[server]`, as in docs/reference/configuration.md."
+  description = "Limits for the `[server]` section (see docs/reference/configuration.md)."
   type = object({
     max_body                    = optional(string)
     max_header_bytes            = optional(string)
@@ -154,7 +154,7 @@ variable "server" {
 }
 
 variable "plugins" {
-  description = "Limits of `[plugins]`, as in docs/reference/configuration.md."
+  description = "Limits for the `[plugins]` section (see docs/reference/configuration.md)."
   type = object({
     fuel             = optional(number)
     memory           = optional(string)
@@ -166,7 +166,7 @@ variable "plugins" {
 }
 
 variable "sqs" {
-  description = "How messages are batched, as in `[queue.sqs]`. A longer `linger` makes fewer requests, which are what SQS charges for."
+  description = "Message batching settings for the `[queue.sqs]` section. A longer `linger` results in fewer SQS requests, and SQS charges per request."
   type = object({
     linger  = optional(string)
     batches = optional(number)
@@ -175,7 +175,7 @@ variable "sqs" {
 }
 
 variable "pressure" {
-  description = "From how many messages in the queue on new events are refused: those of tenants above their fair share at `low_water` (default: four fifths), all at `high_water`."
+  description = "Queue depths, in messages, at which the gateways reject new events. At `low_water` (default: four fifths of `high_water`) they reject tenants that exceed their fair share. At `high_water` they reject all tenants."
   type = object({
     high_water = optional(number, 100000)
     low_water  = optional(number)
@@ -184,18 +184,18 @@ variable "pressure" {
 }
 
 variable "secret_refresh_seconds" {
-  description = "How often gateways read the secrets again that are named by reference. Default: every minute."
+  description = "How often gateways re-read secrets that are given as references. Default: every minute."
   type        = number
   default     = null
 
   validation {
     condition     = var.secret_refresh_seconds == null || can(regex("^[0-9]+$", var.secret_refresh_seconds))
-    error_message = "secret_refresh_seconds is negative, or has a fraction.\nhint: give whole seconds, such as 300."
+    error_message = "secret_refresh_seconds is negative or fractional.\nhint: use whole seconds, such as 300."
   }
 }
 
 variable "in_s3" {
-  description = "Whether the text goes to S3, and so need not fit into a task definition."
+  description = "Whether the configuration is stored in S3. If so, the size limit of a task definition does not apply to it."
   type        = bool
   default     = false
 }

@@ -1,5 +1,5 @@
-# What tasks need when they may not connect everywhere. DynamoDB and S3 keep their public addresses behind gateway
-# endpoints, so a rule for the VPC's own range does not reach them; and Fargate pulls the layers of images from S3.
+# Extra rules for tasks with restricted egress. DynamoDB and S3 keep their public addresses when accessed through
+# gateway endpoints, so a rule for the VPC's range does not cover them. Fargate needs S3 to pull image layers.
 
 locals {
   is_open = contains(var.cidrs, "0.0.0.0/0")
@@ -25,6 +25,6 @@ resource "aws_vpc_security_group_egress_rule" "this" {
 check "collector_image" {
   assert {
     condition     = local.is_open ? true : !startswith(var.collector_image, "public.ecr.aws/")
-    error_message = "The collector's image is in ECR Public, which cannot be pulled through VPC endpoints, and egress_cidrs is not 0.0.0.0/0. No task starts without its collector.\nhint: name a private copy in collector_image: see \"Private networks\" in infra/README.md."
+    error_message = "The collector's image is in ECR Public, which is not reachable through VPC endpoints, and egress_cidrs is not 0.0.0.0/0. Tasks cannot start without the collector.\nhint: set collector_image to a private copy. See \"Private networks\" in infra/README.md."
   }
 }

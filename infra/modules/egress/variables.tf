@@ -4,12 +4,12 @@ variable "security_group_id" {
 }
 
 variable "region" {
-  description = "The region."
+  description = "The AWS region."
   type        = string
 }
 
 variable "cidrs" {
-  description = "Where the tasks may connect to already. With `0.0.0.0/0` nothing is added."
+  description = "CIDR blocks that the tasks may already connect to. If the list contains `0.0.0.0/0`, no rules are added."
   type        = list(string)
 }
 
@@ -19,11 +19,11 @@ variable "prefix_lists" {
 
   validation {
     condition     = length(setsubtract(var.prefix_lists, ["dynamodb", "s3"])) == 0
-    error_message = "egress_prefix_lists names ${join(", ", setsubtract(var.prefix_lists, ["dynamodb", "s3"]))}, but takes \"dynamodb\" and \"s3\" alone.\nhint: other services have interface endpoints: put their subnets into egress_cidrs."
+    error_message = "egress_prefix_lists names ${join(", ", setsubtract(var.prefix_lists, ["dynamodb", "s3"]))}, but only \"dynamodb\" and \"s3\" are supported.\nhint: other services use interface endpoints. Add their subnets to egress_cidrs."
   }
 }
 
 variable "collector_image" {
-  description = "The image of the metrics' collector."
+  description = "Container image of the metrics collector."
   type        = string
 }

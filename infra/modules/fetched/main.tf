@@ -1,4 +1,4 @@
-# What running gateways fetch by themselves: their configuration from S3, and secrets by reference.
+# The data that gateways fetch at run time: the configuration in S3, and secrets given as references.
 
 data "aws_caller_identity" "this" {}
 data "aws_partition" "this" {}
@@ -8,7 +8,7 @@ locals {
 
   actions = { secretsmanager = ["secretsmanager:GetSecretValue"], ssm = ["ssm:GetParameter", "ssm:GetParameters"] }
 
-  # By path, so that the policy stays as it is however many secrets there are.
+  # Access is granted by path prefix, so the policy does not change when secrets are added.
   secret_arns = {
     for path in [for path in var.secret_paths : regex("^(?P<service>[^:]*):?(?P<name>.*)$", path)] : path.service => (
       startswith(path.name, "arn:") ? "${path.name}*" :
@@ -58,13 +58,13 @@ resource "aws_s3_object" "configuration" {
 
   bucket = var.object.bucket
   key    = var.object.key
-  # By these two lines a gateway knows that it has all of the text.
+  # The `# begin` and `# end` lines let a gateway detect a truncated configuration.
   content                = "# begin\n${var.configuration}# end\n"
   content_type           = "application/toml"
   server_side_encryption = "aws:kms"
   kms_key_id             = var.kms_key_arn
 
-  # An object takes ten tags at most.
+  # Skips the provider's default tags, because an S3 object can have at most ten tags.
   override_provider {
     default_tags {
       tags = {}

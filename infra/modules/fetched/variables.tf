@@ -1,32 +1,32 @@
 variable "configuration" {
-  description = "The configuration's text."
+  description = "The gateway's configuration as TOML."
   type        = string
 }
 
 variable "object" {
-  description = "Where in S3 to put the configuration: a bucket of yours in this region, and a key. Default: nowhere."
+  description = "S3 location for the configuration: an existing bucket in this region, and a key. Default: no object is created."
   type        = object({ bucket = string, key = string })
   default     = null
 
   validation {
     condition     = var.object == null ? true : can(regex("^[^/*?]+(/[^/*?]+)*$", var.object.key))
-    error_message = "The configuration's key is empty, or has a wildcard or a stray `/`.\nhint: write it as \"hookgate/hookgate.toml\"."
+    error_message = "The S3 key of the configuration is empty, or contains a wildcard or a stray `/`.\nhint: use a key such as \"hookgate/hookgate.toml\"."
   }
 }
 
 variable "secret_paths" {
-  description = "What the references begin with that gateways may read: `secretsmanager:PATH` or `ssm:PATH`."
+  description = "Prefixes of the secret references that gateways may read: `secretsmanager:PATH` or `ssm:PATH`."
   type        = list(string)
   default     = []
 
   validation {
     condition     = alltrue([for path in var.secret_paths : can(regex("^(secretsmanager|ssm):(arn(:[a-z0-9-]+){4}:(secret:|parameter/))?/?[\\w+=.@-][\\w/+=.@-]*$", path))])
-    error_message = "secret_paths is ${jsonencode(var.secret_paths)}, but each must be the beginning of a reference, without a wildcard.\nhint: write \"secretsmanager:hookgate/sources/\" or \"ssm:/hookgate/sources/\"."
+    error_message = "secret_paths is ${jsonencode(var.secret_paths)}, but each entry must be the prefix of a secret reference, without a wildcard.\nhint: write \"secretsmanager:hookgate/sources/\" or \"ssm:/hookgate/sources/\"."
   }
 }
 
 variable "references" {
-  description = "The secrets that the configuration names by reference: the output of that name of modules/configuration."
+  description = "The secret references in the configuration. Pass the `references` output of modules/configuration."
   type        = list(string)
   default     = []
 }
@@ -42,7 +42,7 @@ variable "kms_key_arn" {
 }
 
 variable "secret_key_arns" {
-  description = "Other customer managed keys of secrets."
+  description = "Additional customer managed keys that encrypt secrets."
   type        = list(string)
   default     = []
 }

@@ -1,9 +1,9 @@
-# A bound on requests from one address, in front of an application load balancer. The gateway has its own bounds on
-# connections, memory and each tenant's share; this one keeps a flood from the load balancer's bill.
+# A rate limit per IP address in front of an application load balancer. The gateway already limits connections, memory
+# and each tenant's share. This rule keeps a flood from raising the load balancer's bill.
 
 resource "aws_wafv2_web_acl" "this" {
-  #checkov:skip=CKV_AWS_192:Nothing behind it is Java, and a rule that reads bodies could refuse an event that only mentions such text
-  #checkov:skip=CKV2_AWS_31:Requests hold signatures; the load balancer logs what is needed, and blocked requests are counted
+  #checkov:skip=CKV_AWS_192:No backend runs Java, and a rule that inspects bodies could block an event that merely quotes a Log4j pattern
+  #checkov:skip=CKV2_AWS_31:Requests contain signatures. The load balancer logs what is needed, and blocked requests are counted
 
   name        = var.name
   description = "Hookgate ${var.name}: at most so many requests from one address"
@@ -21,7 +21,7 @@ resource "aws_wafv2_web_acl" "this" {
     action {
       block {
         custom_response {
-          # What providers come again on; 403, which is the default, many take as final.
+          # Providers retry after a 429. Many treat the default, 403, as a permanent failure.
           response_code = 429
         }
       }

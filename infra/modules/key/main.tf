@@ -5,7 +5,7 @@ data "aws_partition" "this" {}
 data "aws_region" "this" {}
 
 locals {
-  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
   log_groups = [
     for name in var.log_group_names :
@@ -23,8 +23,8 @@ resource "aws_kms_key" "this" {
     Version = "2012-10-17"
     Statement = [
       {
-        # AWS's default: the account's IAM policies decide. Without it nobody could manage the key. In a key's
-        # policy the resource `*` is this key alone.
+        # AWS's default statement, which delegates access to the account's IAM policies. Without it, the key could not
+        # be managed. In a key policy, the resource `*` means only this key.
         Sid       = "Account"
         Effect    = "Allow"
         Principal = { AWS = "arn:${data.aws_partition.this.partition}:iam::${data.aws_caller_identity.this.account_id}:root" }

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "What the key's alias is called."
+  description = "Name of the key's alias."
   type        = string
 }
 
@@ -16,7 +16,7 @@ variable "deletion_window_days" {
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

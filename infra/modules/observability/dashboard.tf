@@ -1,7 +1,7 @@
-# One page: what comes in, what becomes of it, and what waits.
+# A single dashboard that shows incoming deliveries, their outcomes and the queue backlog.
 
 locals {
-  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
   outcomes = ["accepted", "duplicate", "in-flight", "handshake", "rejected", "too-large", "too-slow", "unavailable", "plugin-fault", "overloaded"]
   steps    = ["read", "authenticate", "claim", "enqueue", "settle"]

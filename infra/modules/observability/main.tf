@@ -1,6 +1,6 @@
-# Alarms, each of which docs/operations/aws.md explains, and a dashboard.
+# CloudWatch alarms for the gateways and the queue. docs/operations/alarms.md explains each alarm.
 #
-# There is none on a spill's age: the gateway has no spill yet, and an alarm on a metric that never comes guards nothing.
+# There is no alarm on the age of spilled events, because the gateway does not spill events to local storage yet.
 
 locals {
   alarms = merge(
@@ -20,11 +20,11 @@ locals {
   elb         = var.load_balancer == "application" ? "AWS/ApplicationELB" : "AWS/NetworkELB"
   write_calls = ["PutItem", "UpdateItem", "DeleteItem", "GetItem"]
 
-  # An alarm: over how many minutes, beyond what, and what is computed from which metrics. `missing` is what counts
-  # where there is no data.
+  # An alarm fires when `expression`, computed from `metrics`, exceeds `above` for `minutes` minutes. `what` is the
+  # description, and `missing` says how to treat missing data.
   queue_alarms = {
     dead-letters = {
-      what       = "A consumer gave up on messages: they wait in the dead-letter queue."
+      what       = "Messages that a consumer could not process are waiting in the dead-letter queue."
       above      = 0
       minutes    = 1
       missing    = "notBreaching"
@@ -32,7 +32,7 @@ locals {
       metrics    = { visible = ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "Maximum", local.dead] }
     }
     oldest-message = {
-      what       = "The oldest message waits too long: consumers are stopped, too few, or one group is stuck."
+      what       = "The oldest message has been waiting too long. Consumers are stopped or too few, or a message group is stuck."
       above      = var.thresholds.oldest_message_seconds
       minutes    = 5
       missing    = "notBreaching"
@@ -40,7 +40,7 @@ locals {
       metrics    = { age = ["AWS/SQS", "ApproximateAgeOfOldestMessage", "Maximum", local.queue] }
     }
     depth = {
-      what       = "The queue is near ${var.high_water} messages, from where on new events are answered 429."
+      what       = "The queue is approaching ${var.high_water} messages. At that depth, new events are rejected with 429."
       above      = local.near_full
       minutes    = 3
       missing    = "notBreaching"
@@ -55,7 +55,7 @@ locals {
 
   load_balancer_alarms = {
     no-healthy-task = {
-      what       = "No gateway is ready: providers get no answer."
+      what       = "No gateway is ready, so providers get no response."
       above      = 0
       minutes    = 2
       missing    = "breaching"
@@ -66,7 +66,7 @@ locals {
 
   gateway_alarms = {
     refusals-5xx = {
-      what       = "More than ${var.thresholds.percent_5xx} % of deliveries are answered 5xx: store, queue, memory or plugins fail."
+      what       = "More than ${var.thresholds.percent_5xx} % of deliveries get a 5xx response. The claim store, the queue or a plugin is failing, or memory is exhausted."
       above      = var.thresholds.percent_5xx
       minutes    = 3
       missing    = "notBreaching"
@@ -78,7 +78,7 @@ locals {
       }
     }
     refusals-429 = {
-      what       = "More than ${var.thresholds.percent_429} % of deliveries are refused because too much waits."
+      what       = "More than ${var.thresholds.percent_429} % of deliveries are rejected because the backlog is too large."
       above      = var.thresholds.percent_429
       minutes    = 3
       missing    = "notBreaching"
@@ -89,7 +89,7 @@ locals {
       }
     }
     no-metrics = {
-      what       = "The gateways tell no metrics: the alarms on refusals, sources and clocks are blind."
+      what       = "The gateways are not reporting metrics, so the alarms on rejections, sources and clock skew cannot fire."
       above      = 0
       minutes    = 5
       missing    = "breaching"
@@ -97,7 +97,7 @@ locals {
       metrics    = { connections = [var.metrics_namespace, "hookgate_connections", "Maximum", local.service] }
     }
     sources-unavailable = {
-      what       = "A source lacks its plugin or a secret, and answers 503."
+      what       = "A source is missing its plugin or a secret, and responds with 503."
       above      = 0
       minutes    = 5
       missing    = "notBreaching"
@@ -105,7 +105,7 @@ locals {
       metrics    = { sources = [var.metrics_namespace, "hookgate_sources_unavailable", "Maximum", local.service] }
     }
     stale-configuration = {
-      what       = "Gateways serve on an old configuration or secret: the new one is refused, or cannot be read."
+      what       = "Gateways are still using an old configuration or secret, because the new one is invalid or cannot be read."
       above      = 0
       minutes    = 5
       missing    = "notBreaching"
@@ -116,7 +116,7 @@ locals {
       }
     }
     claim-ttl = {
-      what       = "Claims end before the queue's messages do: an event could be sent twice."
+      what       = "The claim TTL is too short for the queue's retention, so an event could be queued twice."
       above      = 0
       minutes    = 2
       missing    = "notBreaching"
@@ -124,7 +124,7 @@ locals {
       metrics    = { missing = [var.metrics_namespace, "hookgate_claim_ttl_missing_seconds", "Maximum", local.service] }
     }
     unsettled = {
-      what       = "Accepted events whose claims could not be settled: a delivery of them after the queue's window is sent again."
+      what       = "Events were queued, but the claim store could not record that. A retry after the queue's deduplication window will be queued again."
       above      = 0
       minutes    = 1
       missing    = "notBreaching"
@@ -132,7 +132,7 @@ locals {
       metrics    = { unsettled = [var.metrics_namespace, "hookgate_unsettled_total", "Sum", local.service] }
     }
     plugin-faults = {
-      what       = "A plugin trapped, or spent its fuel or memory."
+      what       = "A plugin trapped, or ran out of fuel or memory."
       above      = var.thresholds.plugin_faults
       minutes    = 5
       missing    = "notBreaching"
@@ -140,7 +140,7 @@ locals {
       metrics    = { faults = [var.metrics_namespace, "hookgate_plugin_faults_total", "Sum", local.service] }
     }
     clock-skew = {
-      what       = "A gateway's clock and a backend's are apart; at 10 s it is not ready any more."
+      what       = "A gateway's clock differs from a backend's clock. At 10 s of skew, the gateway stops being ready."
       above      = 2
       minutes    = 3
       missing    = "notBreaching"
@@ -148,7 +148,7 @@ locals {
       metrics    = local.skews
     }
     stale-depth = {
-      what       = "The queue's depth cannot be read, so nothing is refused however deep it is."
+      what       = "The gateways cannot read the queue depth, so they accept events no matter how large the backlog is."
       above      = 0
       minutes    = 5
       missing    = "notBreaching"
@@ -157,7 +157,7 @@ locals {
     }
   }
 
-  # Of each backend the clock that is furthest ahead, and the one furthest behind.
+  # For each backend, the largest clock skew in each direction.
   skews = merge([
     for backend in [var.table == null ? "redis" : "dynamodb", "sqs"] : {
       for stat in ["Maximum", "Minimum"] :
@@ -167,7 +167,7 @@ locals {
 
   dynamodb_alarms = {
     claim-store-throttles = {
-      what       = "DynamoDB throttles claims: deliveries are answered 503."
+      what       = "DynamoDB is throttling the claim store, so deliveries get 503 responses."
       above      = 0
       minutes    = 2
       missing    = "notBreaching"
@@ -181,7 +181,7 @@ locals {
 
   cache_alarms = {
     claim-store-memory = {
-      what       = "The claim store's memory is nearly full. It evicts nothing: once full, new events are answered 503."
+      what       = "The claim store's memory is nearly full. Eviction is off, so new events will get 503 responses once it is full."
       above      = var.thresholds.cache_memory_percent
       minutes    = 5
       missing    = "breaching"
@@ -192,7 +192,7 @@ locals {
       }
     }
     claim-store-cpu = {
-      what       = "The claim store is nearly out of CPU: claims take longer, then time out."
+      what       = "The claim store's CPU is nearly saturated. Claim operations will slow down and then time out."
       above      = 80
       minutes    = 5
       missing    = "notBreaching"
@@ -204,12 +204,12 @@ locals {
     }
   }
 
-  # Percentiles are to be had of the application load balancer alone: a network load balancer measures no answers,
-  # and the collector hands histograms on as count and sum. So gateways count the answers that are slow.
+  # Only an application load balancer provides latency percentiles. A network load balancer does not measure response
+  # times, and the collector exports histograms as a count and a sum. The gateways therefore count slow responses.
   latency_alarms = {
     latency-p99 = {
       load_balancer = "application"
-      what          = "The slowest hundredth of answers takes more than ${var.thresholds.p99_seconds} s."
+      what          = "The 99th percentile of response time is above ${var.thresholds.p99_seconds} s."
       above         = var.thresholds.p99_seconds
       minutes       = 5
       missing       = "notBreaching"
@@ -218,7 +218,7 @@ locals {
     }
     slow-answers = {
       load_balancer = null
-      what          = "More than one answer in a hundred takes more than 1 s: the 99th percentile, as the gateways measure it."
+      what          = "More than 1 % of responses take longer than 1 s, as measured by the gateways."
       above         = 1
       minutes       = 5
       missing       = "notBreaching"
@@ -230,7 +230,7 @@ locals {
     }
     latency-claim = {
       load_balancer = null
-      what          = "Claims take more than ${var.thresholds.mean_step_seconds} s on average."
+      what          = "Claiming an event in the claim store takes more than ${var.thresholds.mean_step_seconds} s on average."
       above         = var.thresholds.mean_step_seconds
       minutes       = 5
       missing       = "notBreaching"
@@ -239,7 +239,7 @@ locals {
     }
     latency-enqueue = {
       load_balancer = null
-      what          = "Sends to the queue take more than ${var.thresholds.mean_step_seconds} s on average."
+      what          = "Sending a message to the queue takes more than ${var.thresholds.mean_step_seconds} s on average."
       above         = var.thresholds.mean_step_seconds
       minutes       = 5
       missing       = "notBreaching"
@@ -253,7 +253,7 @@ resource "aws_cloudwatch_metric_alarm" "this" {
   for_each = local.alarms
 
   alarm_name          = "${var.name}-${each.key}"
-  alarm_description   = "${each.value.what} What to do: docs/operations/aws.md, ${each.key}."
+  alarm_description   = "${each.value.what} What to do: docs/operations/alarms.md, ${each.key}."
   comparison_operator = "GreaterThanThreshold"
   threshold           = each.value.above
   evaluation_periods  = each.value.minutes

@@ -1,5 +1,5 @@
 output "alarm_names" {
-  description = "The alarms by what they are about."
+  description = "Full CloudWatch alarm names, keyed by short name."
   value       = { for name, alarm in aws_cloudwatch_metric_alarm.this : name => alarm.alarm_name }
 }
 

@@ -1,31 +1,31 @@
 variable "name" {
-  description = "What alarms and dashboard begin with."
+  description = "Prefix of the alarm names, and name of the dashboard."
   type        = string
 }
 
 variable "queue_name" {
-  description = "The queue."
+  description = "Name of the event queue."
   type        = string
 }
 
 variable "dead_letter_name" {
-  description = "The dead-letter queue."
+  description = "Name of the dead-letter queue."
   type        = string
 }
 
 variable "high_water" {
-  description = "How many messages the queue may hold: `queue.pressure.high_water`."
+  description = "Queue depth at which the gateways reject all new events (`queue.pressure.high_water`)."
   type        = number
 }
 
 variable "table" {
-  description = "The claim table, where claims are in DynamoDB."
+  description = "Name of the claim table, if claims are stored in DynamoDB."
   type        = string
   default     = null
 }
 
 variable "cache_member_ids" {
-  description = "The claim store's nodes, where claims are in Redis."
+  description = "IDs of the cache nodes, if claims are stored in Redis."
   type        = list(string)
   default     = []
 }
@@ -36,22 +36,22 @@ variable "load_balancer" {
 }
 
 variable "load_balancer_suffix" {
-  description = "The load balancer as CloudWatch knows it."
+  description = "ARN suffix of the load balancer, as used in CloudWatch dimensions."
   type        = string
 }
 
 variable "target_group_suffix" {
-  description = "The target group as CloudWatch knows it."
+  description = "ARN suffix of the target group, as used in CloudWatch dimensions."
   type        = string
 }
 
 variable "cluster_name" {
-  description = "The ECS cluster."
+  description = "Name of the ECS cluster."
   type        = string
 }
 
 variable "service_name" {
-  description = "The ECS service; also the label `service` of the gateways' metrics."
+  description = "Name of the ECS service, which is also the `service` label of the gateways' metrics."
   type        = string
 }
 
@@ -62,12 +62,12 @@ variable "metrics_namespace" {
 }
 
 variable "alarm_actions" {
-  description = "Whom alarms tell, as ARNs of SNS topics. With none they only show."
+  description = "ARNs of the SNS topics that alarms notify. With an empty list, alarms are only visible in CloudWatch."
   type        = list(string)
 }
 
 variable "thresholds" {
-  description = "When alarms ring. `least_deliveries`: how many deliveries a minute there must be for a ratio to mean anything."
+  description = "Alarm thresholds. Alarms on a percentage only fire when there are more than `least_deliveries` deliveries per minute."
   type = object({
     oldest_message_seconds = optional(number, 900)
     depth_percent          = optional(number, 70)
@@ -83,12 +83,12 @@ variable "thresholds" {
 
   validation {
     condition     = var.thresholds.depth_percent > 0 && var.thresholds.depth_percent < 80
-    error_message = "thresholds.depth_percent is ${var.thresholds.depth_percent}: the alarm should ring before tenants are refused, at four fifths of high_water.\nhint: use less than 80."
+    error_message = "thresholds.depth_percent is ${var.thresholds.depth_percent}, but must be above 0 and below 80. The alarm should fire before the gateways start to reject tenants, which happens at four fifths of high_water.\nhint: use less than 80."
   }
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

@@ -1,7 +1,7 @@
-# Where events are kept that have no effect yet: parked keys with their events, what is done of an event under way, and
-# the audit of what operators did.
+# The table for events that have not been delivered yet. It stores parked keys with their events, the progress of partly
+# delivered events, and the audit log of operator actions.
 #
-# Time to live deletes only what is remembered of events that are done. What is parked stays until somebody decides.
+# Time to live only removes the records of completed events. Parked events stay until an operator acts on them.
 
 data "aws_region" "this" {}
 
@@ -39,9 +39,10 @@ resource "aws_dynamodb_table" "this" {
 }
 
 locals {
-  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # Exactly the calls of consumer/src/parking/dynamodb/calls.rs. A transaction is allowed by the actions of its parts.
+  # Allows exactly the API calls in consumer/src/parking/dynamodb/calls.rs. IAM authorizes a transaction by the actions
+  # that it contains.
   statements = [
     {
       Sid    = "Parking"
@@ -56,7 +57,7 @@ locals {
       Resource = [aws_dynamodb_table.this.arn]
     },
     {
-      # DynamoDB decrypts the table's key in the name of whoever reads or writes.
+      # DynamoDB decrypts the table key on behalf of the caller, so the caller needs this permission.
       Sid       = "ParkingKey"
       Effect    = "Allow"
       Action    = ["kms:Decrypt"]

@@ -9,6 +9,6 @@ output "arn" {
 }
 
 output "statements" {
-  description = "What a worker or an operator needs on the table, as IAM statements."
+  description = "IAM statements that give a worker or an operator access to the table."
   value       = local.statements
 }

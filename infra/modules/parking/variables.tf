@@ -9,13 +9,13 @@ variable "kms_key_arn" {
 }
 
 variable "deletion_protection" {
-  description = "Whether the table refuses to be deleted. A deleted table loses every event that is parked: their messages are gone from the queue."
+  description = "Enables deletion protection. Deleting the table loses all parked events, because their messages are no longer in the queue."
   type        = bool
   default     = true
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

@@ -1,5 +1,5 @@
-# The queue that accepted events go to, and the one for messages that no consumer can take. Both are FIFO in
-# high-throughput mode: deduplication and quotas count for each message group, so that tenants never meet.
+# The queue for accepted events, and its dead-letter queue. Both are FIFO queues in high-throughput mode, where
+# deduplication and quotas apply per message group, so tenants do not affect each other.
 
 resource "aws_sqs_queue" "dead_letters" {
   name                              = "${var.name}-dead.fifo"
@@ -35,7 +35,7 @@ resource "aws_sqs_queue" "this" {
   })
 }
 
-# No other queue may move its dead letters here.
+# No other queue may use this dead-letter queue.
 resource "aws_sqs_queue_redrive_allow_policy" "this" {
   queue_url = aws_sqs_queue.dead_letters.id
 
@@ -46,13 +46,13 @@ resource "aws_sqs_queue_redrive_allow_policy" "this" {
 }
 
 locals {
-  # The most that provider 5 knows, though SQS takes 1 MiB since August 2025.
+  # The maximum that AWS provider 5 allows. SQS itself has supported 1 MiB since August 2025.
   max_message_bytes = 262144
 
   key = var.kms_key_arn == null ? [] : [var.kms_key_arn]
 
-  # Exactly the calls of gateway/src/queue/sqs.rs, and those by which it reads depth and retention. With a key,
-  # SQS asks for one to encrypt with (GenerateDataKey), and reads it again once it has it (Decrypt).
+  # Allows exactly the API calls in gateway/src/queue/sqs.rs, plus those that read the queue's depth and retention. With
+  # a customer managed key, SQS requests a data key (GenerateDataKey) and then decrypts it (Decrypt).
   statements = concat(
     [
       {

@@ -9,7 +9,7 @@ output "arn" {
 }
 
 output "name" {
-  description = "The queue's name, as CloudWatch knows it."
+  description = "The queue's name, as used in CloudWatch dimensions."
   value       = aws_sqs_queue.this.name
 }
 
@@ -24,7 +24,7 @@ output "dead_letter_arn" {
 }
 
 output "dead_letter_name" {
-  description = "The dead-letter queue's name, as CloudWatch knows it."
+  description = "The dead-letter queue's name, as used in CloudWatch dimensions."
   value       = aws_sqs_queue.dead_letters.name
 }
 
@@ -39,21 +39,21 @@ output "dead_letter_retention_seconds" {
 }
 
 output "max_message_bytes" {
-  description = "The largest message that the queue takes, body and attributes, for `queue.max_message`."
+  description = "Maximum message size including attributes, for `queue.max_message`."
   value       = local.max_message_bytes
 }
 
 output "max_receive_count" {
-  description = "How often a message is handed out before it goes to the dead-letter queue."
+  description = "Number of receives before a message moves to the dead-letter queue."
   value       = var.max_receive_count
 }
 
 output "gateway_statements" {
-  description = "What the gateway's role is allowed, as IAM statements."
+  description = "IAM statements for the gateway's role."
   value       = local.statements
 }
 
 output "consumer_policy" {
-  description = "What a consumer's role needs, as an IAM policy in JSON. Attach it to the consumers' role."
+  description = "IAM policy (JSON) with the permissions that a queue consumer needs. Attach it to the consumers' role."
   value       = jsonencode({ Version = "2012-10-17", Statement = local.consumer_statements })
 }

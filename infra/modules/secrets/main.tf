@@ -1,8 +1,8 @@
-# Places for secrets. Their values are put there by hand or by a pipeline, never by Terraform, so that none stands
-# in a state: aws secretsmanager put-secret-value --secret-id NAME --secret-string file://VALUE
+# Creates empty secrets. To keep the values out of the Terraform state, set them manually or from a pipeline:
+# aws secretsmanager put-secret-value --secret-id NAME --secret-string file://VALUE
 
 resource "aws_secretsmanager_secret" "this" {
-  #checkov:skip=CKV2_AWS_57:The values are issued by providers, so they are rotated there; a source takes the old and the new one meanwhile
+  #checkov:skip=CKV2_AWS_57:Providers issue and rotate these values. A source accepts both the old and the new value during a rotation
 
   for_each = var.names
 

@@ -1,4 +1,4 @@
 output "arns" {
-  description = "The secrets' ARNs by the environment variable."
+  description = "ARNs of the secrets, keyed by environment variable name."
   value       = { for name, secret in aws_secretsmanager_secret.this : name => secret.arn }
 }

@@ -1,15 +1,15 @@
 variable "prefix" {
-  description = "What the secrets' names begin with, before a `/`."
+  description = "Prefix of the secret names, which have the form `PREFIX/NAME`."
   type        = string
 }
 
 variable "names" {
-  description = "What each secret is, by the environment variable that the gateway finds it in. No values: those never stand in Terraform."
+  description = "Secrets to create, as a map from environment variable name to description. Secret values are never passed to Terraform."
   type        = map(string)
 
   validation {
     condition     = alltrue([for name in keys(var.names) : can(regex("^[A-Z][A-Z0-9_]*$", name))])
-    error_message = "Not every secret's name is one of an environment variable: ${join(", ", [for name in keys(var.names) : name if !can(regex("^[A-Z][A-Z0-9_]*$", name))])}.\nhint: write them like GITHUB_WEBHOOK_SECRET."
+    error_message = "These secret names are not valid environment variable names: ${join(", ", [for name in keys(var.names) : name if !can(regex("^[A-Z][A-Z0-9_]*$", name))])}.\nhint: use names such as GITHUB_WEBHOOK_SECRET."
   }
 }
 
@@ -19,13 +19,13 @@ variable "kms_key_arn" {
 }
 
 variable "recovery_window_days" {
-  description = "How many days a deleted secret can still be restored; 0 deletes it at once."
+  description = "Days during which a deleted secret can be restored. 0 deletes it immediately."
   type        = number
   default     = 30
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

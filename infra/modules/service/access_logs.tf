@@ -1,11 +1,11 @@
-# What the load balancer needs of the bucket for its access logs. The bucket is the caller's, and has one policy alone:
-# so this one is attached only on request.
+# The bucket policy that lets the load balancer write access logs. The bucket belongs to the caller and can have only
+# one policy, so this policy is attached only on request.
 
 locals {
   access_log_bucket_arn = var.access_log_bucket == null ? "" : "arn:${local.partition}:s3:::${var.access_log_bucket}"
   access_log_objects    = "${local.access_log_bucket_arn}/${var.name}/AWSLogs/${local.account}/*"
 
-  # Another service delivers for each kind of load balancer.
+  # Each load balancer type delivers logs through a different service principal.
   access_log_statements = {
     application = [{
       Effect    = "Allow"
@@ -36,6 +36,6 @@ resource "aws_s3_bucket_policy" "access_logs" {
 check "access_logs" {
   assert {
     condition     = local.is_application ? true : var.access_log_bucket == null
-    error_message = "access_log_bucket will stay empty: a network load balancer logs only TLS that it ends, and this one passes TLS through.\nhint: leave it out, or use load_balancer = \"application\"."
+    error_message = "access_log_bucket will stay empty: a network load balancer only logs TLS connections that it terminates, and this one passes TLS through.\nhint: remove access_log_bucket, or use load_balancer = \"application\"."
   }
 }

@@ -1,12 +1,12 @@
-# The gateway tells its metrics to Prometheus; a collector beside it reads them every minute and writes those below
-# to a log group, from which CloudWatch takes them (embedded metric format).
+# The gateway exposes Prometheus metrics. A sidecar collector scrapes them every minute and writes the metrics listed
+# below to a log group, from which CloudWatch extracts them (embedded metric format).
 #
-# Each series costs, and there may be thousands of sources: only what alarms and the dashboard show is kept, added
-# up over tenants and sources. Counters have `_total` here, as in the listener's text. A histogram arrives as count
-# and sum, so CloudWatch has its mean and no percentiles.
+# CloudWatch charges per series, and there may be thousands of sources. The collector therefore keeps only the metrics
+# that the alarms and the dashboard use, summed over tenants and sources. Counter names end in `_total`, as they do at
+# /metrics. Histograms are exported as a count and a sum, so CloudWatch has their mean but no percentiles.
 
 locals {
-  # Metrics by the labels that they keep beside `service`.
+  # Exported metrics, grouped by the label that they keep in addition to `service`.
   metrics = {
     "outcome" = ["hookgate_deliveries_total"]
     "reason"  = ["hookgate_rejected_total"]
@@ -53,7 +53,7 @@ locals {
       }
     }
     processors = {
-      # Counters are made into differences by the exporter, histograms are not.
+      # The exporter converts counters to deltas, but not histograms.
       cumulativetodelta = { include = { match_type = "strict", metrics = ["hookgate_step_seconds"] } }
       batch             = { timeout = "10s" }
     }
@@ -64,7 +64,7 @@ locals {
         log_group_name          = aws_cloudwatch_log_group.metrics.name
         log_stream_name         = local.metrics_stream
         dimension_rollup_option = "NoDimensionRollup"
-        # A series that begins begins at 0: its first value counts, or the first fault would be lost.
+        # A new series starts at 0, so its first value is a real increase. Dropping it would hide the first fault.
         retain_initial_value_of_delta_metric = true
         metric_declarations = [
           for label, names in local.metrics : {
@@ -85,7 +85,7 @@ locals {
   collector = {
     name  = "collector"
     image = var.collector_image
-    # Deliveries go on without metrics; the alarm on missing ones tells.
+    # The gateway keeps serving if the collector stops. The `no-metrics` alarm reports that case.
     essential              = false
     command                = ["--config=env:HOOKGATE_COLLECTOR_CONFIG"]
     user                   = "65532:65532"

@@ -1,4 +1,5 @@
-# Two roles: the gateway's own, and that of Fargate, which fetches image and secrets and writes the log.
+# Two roles: the gateway's task role, and the execution role that Fargate uses to fetch images and secrets and to write
+# logs.
 
 locals {
   assume = jsonencode({
@@ -9,13 +10,13 @@ locals {
       Action    = "sts:AssumeRole"
       Condition = {
         StringEquals = { "aws:SourceAccount" = local.account }
-        # A task's ARN is made when it starts.
+        # The wildcard is needed because a task's ARN is only assigned when the task starts.
         ArnLike = { "aws:SourceArn" = "arn:${local.partition}:ecs:${local.region}:${local.account}:*" }
       }
     }]
   })
 
-  # These actions know no resource.
+  # These actions do not support resource-level permissions.
   execute_statements = !var.execute_command ? [] : [{
     Sid      = "ExecuteCommand"
     Effect   = "Allow"
@@ -38,7 +39,7 @@ locals {
         Sid    = "Log"
         Effect = "Allow"
         Action = ["logs:CreateLogStream", "logs:PutLogEvents"]
-        # The rest of a stream's name is made when its task starts.
+        # The suffix of a log stream's name is only assigned when its task starts.
         Resource = [for name in ["gateway", "collector"] : "${aws_cloudwatch_log_group.gateway.arn}:log-stream:${name}/*"]
       },
     ],
@@ -69,7 +70,7 @@ locals {
     ],
     [
       for arns in [var.repository_arns] : {
-        # This action knows no resource.
+        # This action does not support resource-level permissions.
         Sid      = "ImageLogin"
         Effect   = "Allow"
         Action   = ["ecr:GetAuthorizationToken"]

@@ -1,15 +1,15 @@
-# In front: a network load balancer that passes TLS through to the gateways, or an application load balancer that
-# ends it.
+# The load balancer. A network load balancer passes TLS through to the gateways, and an application load balancer
+# terminates it.
 
 locals {
   is_application = var.load_balancer == "application"
 
-  # A network load balancer sends new connections to a deregistered target for 120 s and more, whatever this says.
-  # ECS stops a task only after the delay.
+  # A network load balancer keeps sending new connections to a deregistered target for 120 s or more, regardless of this
+  # setting. ECS stops a task only after the deregistration delay.
   deregistration_seconds = local.is_application ? var.drain_delay_seconds : 300
 
-  # Below the gateway's, or a request is sent on a connection that the gateway is closing, and answered 502. 60 s is
-  # AWS's default.
+  # Must be shorter than the gateway's idle timeout. Otherwise the load balancer may send a request on a connection that
+  # the gateway is closing, and respond with 502. The AWS default is 60 s.
   idle_seconds = max(1, min(60, floor(var.idle_timeout_seconds) - 1))
 }
 
@@ -35,14 +35,14 @@ resource "aws_lb" "this" {
     }
   }
 
-  # AWS tries the bucket when logs are turned on.
+  # AWS tests write access to the bucket when access logs are enabled.
   depends_on = [aws_s3_bucket_policy.access_logs]
 }
 
 check "idle_timeout" {
   assert {
     condition     = !local.is_application || local.idle_seconds >= local.lease_seconds
-    error_message = "The gateways close idle connections after ${var.idle_timeout_seconds} s, so the load balancer's idle timeout is ${local.idle_seconds} s. It answers 504 when a delivery takes longer, and one may take ${local.lease_seconds} s.\nhint: leave server.idle_timeout out, or give at least ${local.lease_seconds + 1} s."
+    error_message = "The gateways close idle connections after ${var.idle_timeout_seconds} s, so the load balancer's idle timeout is ${local.idle_seconds} s. The load balancer responds with 504 if a delivery takes longer than that, and a delivery may take up to ${local.lease_seconds} s.\nhint: omit server.idle_timeout, or set it to at least ${local.lease_seconds + 1} s."
   }
 }
 
@@ -67,14 +67,14 @@ resource "aws_lb_target_group" "this" {
   }
 
   lifecycle {
-    # AWS deletes no group that a listener uses: its successor comes first, and so needs another name. A group that
-    # exists keeps the name that it has.
+    # AWS cannot delete a target group that a listener uses, so the replacement is created first and needs a different
+    # name. An existing group keeps its name.
     create_before_destroy = true
     ignore_changes        = [name, name_prefix]
 
     precondition {
       condition     = local.is_application || var.gateway_tls
-      error_message = "A network load balancer passes TLS through, and the gateways have no certificate.\nhint: give `tls`, the environment variables with certificate and key, or use load_balancer = \"application\"."
+      error_message = "A network load balancer passes TLS through, but the gateways have no certificate.\nhint: set `tls` to the environment variables that contain the certificate and key, or use load_balancer = \"application\"."
     }
   }
 }
@@ -95,7 +95,7 @@ resource "aws_lb_listener" "this" {
   lifecycle {
     precondition {
       condition     = !local.is_application || var.certificate_arn != null
-      error_message = "An application load balancer ends TLS, and has no certificate.\nhint: give certificate_arn, of AWS Certificate Manager, or use load_balancer = \"network\"."
+      error_message = "An application load balancer terminates TLS, but no certificate is set.\nhint: set certificate_arn to a certificate in AWS Certificate Manager, or use load_balancer = \"network\"."
     }
   }
 }

@@ -1,8 +1,9 @@
-# The gateways: tasks on Fargate that drain when they are told to stop.
+# Runs the gateways as Fargate tasks that shut down gracefully.
 #
-# How a deployment goes: a new task becomes ready, an old one is taken from the load balancer
-# (deregistration delay), gets SIGTERM, serves on for `drain_delay`, finishes what runs (a lease at most), waits for
-# settles (30 s at most) and ends. The stop timeout must be longer than all of that, and Fargate allows 120 s.
+# During a deployment, a new task becomes ready and an old task is removed from the load balancer. After the
+# deregistration delay, the old task receives SIGTERM and keeps serving for `drain_delay`. It then finishes in-flight
+# deliveries (at most one lease), waits for claims to be settled (at most 30 s) and exits. The stop timeout must exceed
+# the sum of these times, and Fargate allows at most 120 s.
 
 data "aws_caller_identity" "this" {}
 data "aws_partition" "this" {}
@@ -11,20 +12,20 @@ data "aws_region" "this" {}
 locals {
   partition = data.aws_partition.this.partition
   account   = data.aws_caller_identity.this.account_id
-  region    = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region    = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
-  # The longest lease that a source can have, and how long a drain waits for settles (gateway/src/config/policy.rs,
-  # gateway/src/cli/serve.rs).
+  # The longest lease (the time a gateway has to process one delivery), and how long shutdown waits for claims to be
+  # settled. See gateway/src/config/policy.rs and gateway/src/cli/serve.rs.
   lease_seconds  = 30
   settle_seconds = 30
   stop_seconds   = var.drain_delay_seconds + local.lease_seconds + local.settle_seconds
 
-  # Two failed checks of 5 s: how long the load balancer takes to notice that a gateway is not ready.
+  # The load balancer detects that a gateway is not ready after two failed health checks, 5 s apart.
   check_seconds   = 5
   checks          = 2
   notices_seconds = local.check_seconds * local.checks
 
-  # The memory that Fargate has for each size of CPU, in MiB.
+  # Minimum and maximum memory in MiB that Fargate allows for each CPU size.
   sizes = {
     256   = [512, 2048]
     512   = [1024, 4096]
@@ -35,7 +36,7 @@ locals {
     16384 = [32768, 122880]
   }
 
-  # Lines are dropped where CloudWatch takes none: a log that cannot be written must not hold up deliveries.
+  # Drops log lines when CloudWatch is unavailable, so that logging never blocks deliveries.
   log_options = {
     awslogs-group   = aws_cloudwatch_log_group.gateway.name
     awslogs-region  = local.region
@@ -45,7 +46,8 @@ locals {
 
   in_s3 = var.configuration_object != null
 
-  # The image's volume for the last good copy. It ends with the task, so a gateway that fails is started again in its place.
+  # The volume where the gateway caches the last valid configuration from S3. The volume is lost with the task, so a
+  # failed gateway container is restarted within the same task.
   config_cache = "config-cache"
   keeps_copy = [
     for name in [local.config_cache] : {
@@ -64,14 +66,14 @@ locals {
     user        = "65532:65532"
     stopTimeout = var.stop_timeout_seconds
     ulimits     = [{ name = "nofile", softLimit = 65536, hardLimit = 65536 }]
-    # The agent of execute-command runs as root, makes directories where the image allows none, and leaves zombies.
+    # The execute-command agent runs as root, needs a writable root filesystem, and leaves zombie processes.
     readonlyRootFilesystem = !var.execute_command
     linuxParameters = merge(
       { capabilities = { drop = var.execute_command ? [] : ["ALL"] } },
       var.execute_command ? { initProcessEnabled = true } : {},
     )
     environment = [
-      # Nothing reads the digest: it brings new tasks for a change that running gateways cannot take.
+      # Nothing reads the digest. It forces new tasks when a setting changes that running gateways cannot reload.
       local.in_s3 ? { name = "HOOKGATE_SECTIONS_DIGEST", value = var.configuration_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = var.configuration },
       { name = "RUST_LOG", value = var.log_filter },
     ]
@@ -87,7 +89,7 @@ locals {
       retries     = 3
       startPeriod = 60
     }
-    # ECS stops containers in reverse order, so the collector outlasts the drain.
+    # ECS stops containers in reverse dependency order, so the collector keeps running during the drain.
     dependsOn = [{ containerName = local.collector.name, condition = "START" }]
     logConfiguration = {
       logDriver = "awslogs"
@@ -141,28 +143,28 @@ resource "aws_ecs_task_definition" "this" {
   lifecycle {
     precondition {
       condition     = length(local.containers) <= 65536
-      error_message = "The task's containers take ${length(local.containers)} bytes, but a task definition has at most 65536.\nhint: give configuration_object, which puts the configuration into S3, and name secrets by reference."
+      error_message = "The container definitions need ${length(local.containers)} bytes, but a task definition is limited to 65536.\nhint: set configuration_object to store the configuration in S3, and name secrets by reference."
     }
 
     precondition {
       condition     = var.stop_timeout_seconds > local.stop_seconds
-      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill gateways that still drain: drain_delay ${var.drain_delay_seconds} s + the longest lease ${local.lease_seconds} s + ${local.settle_seconds} s for settles = ${local.stop_seconds} s, and it must be longer.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_delay_seconds."
+      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill gateways that are still draining. It must exceed ${local.stop_seconds} s: drain_delay (${var.drain_delay_seconds} s) + the longest lease (${local.lease_seconds} s) + ${local.settle_seconds} s for settling claims.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_delay_seconds."
     }
 
     precondition {
       condition     = var.drain_delay_seconds >= local.notices_seconds
-      error_message = "With a drain_delay of ${var.drain_delay_seconds} s gateways would close before the load balancer has noticed: it checks every ${local.check_seconds} s and believes ${local.checks} failures, ${local.notices_seconds} s.\nhint: use at least ${local.notices_seconds} s."
+      error_message = "With a drain_delay of ${var.drain_delay_seconds} s, gateways would stop before the load balancer detects that they are not ready. Detection takes ${local.notices_seconds} s: ${local.checks} failed health checks, ${local.check_seconds} s apart.\nhint: use at least ${local.notices_seconds} s."
     }
 
     precondition {
       condition     = try(var.memory >= local.sizes[var.cpu][0] && var.memory <= local.sizes[var.cpu][1], false)
-      error_message = "Fargate has no tasks of ${var.cpu} CPU units and ${var.memory} MiB.\nhint: ${try("with ${var.cpu} units use ${local.sizes[var.cpu][0]} to ${local.sizes[var.cpu][1]} MiB", "use 256, 512, 1024, 2048, 4096, 8192 or 16384 CPU units")}."
+      error_message = "Fargate does not support tasks with ${var.cpu} CPU units and ${var.memory} MiB.\nhint: ${try("with ${var.cpu} units use ${local.sizes[var.cpu][0]} to ${local.sizes[var.cpu][1]} MiB", "use 256, 512, 1024, 2048, 4096, 8192 or 16384 CPU units")}."
     }
   }
 }
 
 resource "aws_ecs_service" "this" {
-  #checkov:skip=CKV_AWS_332:1.4.0 is the latest, and a version that is named does not change under a running service
+  #checkov:skip=CKV_AWS_332:1.4.0 is the latest version. Pinning it prevents a change under a running service
 
   name                               = var.name
   cluster                            = aws_ecs_cluster.this.id
@@ -195,7 +197,7 @@ resource "aws_ecs_service" "this" {
   }
 
   lifecycle {
-    # Autoscaling's.
+    # Autoscaling manages the task count.
     ignore_changes = [desired_count]
   }
 

@@ -1,4 +1,4 @@
-# Who may connect to whom.
+# Security groups of the load balancer and the gateways.
 
 resource "aws_security_group" "load_balancer" {
   name        = "${var.name}-load-balancer"
@@ -36,8 +36,8 @@ resource "aws_security_group" "gateway" {
   tags        = var.tags
 }
 
-# The admin listener authenticates nobody: the load balancer's health checks alone reach it, and its listener
-# forwards nothing there.
+# The admin listener has no authentication here. Only the load balancer's health checks can reach it, and the load
+# balancer forwards no requests to that port.
 resource "aws_vpc_security_group_ingress_rule" "from_load_balancer" {
   for_each = { deliveries = var.port, health = var.admin_port }
 

@@ -1,5 +1,5 @@
 output "dns_name" {
-  description = "The load balancer's name: what the public name points to."
+  description = "DNS name of the load balancer. Point your public DNS name to it."
   value       = aws_lb.this.dns_name
 }
 
@@ -14,12 +14,12 @@ output "load_balancer_arn" {
 }
 
 output "load_balancer_suffix" {
-  description = "The load balancer as CloudWatch knows it."
+  description = "ARN suffix of the load balancer, as used in CloudWatch dimensions."
   value       = aws_lb.this.arn_suffix
 }
 
 output "target_group_suffix" {
-  description = "The target group as CloudWatch knows it."
+  description = "ARN suffix of the target group, as used in CloudWatch dimensions."
   value       = aws_lb_target_group.this.arn_suffix
 }
 
@@ -34,31 +34,31 @@ output "cluster_arn" {
 }
 
 output "cluster_name" {
-  description = "The ECS cluster."
+  description = "Name of the ECS cluster."
   value       = aws_ecs_cluster.this.name
 }
 
 output "service_name" {
-  description = "The ECS service."
+  description = "Name of the ECS service."
   value       = aws_ecs_service.this.name
 }
 
 output "task_role_arn" {
-  description = "The gateways' role."
+  description = "ARN of the gateways' task role."
   value       = aws_iam_role.task.arn
 }
 
 output "task_policy" {
-  description = "What the gateways' role is allowed, as JSON."
+  description = "IAM policy (JSON) of the gateways' task role."
   value       = aws_iam_role_policy.task.policy
 }
 
 output "execution_policy" {
-  description = "What Fargate's role is allowed, as JSON."
+  description = "IAM policy (JSON) of the task execution role, which Fargate uses to start tasks."
   value       = aws_iam_role_policy.execution.policy
 }
 
 output "access_log_policy" {
-  description = "What the policy of `access_log_bucket` must allow, as JSON."
+  description = "Bucket policy (JSON) that lets the load balancer write to `access_log_bucket`."
   value       = var.access_log_bucket == null ? null : local.access_log_policy
 }

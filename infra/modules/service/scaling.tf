@@ -1,5 +1,5 @@
-# As many gateways as CPU and requests demand, whichever asks for more. A gateway holds nothing that another lacks, so
-# they may come and go; those that go drain.
+# Scales the gateways on CPU and on request rate, whichever needs more tasks. Gateways are stateless, so tasks can be
+# added and removed at any time. A removed task drains first.
 
 resource "aws_appautoscaling_target" "this" {
   service_namespace  = "ecs"
@@ -12,7 +12,7 @@ resource "aws_appautoscaling_target" "this" {
   lifecycle {
     precondition {
       condition     = var.max_tasks >= var.min_tasks
-      error_message = "max_tasks is ${var.max_tasks}, fewer than min_tasks, which is ${var.min_tasks}.\nhint: raise max_tasks."
+      error_message = "max_tasks is ${var.max_tasks}, which is less than min_tasks (${var.min_tasks}).\nhint: raise max_tasks."
     }
   }
 }
@@ -56,7 +56,7 @@ resource "aws_appautoscaling_policy" "requests" {
       }
     }
 
-    # A network load balancer counts no requests: the gateways do.
+    # A network load balancer does not count requests, so this uses the gateways' delivery counter.
     dynamic "customized_metric_specification" {
       for_each = local.is_application ? [] : [1]
 

@@ -1,31 +1,31 @@
 variable "name" {
-  description = "What everything is called."
+  description = "Name of the deployment, used in all resource names."
   type        = string
 }
 
 variable "vpc_id" {
-  description = "The VPC."
+  description = "ID of the VPC."
   type        = string
 }
 
 variable "load_balancer_subnet_ids" {
-  description = "Public subnets for the load balancer, or private ones where it is internal."
+  description = "Subnets for the load balancer: public, or private if `internal` is true."
   type        = list(string)
 }
 
 variable "task_subnet_ids" {
-  description = "Private subnets for the gateways, with a way to AWS: VPC endpoints or NAT."
+  description = "Private subnets for the gateways. They must reach AWS APIs through VPC endpoints or NAT."
   type        = list(string)
 }
 
 variable "load_balancer" {
-  description = "`network`: TLS is passed through to the gateways; `application`: the load balancer ends TLS."
+  description = "Load balancer type. `network` passes TLS through to the gateways, and `application` terminates TLS."
   type        = string
   default     = "network"
 
   validation {
     condition     = contains(["network", "application"], var.load_balancer)
-    error_message = "There is no load balancer of the kind `${var.load_balancer}`.\nhint: use \"network\" or \"application\"."
+    error_message = "Unknown load balancer type `${var.load_balancer}`.\nhint: use \"network\" or \"application\"."
   }
 }
 
@@ -36,31 +36,31 @@ variable "drop_invalid_headers" {
 }
 
 variable "internal" {
-  description = "Whether the load balancer has private addresses alone."
+  description = "Whether the load balancer has only private addresses."
   type        = bool
   default     = false
 }
 
 variable "provider_cidrs" {
-  description = "Who may call. Providers' addresses change: a list is worth it only where all providers publish theirs."
+  description = "CIDR blocks that may connect to the load balancer. Providers change their addresses, so restrict this only if all your providers publish theirs."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }
 
 variable "egress_cidrs" {
-  description = "Where the gateways may connect to on port 443. With VPC endpoints for everything, the VPC's own; sources with `key_hosts` fetch keys from their providers."
+  description = "CIDR blocks that the gateways may connect to on port 443. The VPC's range is enough if every AWS service has a VPC endpoint, but sources with `key_hosts` must also reach their providers to fetch keys."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }
 
 variable "egress_prefix_lists" {
-  description = "The services that tasks reach through gateway endpoints where `egress_cidrs` is narrower than `0.0.0.0/0`. Leave out one that has an interface endpoint."
+  description = "Services that tasks reach through gateway VPC endpoints when `egress_cidrs` is narrower than `0.0.0.0/0`. Omit any service that has an interface endpoint."
   type        = list(string)
   default     = ["dynamodb", "s3"]
 }
 
 variable "certificate_arn" {
-  description = "The certificate of an application load balancer."
+  description = "ARN of the certificate for an application load balancer."
   type        = string
   default     = null
 }
@@ -71,45 +71,45 @@ variable "gateway_tls" {
 }
 
 variable "access_log_bucket" {
-  description = "A bucket for the load balancer's access logs. Default: none are kept. A network load balancer logs TLS listeners alone."
+  description = "S3 bucket for the load balancer's access logs. A network load balancer only logs TLS listeners. Default: no access logs."
   type        = string
   default     = null
 }
 
 variable "attach_access_log_policy" {
-  description = "Whether the output `access_log_policy` becomes the policy of `access_log_bucket`, replacing any that it has."
+  description = "Whether to attach the output `access_log_policy` to `access_log_bucket`. This replaces the existing bucket policy."
   type        = bool
   default     = false
 
   validation {
     condition     = !var.attach_access_log_policy || var.access_log_bucket != null
-    error_message = "attach_access_log_policy is true, but there is no bucket to attach it to.\nhint: give access_log_bucket."
+    error_message = "attach_access_log_policy is true, but there is no bucket to attach it to.\nhint: set access_log_bucket."
   }
 }
 
 variable "deletion_protection" {
-  description = "Whether the load balancer refuses to be deleted."
+  description = "Enables deletion protection for the load balancer."
   type        = bool
   default     = true
 }
 
 variable "image" {
-  description = "The gateway's image, with a tag that never moves, or a digest."
+  description = "The gateway's container image, pinned by an immutable tag or a digest."
   type        = string
 
   validation {
     condition     = can(regex("(@sha256:[0-9a-f]{64}|:[A-Za-z0-9_][A-Za-z0-9_.-]*)$", var.image)) && !endswith(var.image, ":latest")
-    error_message = "The image `${var.image}` is not pinned: a task that is replaced could run another version.\nhint: name a version's tag, or better a digest: IMAGE@sha256:…"
+    error_message = "The image `${var.image}` is not pinned, so a replacement task could run a different version.\nhint: use a version tag, or preferably a digest: IMAGE@sha256:…"
   }
 }
 
 variable "collector_image" {
-  description = "The image of the metrics' collector: AWS's distribution of OpenTelemetry, or another with the same receiver, processors and exporter."
+  description = "Container image of the metrics collector: AWS Distro for OpenTelemetry, or another distribution with the same receiver, processors and exporter."
   type        = string
 
   validation {
     condition     = can(regex("(@sha256:[0-9a-f]{64}|:[A-Za-z0-9_][A-Za-z0-9_.-]*)$", var.collector_image)) && !endswith(var.collector_image, ":latest")
-    error_message = "The collector's image `${var.collector_image}` is not pinned.\nhint: name a version's tag, or better a digest: IMAGE@sha256:…"
+    error_message = "The collector's image `${var.collector_image}` is not pinned.\nhint: use a version tag, or preferably a digest: IMAGE@sha256:…"
   }
 }
 
@@ -126,12 +126,12 @@ variable "architecture" {
 
   validation {
     condition     = contains(["X86_64", "ARM64"], var.architecture)
-    error_message = "Fargate has no architecture `${var.architecture}`.\nhint: use \"X86_64\" or \"ARM64\"."
+    error_message = "Fargate does not support the architecture `${var.architecture}`.\nhint: use \"X86_64\" or \"ARM64\"."
   }
 }
 
 variable "cpu" {
-  description = "CPU units of a task; 1024 are one processor."
+  description = "CPU units per task (1024 is one vCPU)."
   type        = number
   default     = 1024
 }
@@ -143,104 +143,104 @@ variable "memory" {
 }
 
 variable "min_tasks" {
-  description = "The fewest gateways. Two survive the loss of a zone."
+  description = "Minimum number of gateway tasks. Two tasks survive the loss of an availability zone."
   type        = number
   default     = 2
 
   validation {
     condition     = var.min_tasks >= 1
-    error_message = "min_tasks is ${var.min_tasks}, and nothing would answer.\nhint: use at least 1; 2 survive the loss of a zone."
+    error_message = "min_tasks is ${var.min_tasks}, so no gateway would be running.\nhint: use at least 1, or 2 to survive the loss of an availability zone."
   }
 }
 
 variable "max_tasks" {
-  description = "The most gateways."
+  description = "Maximum number of gateway tasks."
   type        = number
   default     = 10
 }
 
 variable "cpu_target_percent" {
-  description = "The CPU use that autoscaling aims at. Room above it takes a herd of retries until new tasks run."
+  description = "Autoscaling target for CPU utilization. The spare capacity absorbs a burst of retries until new tasks are running."
   type        = number
   default     = 50
 }
 
 variable "requests_target_per_minute" {
-  description = "The deliveries a minute of each task that autoscaling aims at. See docs/operations/aws.md for what a task carries."
+  description = "Autoscaling target for inbound webhook requests per task per minute. See docs/operations/aws.md for sizing."
   type        = number
   default     = 30000
 }
 
 variable "port" {
-  description = "The port that gateways take deliveries at."
+  description = "Port on which the gateways receive webhooks."
   type        = number
   default     = 8080
 }
 
 variable "admin_port" {
-  description = "The port of their health checks and metrics."
+  description = "Port for the gateways' health checks and metrics."
   type        = number
   default     = 8081
 }
 
 variable "configuration" {
-  description = "The configuration's text."
+  description = "The gateway's configuration as TOML."
   type        = string
 }
 
 variable "configuration_object" {
-  description = "Has the gateways read S3 in the place of `configuration`: the outputs `url` of modules/fetched and `sections_digest` of modules/configuration."
+  description = "Makes the gateways read their configuration from S3 instead of `configuration`. Pass the `url` output of modules/fetched and the `sections_digest` output of modules/configuration."
   type        = object({ url = string, sections_digest = string })
   default     = null
 }
 
 variable "secret_arns" {
-  description = "The secrets' ARNs by the environment variable that the gateway finds each in."
+  description = "ARNs of the secrets to inject, keyed by environment variable name."
   type        = map(string)
 }
 
 variable "secret_key_arns" {
-  description = "The keys of secrets that are not encrypted with `kms_key_arn`."
+  description = "KMS keys of any secrets that are not encrypted with `kms_key_arn`."
   type        = list(string)
   default     = []
 }
 
 variable "task_statements" {
-  description = "What the gateway's role is allowed: the `gateway_statements` of its store and queue."
+  description = "IAM statements for the gateway's role. Pass the `gateway_statements` outputs of the claims and queue modules."
   type        = any
 }
 
 variable "idle_timeout_seconds" {
-  description = "When the gateways close an idle connection: the output of that name of modules/configuration. An application load balancer closes its own earlier."
+  description = "The gateways' idle connection timeout. Pass the output with this name from modules/configuration. An application load balancer gets a shorter timeout."
   type        = number
   default     = 75
 }
 
 variable "drain_delay_seconds" {
-  description = "How long a gateway that was told to stop serves on. Also an application load balancer's deregistration delay."
+  description = "How long a gateway keeps serving after SIGTERM. Also used as the deregistration delay of an application load balancer."
   type        = number
   default     = 10
 }
 
 variable "stop_timeout_seconds" {
-  description = "When Fargate kills a task that was told to stop. Longer than drain_delay, a lease (30 s) and 30 s for settles together."
+  description = "How long Fargate waits after SIGTERM before it kills a task. Must exceed `drain_delay_seconds` plus 30 s for in-flight deliveries (one lease) plus 30 s for settling claims."
   type        = number
   default     = 90
 
   validation {
     condition     = var.stop_timeout_seconds >= 2 && var.stop_timeout_seconds <= 120
-    error_message = "A stop timeout of ${var.stop_timeout_seconds} s is not one of Fargate's: at most 120 s.\nhint: lower drain_delay_seconds to fit; it needs drain_delay_seconds + 60 s, and a bit."
+    error_message = "A stop timeout of ${var.stop_timeout_seconds} s is outside the range that Fargate allows: 2 to 120 s.\nhint: the timeout must exceed drain_delay_seconds + 60 s, so lower drain_delay_seconds if necessary."
   }
 }
 
 variable "execute_command" {
-  description = "Whether `aws ecs execute-command` works on the gateways. Their containers then have a writable root and the default capabilities."
+  description = "Enables `aws ecs execute-command` on the gateways. Their containers then have a writable root filesystem and the default Linux capabilities."
   type        = bool
   default     = false
 }
 
 variable "log_group_names" {
-  description = "The log groups."
+  description = "Names of the CloudWatch log groups."
   type        = object({ gateway = string, metrics = string })
 }
 
@@ -251,13 +251,13 @@ variable "log_retention_days" {
 }
 
 variable "log_filter" {
-  description = "What is logged, as RUST_LOG."
+  description = "Log filter, passed as `RUST_LOG` (see docs/operations/logging.md)."
   type        = string
   default     = "info"
 }
 
 variable "kms_key_arn" {
-  description = "The customer managed key of logs and secrets."
+  description = "The customer managed key that encrypts logs and secrets."
   type        = string
 }
 
@@ -268,7 +268,7 @@ variable "metrics_namespace" {
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

@@ -1,5 +1,5 @@
-# Alarms, each of which docs/operations/aws.md explains. Those on the queue ring earlier than modules/observability's, which are
-# about whatever consumes: here a worker is known to be there.
+# CloudWatch alarms for the worker. docs/operations/alarms.md explains each alarm. The queue alarms here fire earlier
+# than those in modules/observability, which must suit any kind of consumer.
 
 locals {
   queue   = { QueueName = var.queue_name }
@@ -7,12 +7,12 @@ locals {
 
   alarms = merge(local.worker_alarms, local.circuit_alarms)
 
-  # An alarm: its heading in docs/operations/aws.md, over how many minutes, beyond what, and what is computed from which metrics.
-  # `missing` is what counts where there is no data.
+  # An alarm fires when `expression`, computed from `metrics`, exceeds `above` for `minutes` minutes. `page` is its
+  # heading in docs/operations/alarms.md, `what` is the description, and `missing` says how to treat missing data.
   worker_alarms = {
     worker-parked = {
       page       = "worker-parked"
-      what       = "Events failed for good: their keys are parked and wait for somebody."
+      what       = "Events failed permanently. Their ordering keys are parked until an operator acts."
       above      = 0
       minutes    = 1
       missing    = "notBreaching"
@@ -30,7 +30,7 @@ locals {
     }
     worker-parked-oldest = {
       page       = "worker-parked-oldest"
-      what       = "A key has been parked for more than ${var.thresholds.parked_oldest_seconds} s."
+      what       = "An ordering key has been parked for more than ${var.thresholds.parked_oldest_seconds} s."
       above      = var.thresholds.parked_oldest_seconds
       minutes    = 1
       missing    = "notBreaching"
@@ -39,7 +39,7 @@ locals {
     }
     worker-parking-failures = {
       page       = "worker-parking-failures"
-      what       = "The parking table does not answer the workers: events wait in the queue."
+      what       = "The workers' requests to the parking table are failing, so events are waiting in the queue."
       above      = 0
       minutes    = 3
       missing    = "notBreaching"
@@ -48,7 +48,7 @@ locals {
     }
     worker-oldest-message = {
       page       = "worker-oldest-message"
-      what       = "The oldest message waits for more than ${var.thresholds.oldest_message_seconds} s: a destination is down or slow, or workers are too few."
+      what       = "The oldest message has been waiting for more than ${var.thresholds.oldest_message_seconds} s. A destination is down or slow, or there are too few workers."
       above      = var.thresholds.oldest_message_seconds
       minutes    = 5
       missing    = "notBreaching"
@@ -57,7 +57,7 @@ locals {
     }
     worker-lag = {
       page       = "worker-lag"
-      what       = "More than ${var.thresholds.lag_messages} messages wait that no worker has taken."
+      what       = "More than ${var.thresholds.lag_messages} messages are waiting to be received by a worker."
       above      = var.thresholds.lag_messages
       minutes    = 10
       missing    = "notBreaching"
@@ -66,7 +66,7 @@ locals {
     }
     worker-pull-failures = {
       page       = "worker-pull-failures"
-      what       = "The queue does not answer the workers."
+      what       = "The workers cannot receive messages from the queue."
       above      = 0
       minutes    = 5
       missing    = "notBreaching"
@@ -75,7 +75,7 @@ locals {
     }
     worker-stopped = {
       page       = "worker-stopped"
-      what       = "No worker runs: events wait in the queue."
+      what       = "No worker is running, so events are waiting in the queue."
       above      = 0
       minutes    = 5
       missing    = "breaching"
@@ -86,7 +86,7 @@ locals {
     }
     worker-no-metrics = {
       page       = "worker-no-metrics"
-      what       = "The workers tell no metrics: the alarms on parked keys and circuits are blind."
+      what       = "The workers are not reporting metrics, so the alarms on parked keys and circuit breakers cannot fire."
       above      = 0
       minutes    = 5
       missing    = "breaching"
@@ -95,11 +95,11 @@ locals {
     }
   }
 
-  # One for each destination, so that its name says which.
+  # One alarm per destination, so that the alarm's name identifies the destination.
   circuit_alarms = {
     for name in keys(var.destinations) : "worker-circuit-open-${name}" => {
       page       = "worker-circuit-open"
-      what       = "The destination ${name} is left alone after failures in a row: its events wait."
+      what       = "The circuit breaker for the destination ${name} is open after consecutive failures. Its events are waiting."
       above      = 0
       minutes    = var.thresholds.circuit_open_minutes
       missing    = "notBreaching"
@@ -113,7 +113,7 @@ resource "aws_cloudwatch_metric_alarm" "this" {
   for_each = local.alarms
 
   alarm_name          = "${var.name}-${each.key}"
-  alarm_description   = "${each.value.what} What to do: docs/operations/aws.md, ${each.value.page}."
+  alarm_description   = "${each.value.what} What to do: docs/operations/alarms.md, ${each.value.page}."
   comparison_operator = "GreaterThanThreshold"
   threshold           = each.value.above
   evaluation_periods  = each.value.minutes

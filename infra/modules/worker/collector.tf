@@ -1,11 +1,12 @@
-# As beside the gateways: a collector reads the worker's metrics every minute and writes those below to a log group,
-# from which CloudWatch takes them (embedded metric format).
+# A sidecar collector scrapes the worker's metrics every minute and writes the metrics listed below to a log group, from
+# which CloudWatch extracts them (embedded metric format).
 #
-# Each series costs: only what alarms and docs/operations/aws.md need is kept. Every task tells how much is parked in the table
-# that all of them see, so such metrics are read by their maximum.
+# CloudWatch charges per series, so the collector keeps only the metrics that the alarms and the pages in
+# docs/operations use. Every task reports the totals of the shared parking table, so read those metrics as a maximum,
+# not a sum.
 
 locals {
-  # Metrics by the labels that they keep beside `service`.
+  # Exported metrics, grouped by the label that they keep in addition to `service`.
   metrics = {
     "outcome"     = ["hookgate_worker_events_total"]
     "destination" = ["hookgate_worker_circuit_open", "hookgate_worker_destination_paused"]
@@ -51,7 +52,7 @@ locals {
         log_group_name          = aws_cloudwatch_log_group.metrics.name
         log_stream_name         = local.metrics_stream
         dimension_rollup_option = "NoDimensionRollup"
-        # A series that begins begins at 0: its first value counts, or the first failure would be lost.
+        # A new series starts at 0, so its first value is a real increase. Dropping it would hide the first failure.
         retain_initial_value_of_delta_metric = true
         metric_declarations = [
           for label, names in local.metrics : {
@@ -72,7 +73,7 @@ locals {
   collector = {
     name  = "collector"
     image = var.collector_image
-    # Events go on without metrics; the alarm on missing ones tells.
+    # The worker keeps running if the collector stops. The `worker-no-metrics` alarm reports that case.
     essential              = false
     command                = ["--config=env:HOOKGATE_COLLECTOR_CONFIG"]
     user                   = "65532:65532"

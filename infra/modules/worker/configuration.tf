@@ -1,7 +1,7 @@
-# The worker's configuration, as the TOML that `hookgate-worker check` accepts.
+# Renders the worker's configuration as TOML that `hookgate-worker check` accepts.
 
 locals {
-  # A JSON string, number, boolean or list of strings is TOML as well.
+  # A JSON string, number, boolean or list of strings is also valid TOML.
   lines = { for section, values in local.sections : section => [for key, value in values : "${key} = ${jsonencode(value)}" if value != null] }
 
   sections = {
@@ -19,7 +19,7 @@ locals {
       table  = module.parking.table
       region = local.region
     }
-    # It authenticates nobody: the task's own containers alone reach it.
+    # The admin listener has no authentication, so only the task's own containers may reach it.
     admin = { listen = "127.0.0.1:${var.admin_port}" }
   }
 
@@ -39,14 +39,15 @@ locals {
 
   order = ["queue", "retry", "parking", "admin"]
 
-  # With the secrets' places and without: `hookgate-worker parked` on another machine signs nothing.
+  # `parked_toml` omits the secret references, because `hookgate-worker parked` on an operator's machine does not sign
+  # requests.
   toml        = join("\n", concat(local.heads, [for name in keys(local.signed) : "[destinations.${name}]\n${join("\n", local.signed[name])}\n"], local.tails))
   parked_toml = join("\n", concat(local.heads, [for name in keys(local.destinations) : "[destinations.${name}]\n${join("\n", local.destinations[name])}\n"], local.tails))
 
   heads = [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0]
   tails = [for lines in local.routes : "[[routes]]\n${join("\n", lines)}\n"]
 
-  # Only those that the configuration names: the worker gets no secret that it does not use.
+  # The worker receives only the secrets that its configuration refers to.
   needed      = distinct(flatten([for destination in values(var.destinations) : destination.secrets]))
   secret_arns = { for name in local.needed : name => var.secret_arns[name] if contains(keys(var.secret_arns), name) }
 }

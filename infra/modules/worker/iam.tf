@@ -1,4 +1,5 @@
-# Two roles: the worker's own, and that of Fargate, which fetches image and secrets and writes the log.
+# Two roles: the worker's task role, and the execution role that Fargate uses to fetch images and secrets and to write
+# logs.
 
 locals {
   assume = jsonencode({
@@ -9,13 +10,13 @@ locals {
       Action    = "sts:AssumeRole"
       Condition = {
         StringEquals = { "aws:SourceAccount" = data.aws_caller_identity.this.account_id }
-        # A task's ARN is made when it starts.
+        # The wildcard is needed because a task's ARN is only assigned when the task starts.
         ArnLike = { "aws:SourceArn" = "arn:${data.aws_partition.this.partition}:ecs:${local.region}:${data.aws_caller_identity.this.account_id}:*" }
       }
     }]
   })
 
-  # These actions know no resource.
+  # These actions do not support resource-level permissions.
   execute_statements = !var.execute_command ? [] : [{
     Sid      = "ExecuteCommand"
     Effect   = "Allow"
@@ -25,7 +26,7 @@ locals {
 
   task_statements = concat(module.parking.statements, local.execute_statements, [
     {
-      # Exactly the calls of consumer/src/broker/sqs.rs. It sends nothing.
+      # Allows exactly the API calls in consumer/src/broker/sqs.rs. This worker never sends messages.
       Sid    = "Receive"
       Effect = "Allow"
       Action = [
@@ -37,7 +38,7 @@ locals {
       Resource = [var.queue_arn, var.dead_letter_arn]
     },
     {
-      # SQS decrypts in the name of whoever receives.
+      # SQS decrypts messages on behalf of the receiver, so the receiver needs this permission.
       Sid       = "Key"
       Effect    = "Allow"
       Action    = ["kms:Decrypt"]
@@ -58,7 +59,7 @@ locals {
         Sid    = "Log"
         Effect = "Allow"
         Action = ["logs:CreateLogStream", "logs:PutLogEvents"]
-        # The rest of a stream's name is made when its task starts.
+        # The suffix of a log stream's name is only assigned when its task starts.
         Resource = [for name in ["worker", "collector"] : "${aws_cloudwatch_log_group.worker.arn}:log-stream:${name}/*"]
       },
     ],
@@ -89,7 +90,7 @@ locals {
     ],
     [
       for arns in [var.repository_arns] : {
-        # This action knows no resource.
+        # This action does not support resource-level permissions.
         Sid      = "ImageLogin"
         Effect   = "Allow"
         Action   = ["ecr:GetAuthorizationToken"]

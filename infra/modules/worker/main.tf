@@ -1,25 +1,26 @@
-# The worker: tasks on Fargate that take events from the queue to HTTP destinations, in order per key.
+# Runs the worker as Fargate tasks that deliver events from the queue to HTTP destinations, in order per ordering key.
 #
-# Any number of tasks work side by side: what failed is parked in a table that all of them see. Nobody connects to one:
-# the admin listener is on the task's own loopback interface, for the health check and the collector.
+# Any number of tasks can run concurrently, because they park failed events in a shared table. Tasks accept no inbound
+# connections. The admin listener is on the loopback interface, for the health check and the collector.
 #
-# How a task stops: it gets SIGTERM, takes no more messages, goes on with what is at work for `queue.drain`, and gives
-# the rest back to the queue. The stop timeout must be longer than that, and Fargate allows 120 s.
+# On SIGTERM, a task stops receiving messages, continues in-flight events for `queue.drain`, and releases unfinished
+# messages to the queue. The stop timeout must be longer than that, and Fargate allows at most 120 s.
 
 data "aws_caller_identity" "this" {}
 data "aws_partition" "this" {}
 data "aws_region" "this" {}
 
 locals {
-  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # Provider 6, or 5.
+  region = one(try(data.aws_region.this[*].region, data.aws_region.this[*].name)) # AWS provider 6 has `region`, 5 has `name`.
 
   service_name = "${var.name}-worker"
 
-  # What is left after `queue.drain` is given back, message by message: `max_in_flight` of them at most.
+  # Time allowed for releasing unfinished messages after `queue.drain`. At most `max_in_flight` messages are released,
+  # one at a time.
   give_back_seconds = 10
   stop_seconds      = var.drain_seconds + local.give_back_seconds
 
-  # The memory that Fargate has for each size of CPU, in MiB.
+  # Minimum and maximum memory in MiB that Fargate allows for each CPU size.
   sizes = {
     256   = [512, 2048]
     512   = [1024, 4096]
@@ -30,7 +31,7 @@ locals {
     16384 = [32768, 122880]
   }
 
-  # Lines are dropped where CloudWatch takes none: a log that cannot be written must not hold up events.
+  # Drops log lines when CloudWatch is unavailable, so that logging never blocks event delivery.
   log_options = {
     awslogs-group   = aws_cloudwatch_log_group.worker.name
     awslogs-region  = local.region
@@ -46,7 +47,7 @@ locals {
     user        = "65532:65532"
     stopTimeout = var.stop_timeout_seconds
     ulimits     = [{ name = "nofile", softLimit = 65536, hardLimit = 65536 }]
-    # The agent of execute-command runs as root, makes directories where the image allows none, and leaves zombies.
+    # The execute-command agent runs as root, needs a writable root filesystem, and leaves zombie processes.
     readonlyRootFilesystem = !var.execute_command
     linuxParameters = merge(
       { capabilities = { drop = var.execute_command ? [] : ["ALL"] } },
@@ -57,7 +58,7 @@ locals {
       { name = "HOOKGATE_LOG", value = var.log_filter },
     ]
     secrets = [for name, arn in local.secret_arns : { name = name, valueFrom = arn }]
-    # Whether it lives, not whether the queue answers: no restart mends that.
+    # Checks only that the process is alive. A restart would not fix an unreachable queue.
     healthCheck = {
       command     = ["CMD", "/hookgate-worker", "health", "--config", "env:WORKER_CONFIG"]
       interval    = 10
@@ -65,7 +66,7 @@ locals {
       retries     = 3
       startPeriod = 60
     }
-    # ECS stops containers in reverse order, so the collector outlasts the drain.
+    # ECS stops containers in reverse dependency order, so the collector keeps running during the drain.
     dependsOn = [{ containerName = local.collector.name, condition = "START" }]
     logConfiguration = {
       logDriver = "awslogs"
@@ -81,7 +82,7 @@ resource "aws_cloudwatch_log_group" "worker" {
   tags              = var.tags
 }
 
-# No rule lets anybody in.
+# This security group deliberately allows no inbound traffic.
 resource "aws_security_group" "worker" {
   name        = local.service_name
   description = "Hookgate ${var.name}: the workers"
@@ -129,23 +130,23 @@ resource "aws_ecs_task_definition" "this" {
   lifecycle {
     precondition {
       condition     = var.stop_timeout_seconds > local.stop_seconds
-      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill workers that still drain: queue.drain ${var.drain_seconds} s + ${local.give_back_seconds} s to give messages back = ${local.stop_seconds} s, and it must be longer.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_seconds."
+      error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill workers that are still draining. It must exceed ${local.stop_seconds} s: queue.drain (${var.drain_seconds} s) + ${local.give_back_seconds} s for releasing messages.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_seconds."
     }
 
     precondition {
       condition     = try(var.memory >= local.sizes[var.cpu][0] && var.memory <= local.sizes[var.cpu][1], false)
-      error_message = "Fargate has no tasks of ${var.cpu} CPU units and ${var.memory} MiB.\nhint: ${try("with ${var.cpu} units use ${local.sizes[var.cpu][0]} to ${local.sizes[var.cpu][1]} MiB", "use 256, 512, 1024, 2048, 4096, 8192 or 16384 CPU units")}."
+      error_message = "Fargate does not support tasks with ${var.cpu} CPU units and ${var.memory} MiB.\nhint: ${try("with ${var.cpu} units use ${local.sizes[var.cpu][0]} to ${local.sizes[var.cpu][1]} MiB", "use 256, 512, 1024, 2048, 4096, 8192 or 16384 CPU units")}."
     }
 
     precondition {
       condition     = length(local.toml) <= 49152
-      error_message = "The configuration has ${length(local.toml)} bytes, but goes to the task as an environment variable, and a task's definition has at most 65536 bytes in all, quotes escaped.\nhint: use patterns in routes, or two workers with a queue each."
+      error_message = "The configuration is too large at ${length(local.toml)} bytes. It is passed in an environment variable, and the whole task definition is limited to 65536 bytes, including escaped quotes.\nhint: use patterns in routes, or run two workers with separate queues."
     }
   }
 }
 
 resource "aws_ecs_service" "this" {
-  #checkov:skip=CKV_AWS_332:1.4.0 is the latest, and a version that is named does not change under a running service
+  #checkov:skip=CKV_AWS_332:1.4.0 is the latest version. Pinning it prevents a change under a running service
 
   name                               = local.service_name
   cluster                            = var.cluster_arn

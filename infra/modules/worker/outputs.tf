@@ -1,15 +1,15 @@
 output "toml" {
-  description = "The worker's configuration as it is deployed: what `hookgate-worker check --config FILE` can be asked about."
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`."
   value       = local.toml
 }
 
 output "parked_toml" {
-  description = "The same without secrets: enough for `hookgate-worker parked` and `replay`, with the rights of `operator_policy`."
+  description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate-worker parked` and `replay`."
   value       = local.parked_toml
 }
 
 output "service_name" {
-  description = "The ECS service; also the label `service` of the worker's metrics."
+  description = "Name of the ECS service, which is also the `service` label of the worker's metrics."
   value       = aws_ecs_service.this.name
 }
 
@@ -29,26 +29,26 @@ output "table_arn" {
 }
 
 output "task_role_arn" {
-  description = "The worker's role."
+  description = "ARN of the worker's task role."
   value       = aws_iam_role.task.arn
 }
 
 output "task_policy" {
-  description = "What the worker's role is allowed, as JSON."
+  description = "IAM policy (JSON) of the worker's task role."
   value       = aws_iam_role_policy.task.policy
 }
 
 output "operator_policy" {
-  description = "What a person needs for `hookgate-worker parked` and `replay`, as an IAM policy in JSON."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked` and `replay`."
   value       = jsonencode({ Version = "2012-10-17", Statement = module.parking.statements })
 }
 
 output "execution_policy" {
-  description = "What Fargate's role is allowed, as JSON."
+  description = "IAM policy (JSON) of the task execution role, which Fargate uses to start tasks."
   value       = aws_iam_role_policy.execution.policy
 }
 
 output "alarm_names" {
-  description = "The alarms by what they are about."
+  description = "Full CloudWatch alarm names, keyed by short name."
   value       = { for name, alarm in aws_cloudwatch_metric_alarm.this : name => alarm.alarm_name }
 }

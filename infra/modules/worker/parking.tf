@@ -1,4 +1,4 @@
-# The table that all tasks park in.
+# The shared table in which all tasks park failed events.
 
 module "parking" {
   source = "../parking"
@@ -9,7 +9,7 @@ module "parking" {
   tags                = var.tags
 }
 
-# Its address in older states.
+# Older states have the table at this address.
 moved {
   from = aws_dynamodb_table.parking
   to   = module.parking.aws_dynamodb_table.this

@@ -1,57 +1,57 @@
 variable "name" {
-  description = "What the deployment is called; the service is `NAME-worker`, the table `NAME-parking`."
+  description = "Name of the deployment. The service is named `NAME-worker` and the table `NAME-parking`."
   type        = string
 }
 
 variable "vpc_id" {
-  description = "The VPC."
+  description = "ID of the VPC."
   type        = string
 }
 
 variable "task_subnet_ids" {
-  description = "Private subnets for the workers, with a way to AWS and to the destinations: NAT, or VPC endpoints where destinations are inside."
+  description = "Private subnets for the workers. They must reach AWS APIs and the destinations, through NAT or, if all destinations are private, through VPC endpoints."
   type        = list(string)
 }
 
 variable "egress_cidrs" {
-  description = "Where the workers may connect to on port 443: AWS and the destinations."
+  description = "CIDR blocks that the workers may connect to on port 443. Must cover AWS APIs and the destinations."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }
 
 variable "egress_prefix_lists" {
-  description = "The services that tasks reach through gateway endpoints where `egress_cidrs` is narrower than `0.0.0.0/0`. Leave out one that has an interface endpoint."
+  description = "Services that tasks reach through gateway VPC endpoints when `egress_cidrs` is narrower than `0.0.0.0/0`. Omit any service that has an interface endpoint."
   type        = list(string)
   default     = ["dynamodb", "s3"]
 }
 
 variable "cluster_arn" {
-  description = "The ECS cluster."
+  description = "ARN of the ECS cluster."
   type        = string
 }
 
 variable "cluster_name" {
-  description = "The cluster as CloudWatch knows it. Container Insights must be on in it, which tells how many workers run."
+  description = "Name of the ECS cluster. Container Insights must be enabled on it, because an alarm uses its count of running tasks."
   type        = string
 }
 
 variable "image" {
-  description = "The worker's image, with a tag that never moves, or a digest."
+  description = "The worker's container image, pinned by an immutable tag or a digest."
   type        = string
 
   validation {
     condition     = can(regex("(@sha256:[0-9a-f]{64}|:[A-Za-z0-9_][A-Za-z0-9_.-]*)$", var.image)) && !endswith(var.image, ":latest")
-    error_message = "The image `${var.image}` is not pinned: a task that is replaced could run another version.\nhint: name a version's tag, or better a digest: IMAGE@sha256:…"
+    error_message = "The image `${var.image}` is not pinned, so a replacement task could run a different version.\nhint: use a version tag, or preferably a digest: IMAGE@sha256:…"
   }
 }
 
 variable "collector_image" {
-  description = "The image of the metrics' collector, as in modules/service."
+  description = "Container image of the metrics collector (see modules/service)."
   type        = string
 
   validation {
     condition     = can(regex("(@sha256:[0-9a-f]{64}|:[A-Za-z0-9_][A-Za-z0-9_.-]*)$", var.collector_image)) && !endswith(var.collector_image, ":latest")
-    error_message = "The collector's image `${var.collector_image}` is not pinned.\nhint: name a version's tag, or better a digest: IMAGE@sha256:…"
+    error_message = "The collector's image `${var.collector_image}` is not pinned.\nhint: use a version tag, or preferably a digest: IMAGE@sha256:…"
   }
 }
 
@@ -68,30 +68,30 @@ variable "architecture" {
 
   validation {
     condition     = contains(["X86_64", "ARM64"], var.architecture)
-    error_message = "Fargate has no architecture `${var.architecture}`.\nhint: use \"X86_64\" or \"ARM64\"."
+    error_message = "Fargate does not support the architecture `${var.architecture}`.\nhint: use \"X86_64\" or \"ARM64\"."
   }
 }
 
 variable "cpu" {
-  description = "CPU units of a task; 1024 are one processor."
+  description = "CPU units per task (1024 is one vCPU)."
   type        = number
   default     = 512
 }
 
 variable "memory" {
-  description = "Memory of a task in MiB. `queue.max_bytes` of it are bodies at most."
+  description = "Memory per task in MiB. Message bodies use up to `queue.max_bytes` of it."
   type        = number
   default     = 1024
 }
 
 variable "tasks" {
-  description = "How many workers. Two survive the loss of a zone; more are useful while there are more keys at work than `queue.max_in_flight`."
+  description = "Number of worker tasks. Two tasks survive the loss of an availability zone. More tasks help when more ordering keys are active than `queue.max_in_flight`."
   type        = number
   default     = 2
 
   validation {
     condition     = var.tasks >= 1 && floor(var.tasks) == var.tasks
-    error_message = "tasks is ${var.tasks}, but must be a whole number from 1 on: with none nothing would be delivered.\nhint: use at least 1; 2 survive the loss of a zone."
+    error_message = "tasks is ${var.tasks}, but must be a whole number of at least 1. Without a task, no event would be delivered.\nhint: use at least 1, or 2 to survive the loss of an availability zone."
   }
 }
 
@@ -106,12 +106,12 @@ variable "queue_arn" {
 }
 
 variable "queue_name" {
-  description = "The queue's name, as CloudWatch knows it."
+  description = "The queue's name, as used in CloudWatch dimensions."
   type        = string
 }
 
 variable "dead_letter_url" {
-  description = "The dead-letter queue's URL: its messages are brought into the parking."
+  description = "URL of the dead-letter queue. The worker moves its messages into the parking table."
   type        = string
 }
 
@@ -121,7 +121,7 @@ variable "dead_letter_arn" {
 }
 
 variable "destinations" {
-  description = "The destinations by name. The keys are those of `[destinations.NAME]` in docs/reference/worker.md, except that `url` is https on port 443, and `secrets` names environment variables alone, without `env:`."
+  description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/worker.md, except that `url` must use HTTPS on port 443, and `secrets` lists only environment variables, without `env:`."
   type = map(object({
     url              = string
     secrets          = optional(list(string), [])
@@ -136,17 +136,17 @@ variable "destinations" {
 
   validation {
     condition     = alltrue([for name in keys(var.destinations) : can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))])
-    error_message = "These are no names of destinations: ${join(", ", [for name in keys(var.destinations) : name if !can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))])}.\nhint: use 1 to 63 lower-case letters, digits and hyphens, no hyphen first."
+    error_message = "Invalid destination names: ${join(", ", [for name in keys(var.destinations) : name if !can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))])}.\nhint: use 1 to 63 lower-case letters, digits and hyphens, and do not start with a hyphen."
   }
 
   validation {
     condition     = alltrue([for destination in values(var.destinations) : can(regex("^https://[A-Za-z0-9.-]+(:443)?([/?][A-Za-z0-9/?:@!$&'()*+,;=._~%-]*)?$", destination.url))])
-    error_message = "These destinations have no URL that a worker here could call: ${join(", ", [for name, destination in var.destinations : name if !can(regex("^https://[A-Za-z0-9.-]+(:443)?([/?][A-Za-z0-9/?:@!$&'()*+,;=._~%-]*)?$", destination.url))])}.\nhint: write https://HOST/PATH: events leave encrypted, on port 443, which is all that the security group lets out."
+    error_message = "These destinations have a URL that the workers cannot call: ${join(", ", [for name, destination in var.destinations : name if !can(regex("^https://[A-Za-z0-9.-]+(:443)?([/?][A-Za-z0-9/?:@!$&'()*+,;=._~%-]*)?$", destination.url))])}.\nhint: use https://HOST/PATH. Events must be encrypted in transit, and the security group only allows outbound traffic on port 443."
   }
 }
 
 variable "routes" {
-  description = "Which events go where. The keys are those of `[[routes]]` in docs/reference/worker.md."
+  description = "Rules that map events to destinations. The attributes are the keys of `[[routes]]` in docs/reference/worker.md."
   type = list(object({
     tenant = optional(string)
     source = optional(string)
@@ -156,12 +156,12 @@ variable "routes" {
 
   validation {
     condition     = length(var.routes) > 0
-    error_message = "There are no routes: every event would be parked.\nhint: routes = [{ to = [\"NAME\"] }] takes all events to one destination."
+    error_message = "No routes are defined, so every event would be parked.\nhint: routes = [{ to = [\"NAME\"] }] sends all events to one destination."
   }
 
   validation {
     condition     = length(setsubtract(flatten([for route in var.routes : route.to]), keys(var.destinations))) == 0
-    error_message = "Routes lead to destinations that are not there: ${join(", ", setsubtract(flatten([for route in var.routes : route.to]), keys(var.destinations)))}.\nhint: add them to `destinations`, or correct `to`."
+    error_message = "Routes refer to undefined destinations: ${join(", ", setsubtract(flatten([for route in var.routes : route.to]), keys(var.destinations)))}.\nhint: add them to `destinations`, or correct `to`."
   }
 
   validation {
@@ -171,24 +171,24 @@ variable "routes" {
 }
 
 variable "secret_arns" {
-  description = "Secrets' ARNs by environment variable. The worker gets those alone that destinations name."
+  description = "ARNs of secrets, keyed by environment variable name. The worker receives only the secrets that destinations refer to."
   type        = map(string)
   default     = {}
 
   validation {
     condition     = length(setsubtract(flatten([for destination in values(var.destinations) : destination.secrets]), keys(var.secret_arns))) == 0
-    error_message = "Destinations name secrets that are not there: ${join(", ", setsubtract(flatten([for destination in values(var.destinations) : destination.secrets]), keys(var.secret_arns)))}.\nhint: add each to `secret_arns`; with the whole of infra/ also to `secrets`, which makes a place for its value."
+    error_message = "Destinations refer to undefined secrets: ${join(", ", setsubtract(flatten([for destination in values(var.destinations) : destination.secrets]), keys(var.secret_arns)))}.\nhint: add each one to `secret_arns`. In the root module, you can instead add it to `secrets` to create it."
   }
 }
 
 variable "secret_key_arns" {
-  description = "The keys of secrets that are not encrypted with `kms_key_arn`."
+  description = "KMS keys of any secrets that are not encrypted with `kms_key_arn`."
   type        = list(string)
   default     = []
 }
 
 variable "queue" {
-  description = "How messages are taken, as in `[queue]` of docs/reference/worker.md."
+  description = "Settings for receiving messages (see `[queue]` in docs/reference/worker.md)."
   type = object({
     visibility    = optional(string)
     max_in_flight = optional(number)
@@ -198,7 +198,7 @@ variable "queue" {
 }
 
 variable "retry" {
-  description = "When an event is tried again, as in `[retry]` of docs/reference/worker.md."
+  description = "Retry settings (see `[retry]` in docs/reference/worker.md)."
   type = object({
     attempts = optional(number)
     first    = optional(string)
@@ -208,53 +208,53 @@ variable "retry" {
 }
 
 variable "drain_seconds" {
-  description = "How long what is at work may go on once a worker is told to stop: `queue.drain`."
+  description = "Grace period for in-flight events after SIGTERM (`queue.drain`)."
   type        = number
   default     = 25
 }
 
 variable "stop_timeout_seconds" {
-  description = "When Fargate kills a task that was told to stop. Longer than `drain_seconds` and 10 s to give messages back together."
+  description = "How long Fargate waits after SIGTERM before it kills a task. Must exceed `drain_seconds` plus 10 s for releasing messages to the queue."
   type        = number
   default     = 60
 
   validation {
     condition     = var.stop_timeout_seconds >= 2 && var.stop_timeout_seconds <= 120
-    error_message = "A stop timeout of ${var.stop_timeout_seconds} s is not one of Fargate's: at most 120 s.\nhint: lower drain_seconds to fit; it needs drain_seconds + 10 s, and a bit."
+    error_message = "A stop timeout of ${var.stop_timeout_seconds} s is outside the range that Fargate allows: 2 to 120 s.\nhint: the timeout must exceed drain_seconds + 10 s, so lower drain_seconds if necessary."
   }
 }
 
 variable "admin_port" {
-  description = "The port of health check and metrics, on the task's loopback interface."
+  description = "Port for the health check and metrics, on the task's loopback interface."
   type        = number
   default     = 8090
 }
 
 variable "table_name" {
-  description = "The parking table's name, where it is not `NAME-parking`: a table that was restored has another."
+  description = "Name of the parking table. Default: `NAME-parking`. Set it after a restore, because a restored table has a new name."
   type        = string
   default     = null
 }
 
 variable "deletion_protection" {
-  description = "Whether the parking table refuses to be deleted. A deleted table loses every event that is parked: their messages are gone from the queue."
+  description = "Enables deletion protection for the parking table. Deleting the table loses all parked events, because their messages are no longer in the queue."
   type        = bool
   default     = true
 }
 
 variable "kms_key_arn" {
-  description = "The customer managed key of parking, queues, logs and secrets."
+  description = "The customer managed key that encrypts the parking table, the queues, logs and secrets."
   type        = string
 }
 
 variable "execute_command" {
-  description = "Whether `aws ecs execute-command` works on the workers. Their containers then have a writable root and the default capabilities."
+  description = "Enables `aws ecs execute-command` on the workers. Their containers then have a writable root filesystem and the default Linux capabilities."
   type        = bool
   default     = false
 }
 
 variable "log_group_names" {
-  description = "The log groups."
+  description = "Names of the CloudWatch log groups."
   type        = object({ worker = string, metrics = string })
 }
 
@@ -265,7 +265,7 @@ variable "log_retention_days" {
 }
 
 variable "log_filter" {
-  description = "What is logged, as HOOKGATE_LOG."
+  description = "Log filter, passed as `HOOKGATE_LOG` (see docs/operations/logging.md)."
   type        = string
   default     = "info"
 }
@@ -277,12 +277,12 @@ variable "metrics_namespace" {
 }
 
 variable "alarm_actions" {
-  description = "Whom alarms tell, as ARNs of SNS topics. With none they only show."
+  description = "ARNs of the SNS topics that alarms notify. With an empty list, alarms are only visible in CloudWatch."
   type        = list(string)
 }
 
 variable "thresholds" {
-  description = "When alarms ring. `circuit_open_minutes`: for how long a destination must be left alone. `parked_events`, `parked_oldest_seconds`: raise them from 0 to be told again when the parking grows or is forgotten."
+  description = "Alarm thresholds. `circuit_open_minutes` is how long a destination's circuit breaker must stay open. Raise `parked_events` and `parked_oldest_seconds` above 0 to get a second notification when parked events pile up or are forgotten."
   type = object({
     oldest_message_seconds = optional(number, 300)
     lag_messages           = optional(number, 1000)
@@ -294,7 +294,7 @@ variable "thresholds" {
 }
 
 variable "tags" {
-  description = "Tags of everything."
+  description = "Tags for all resources."
   type        = map(string)
   default     = {}
 }

@@ -1,4 +1,4 @@
-# Key, claims, queue, secrets, configuration and worker, applied to a stand-in for AWS.
+# Applies the key, claims, queue, secrets, configuration and worker modules to an AWS emulator.
 
 terraform {
   required_version = ">= 1.11"
@@ -33,32 +33,32 @@ provider "aws" {
 }
 
 variable "endpoint" {
-  description = "The stand-in."
+  description = "URL of the AWS emulator."
   type        = string
 }
 
 variable "port" {
-  description = "The port of deliveries."
+  description = "Port on which the gateway receives webhooks."
   type        = number
 }
 
 variable "admin_port" {
-  description = "The port of health checks."
+  description = "Port for health checks."
   type        = number
 }
 
 variable "plugin_directory" {
-  description = "Where the plugins are."
+  description = "Directory that contains the plugins."
   type        = string
 }
 
 variable "redis" {
-  description = "A Redis server."
+  description = "URL of a Redis server."
   type        = string
 }
 
 variable "claim_ttl_seconds" {
-  description = "A claim TTL of one's own."
+  description = "Overrides the default claim TTL."
   type        = number
   default     = null
 }
@@ -81,7 +81,7 @@ module "claims" {
 
   name        = "hookgate-claims"
   kms_key_arn = module.key.arn
-  # Or nothing could be destroyed at the end.
+  # Lets the test destroy the table at the end.
   deletion_protection = false
 }
 
@@ -127,7 +127,7 @@ module "configuration" {
         options = { header = "X-Signature", id = "json:/id", type = "json:/type", ordering_key = "json:/customer" }
       }
     }
-    # Every key that a source can have, and what must stay inside its quotes.
+    # Exercises the optional keys of a source, with values that need escaping in TOML.
     umbrella = {
       everything = {
         plugin             = "hmac"
@@ -153,7 +153,7 @@ module "configuration" {
   }
 }
 
-# The same with claims in Redis, for which there is a real server.
+# A second configuration that stores claims in a real Redis server.
 module "configuration_redis" {
   source = "../../modules/configuration"
 
@@ -177,7 +177,7 @@ module "configuration_redis" {
   }
 }
 
-# One in S3, with secrets by reference.
+# A third configuration that is stored in S3 and uses secret references.
 module "configuration_s3" {
   source = "../../modules/configuration"
 
@@ -206,7 +206,7 @@ resource "aws_s3_bucket" "this" {
 module "fetched" {
   source = "../../modules/fetched"
 
-  # A key that is escaped before it is signed.
+  # This key contains characters that must be escaped before the request is signed.
   object        = { bucket = aws_s3_bucket.this.id, key = "eu 1/hookgate+ä.toml" }
   configuration = module.configuration_s3.toml
   references    = module.configuration_s3.references
@@ -249,7 +249,7 @@ module "worker" {
   alarm_actions       = []
   deletion_protection = false
 
-  # Short, so that heartbeats are sent and outages end soon.
+  # Short durations, so that the worker sends heartbeats and recovers quickly from outages.
   queue = { visibility = "6s" }
   retry = { first = "50ms", most = "200ms" }
 

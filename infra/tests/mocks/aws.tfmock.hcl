@@ -1,4 +1,4 @@
-# What AWS would answer, as far as anything is made of it.
+# Mock AWS responses for the attributes that the modules use.
 
 mock_data "aws_caller_identity" {
   defaults = { account_id = "123456789012" }

@@ -4,7 +4,7 @@ metadata:
   name: hookgate-worker
   namespace: hookgate
   annotations:
-    # Yours: see ../../README.md for its rights.
+    # Replace this with your role. ../../README.md lists the permissions that it needs.
     eks.amazonaws.com/role-arn: arn:aws:iam::123456789012:role/hookgate-worker
 automountServiceAccountToken: false
 ---
@@ -19,7 +19,8 @@ spec:
   ports:
     - { name: admin, port: 8090 }
 ---
-# Whoever reaches the admin listener can retry and drop what is parked: Prometheus alone, and `kubectl exec`.
+# Anyone who can reach the admin listener can retry and drop parked events, so access is limited to Prometheus and
+# `kubectl exec`.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

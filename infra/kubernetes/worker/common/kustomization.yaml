@@ -1,4 +1,4 @@
-# What workers need wherever they park.
+# Resources that both worker variants use.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
