@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds the plugins in other languages, runs their signatures through the real host, and measures them beside
-# one in Rust (not in CI).
+# Builds the JavaScript and Python plugins, runs their test vectors through the real host, and benchmarks them against a
+# Rust plugin. CI skips the JavaScript and Python benchmarks.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -15,7 +15,7 @@ out=$target/languages
 plugins/languages/setup.sh
 
 say "linear.js"
-# Beside the packages, which node finds from there.
+# Copies the script next to the installed packages so that Node.js can resolve its imports.
 cp plugins/languages/javascript/build.mjs "$out/build.mjs"
 node "$out/build.mjs" plugins/languages/javascript/linear.js wit "$out/linear-js.wasm"
 say "typeform.py"
@@ -25,7 +25,8 @@ PYTHONDONTWRITEBYTECODE=1 "$out/venv/bin/componentize-py" -d wit -w provider com
 "$hookgate" plugin test --runtimes "$out/typeform-py.wasm" --vectors plugins/languages/python/vectors.json
 "$hookgate" plugin bench "$target/plugins/github.wasm"
 
-# A component with its runtime is compiled for most of a minute, and a busy machine's figures are worth nothing.
+# Skipped in CI: compiling a component with its runtime takes most of a minute, and timings on a busy machine are
+# unreliable.
 [ -z "${CI:-}" ] || exit 0
 "$hookgate" plugin bench --runtimes "$out/linear-js.wasm" --vectors plugins/languages/javascript/vectors.json
 "$hookgate" plugin bench --runtimes "$out/typeform-py.wasm" --vectors plugins/languages/python/vectors.json

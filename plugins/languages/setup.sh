@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs what makes components of plugins in JavaScript and Python. Does nothing that is done already.
+# Installs the tools that build components from JavaScript and Python plugins. Skips anything that is already installed.
 set -eu
 cd "$(dirname "$0")/../.."
 . scripts/install.sh

@@ -1,11 +1,11 @@
-//! Adyen's standard notifications: every item carries in `additionalData.hmacSignature` the HMAC-SHA256, in
-//! base64, of eight of its fields with colons between them.
+//! Verifies Adyen's standard notifications. Each item's `additionalData.hmacSignature` is the base64 HMAC-SHA256 of
+//! eight of its fields, joined with colons.
 //!
-//! A delivery holds a list of items, each of which must fit; an item that stands alone, outside the list, is
-//! taken too. Nothing else of an item is under its signature, and nothing is escaped: consumers should fetch
-//! what matters, and a colon counts only in the one field that merchants fill in, so that the signed bytes can be cut
-//! in one way. What must stay in order shares the payment. Notifications of Adyen's platforms are signed in a header
-//! instead: that is the preset `adyen-platform`.
+//! A delivery contains a list of items, and every item must have a valid signature. A single item outside a list is
+//! accepted too. Other fields are not signed, so consumers should fetch important data from Adyen. Adyen does not
+//! escape the signed fields. To keep the signed content unambiguous, a colon is only allowed in the field that the
+//! merchant fills in. The ordering key is the payment. Notifications from Adyen's platforms are signed in a header
+//! instead, and use the preset `adyen-platform`.
 
 use hookgate_sdk::{
     Event, Json, JsonValue, MacAlgorithm, Message, Provider, Rejection, Response, Signature,
@@ -16,10 +16,10 @@ struct Adyen;
 
 hookgate_sdk::provider!(Adyen);
 
-/// The one signed field that may hold a colon: the merchant's own text.
+/// The only signed field that may contain a colon, because it is free text from the merchant.
 const MERCHANTS_OWN: &str = "/merchantReference";
 
-/// What is signed, in its order.
+/// The signed fields, in signing order.
 const SIGNED: [&str; 8] = [
     "/pspReference",
     "/originalReference",
@@ -45,7 +45,7 @@ impl Provider for Adyen {
             },
         };
         Event {
-            // What Adyen's older servers demand in the place of any 2xx.
+            // Adyen's older servers require this body. A 2xx status is not enough for them.
             response: Some(Response::text("[accepted]")),
             ..event
         }
@@ -109,7 +109,8 @@ fn event(item: &Json) -> Event {
     }
 }
 
-/// What Adyen tells duplicates by, and the outcome: several events of a payment share its reference.
+/// Combines the fields by which Adyen identifies duplicates with the outcome. The reference is not sufficient, because
+/// several events of one payment share it.
 fn event_id(item: &Json) -> Option<String> {
     let parts: Option<Vec<_>> = item
         .labels(["/pspReference", "/eventCode", "/success"])

@@ -1,9 +1,11 @@
-//! Asana: `X-Hook-Signature` is the HMAC-SHA256 of the body in hexadecimal, under a secret that Asana makes.
+//! Verifies Asana webhooks. `X-Hook-Signature` is the hexadecimal HMAC-SHA256 of the body, keyed with a secret that
+//! Asana generates.
 //!
-//! The secret comes in `X-Hook-Secret` of the first request, which must send it back while the call that makes
-//! the webhook waits. It is in that call's own answer, and in the log where the option `log_new_secret` says so
-//! and the URL that was called proves it.
-//! Every eight hours comes a delivery without events, which is answered and no event.
+//! Asana sends the secret in the `X-Hook-Secret` header of the first request. The plugin must echo it while the API
+//! call that creates the webhook is waiting. The operator can read the secret from that call's response. It is also
+//! logged if the option `log_new_secret` is set and the request URL contains the matching proof.
+//!
+//! Every eight hours Asana sends a delivery without events, which is acknowledged but not queued.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,
@@ -48,12 +50,13 @@ fn verify() -> Result<(), Rejection> {
     )
 }
 
-/// The shortest proof that is taken, in bytes: it is to be guessed by nobody.
+/// Minimum length in bytes of the `log_new_secret` proof, which must be unguessable.
 const MIN_PROOF: usize = 16;
 
-/// Tells the operator of a secret that the source does not have yet; the secret itself where the delivery proves
-/// that it comes from whom the operator gave the URL to. Anybody can send a secret of his own otherwise, and forge
-/// with it once the operator has taken it from the log.
+/// Logs that a handshake offered a secret that the source does not have yet.
+///
+/// The secret itself is only logged if the request's `proof` parameter matches `log_new_secret`. Otherwise an attacker
+/// could submit a secret, wait for the operator to copy it from the log, and then forge deliveries.
 fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
     if verification::verify_token("secret", secret.as_bytes()) {
         return Ok(());
@@ -78,7 +81,7 @@ fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Such as `task.changed`.
+/// Returns the event type, such as `task.changed`.
 fn event_type() -> Option<String> {
     let resource = Json::Body.only_label("/events", "/resource/resource_type");
     let action = Json::Body.only_label("/events", "/action");

@@ -1,12 +1,13 @@
-//! AWS SNS: the JSON body carries in `Signature` the RSA signature (PKCS#1; SHA-1 in version 1, SHA-256 in 2),
-//! in base64, of some of its fields, each with its name, a line each.
+//! Verifies Amazon SNS messages. The JSON field `Signature` is a base64 RSA signature (PKCS#1, with SHA-1 in version 1
+//! and SHA-256 in version 2) over selected field names and values, one per line.
 //!
-//! The key is in the certificate at `SigningCertURL`, which the host fetches from SNS's hosts alone. Everybody
-//! with an account gets such signatures, so the option `topics` says whose count; without it all do, and no subscription
-//! is confirmed. Since line breaks are all that
-//! parts the signed fields, only the message, which its sender writes, may hold control characters. A subscription of
-//! one of the topics is confirmed by the host, which calls `SubscribeURL`. The time is the event's: retries go on for
-//! days.
+//! The public key is in the certificate at `SigningCertURL`, which the host only fetches from SNS hosts. SNS signs
+//! messages for every AWS account, so the option `topics` lists the trusted topics. Without that option, all topics are
+//! accepted and no subscription is confirmed. For a listed topic, the host confirms a subscription by calling
+//! `SubscribeURL`.
+//!
+//! Only line breaks separate the signed fields, so control characters are allowed only in the publisher's `Message`.
+//! The timestamp is the event's time and is not checked for age, because retries continue for days.
 
 mod topics;
 mod url;
@@ -20,7 +21,7 @@ struct Sns;
 
 hookgate_sdk::provider!(Sns);
 
-/// What is signed of a notification, in its order.
+/// The signed fields of a notification, in signing order.
 const NOTIFICATION: [&str; 6] = [
     "Message",
     "MessageId",
@@ -29,7 +30,7 @@ const NOTIFICATION: [&str; 6] = [
     "TopicArn",
     "Type",
 ];
-/// What is signed of a confirmation.
+/// The signed fields of a subscribe or unsubscribe confirmation, in signing order.
 const CONFIRMATION: [&str; 7] = [
     "Message",
     "MessageId",
@@ -44,7 +45,7 @@ impl Provider for Sns {
     const MANIFEST: &'static str = include_str!("../manifest.json");
 
     fn handle() -> Result<Verdict, Rejection> {
-        // Circle, whose older notifications come through SNS, tries the URL so before it subscribes.
+        // Circle, which sends its older notifications through SNS, probes the URL with HEAD before it subscribes.
         if delivery::method() == "HEAD" {
             return Response::empty(200).respond();
         }
@@ -64,7 +65,8 @@ impl Provider for Sns {
 }
 
 fn notification() -> Result<Verdict, Rejection> {
-    // Attributes and how the rest is written are not signed, so they make no other event.
+    // Identify the event by its signed fields, so that changing unsigned attributes or formatting cannot create a new
+    // event.
     verify(&NOTIFICATION)?.content();
     if !check_topic()? {
         source::log(
@@ -99,7 +101,7 @@ fn subscription() -> Result<Verdict, Rejection> {
     Response::empty(200).respond()
 }
 
-/// Its `SubscribeURL` would undo what the operator just did, so it is not called.
+/// Acknowledges an unsubscribe confirmation. Its `SubscribeURL` is not called, because that would subscribe again.
 fn unsubscription() -> Result<Verdict, Rejection> {
     verify(&CONFIRMATION)?;
     check_topic()?;
@@ -107,7 +109,7 @@ fn unsubscription() -> Result<Verdict, Rejection> {
     Response::empty(200).respond()
 }
 
-/// Returns whether the topic is one of those that are configured; false where none is.
+/// Rejects a topic that does not match the option `topics`. Returns `false` if that option is not set.
 fn check_topic() -> Result<bool, Rejection> {
     let topics = source::option("topics").unwrap_or_default();
     if topics.trim_ascii().is_empty() {
@@ -128,7 +130,7 @@ fn check_topic() -> Result<bool, Rejection> {
     Ok(true)
 }
 
-/// Returns what was signed.
+/// Verifies the signature over `fields` and returns the signed message.
 fn verify(fields: &[&str]) -> Result<Message, Rejection> {
     let signature = Json::Body
         .text("/Signature")?
@@ -138,7 +140,7 @@ fn verify(fields: &[&str]) -> Result<Message, Rejection> {
         Some("2") => SignatureScheme::RsaPkcs1Sha256,
         _ => return Err(Rejection::missing_signature("SignatureVersion: unknown")),
     };
-    // Lambda gets the second spelling.
+    // Messages for AWS Lambda spell this field `SigningCertUrl`.
     let certificate = match Json::Body.text("/SigningCertURL")? {
         Some(url) => Some(url),
         None => Json::Body.text("/SigningCertUrl")?,
@@ -155,7 +157,7 @@ fn verify(fields: &[&str]) -> Result<Message, Rejection> {
     Ok(message)
 }
 
-/// The fields that are there: a `Subject` that is null is not.
+/// Builds the signed message from `fields`. An absent or null `Subject` is omitted.
 fn signed(fields: &[&str]) -> Result<Message, Rejection> {
     let mut message = Message::new();
     for field in fields {

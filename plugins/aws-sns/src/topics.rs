@@ -1,12 +1,12 @@
-//! Whose topics count: the option `topics`.
+//! Matches topic ARNs against the option `topics`.
 //!
-//! An ARN counts as it stands, case and all. One that ends in `*` counts for every topic that begins with what is
-//! before it, which should name the account: a shorter beginning lets strangers' topics in.
+//! An ARN must match exactly, including case. A pattern that ends in `*` matches by prefix. The prefix should include
+//! the account ID, because a shorter one also matches other people's topics.
 
-/// The colons of an ARN before the topic's name: `arn:PARTITION:sns:REGION:ACCOUNT:NAME`.
+/// Number of colons before the topic name in `arn:PARTITION:sns:REGION:ACCOUNT:NAME`.
 const COLONS: usize = 5;
 
-/// Returns whether a topic is the configured one, or one of those.
+/// Returns whether `topic` matches the configured ARN or prefix pattern `known`.
 pub(crate) fn matches(known: &str, topic: &str) -> bool {
     match known.strip_suffix('*') {
         Some(beginning) => topic.starts_with(beginning),
@@ -14,7 +14,7 @@ pub(crate) fn matches(known: &str, topic: &str) -> bool {
     }
 }
 
-/// Returns whether only topics of one account are configured so.
+/// Returns whether the pattern can only match topics of a single AWS account.
 pub(crate) fn names_account(known: &str) -> bool {
     let Some(beginning) = known.strip_suffix('*') else {
         return true;

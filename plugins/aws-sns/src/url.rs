@@ -1,6 +1,6 @@
-//! Which URLs are SNS's own: checked here on their text, and by the host on what it parses them into.
+//! Checks that a URL belongs to SNS. This module checks the text, and the host checks the parsed URL again.
 
-/// Whether it is an `https` URL of `sns.REGION.amazonaws.com` or, in China, `.com.cn`, without user or port.
+/// Returns whether this is an `https` URL on `sns.REGION.amazonaws.com` (`.com.cn` in China) with no user or port.
 pub(crate) fn is_of_sns(url: &str) -> bool {
     let Some((host, _)) = url
         .strip_prefix("https://sns.")
@@ -18,7 +18,7 @@ pub(crate) fn is_of_sns(url: &str) -> bool {
     region.is_some_and(is_region)
 }
 
-/// Whether it is one of those that certificates are at.
+/// Returns whether this is the URL of an SNS signing certificate.
 pub(crate) fn is_certificate(url: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"?#\\".contains(&byte);
     is_of_sns(url) && url.as_bytes().ends_with(b".pem") && url.bytes().all(is_plain)

@@ -1,9 +1,8 @@
-//! Box: `box-signature-primary` and `box-signature-secondary` are the HMAC-SHA256 in base64 of the body with
-//! `box-delivery-timestamp` behind it, each under one of the two signature keys.
+//! Verifies Box webhooks. `box-signature-primary` and `box-signature-secondary` are each the base64 HMAC-SHA256 of the
+//! body followed by `box-delivery-timestamp`, keyed with one of two signature keys.
 //!
-//! The two keys are there to be rotated one after the other, so either signature is enough. Version and
-//! algorithm are named in headers, and no other than the known ones is taken. What must stay in order shares
-//! the file or folder.
+//! The keys are rotated one at a time, so one valid signature is enough. Headers state the signature's version and
+//! algorithm, and unknown values are rejected. The ordering key is the file or folder.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, time,

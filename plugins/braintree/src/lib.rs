@@ -1,8 +1,8 @@
-//! Braintree: the form field `bt_signature` holds `<public key>|<hexadecimal>` pairs; the one of the source's
-//! public key is the HMAC-SHA1 of `bt_payload` under the SHA-1 of the private key.
+//! Verifies Braintree webhooks. The form field `bt_signature` contains `<public key>|<hexadecimal>` pairs. The pair for
+//! the source's public key has the HMAC-SHA1 of `bt_payload`, keyed with the SHA-1 of the private key.
 //!
-//! The payload is signed with or without a line break at its end. It is XML in base64, with kind and time but
-//! no id. A GET with `bt_challenge` asks who listens: it is answered with the public key and the challenge's
+//! The payload may be signed with or without a trailing line break. It is base64-encoded XML that has a kind and a time
+//! but no id. A GET with `bt_challenge` is a handshake, and the response contains the public key and the challenge's
 //! HMAC.
 
 use hookgate_sdk::{
@@ -37,7 +37,7 @@ impl Provider for Braintree {
     }
 }
 
-/// Braintree's challenges are 20 to 32 hexadecimal digits; nothing else is signed.
+/// Responds to a challenge. Only values in Braintree's challenge format, 20 to 32 hexadecimal digits, are signed.
 fn answer(public_key: &str, challenge: String) -> Result<Verdict, Rejection> {
     let is_challenge = (20..=32).contains(&challenge.len())
         && challenge
@@ -56,7 +56,7 @@ fn answer(public_key: &str, challenge: String) -> Result<Verdict, Rejection> {
     Response::ok("text/plain", vec![prefix, mac]).respond()
 }
 
-/// The payload without white space at its ends.
+/// Returns `bt_payload` without leading and trailing whitespace.
 fn payload() -> Result<String, Rejection> {
     let payload =
         delivery::form("bt_payload")?.ok_or_else(|| Rejection::malformed("bt_payload: absent"))?;
@@ -81,18 +81,20 @@ fn verify(public_key: &str, payload: &str) -> Result<(), Rejection> {
         )
     };
     verify(payload).or_else(|_| verify(&[payload, "\n"].concat()))?;
-    // Without the line break, which whoever sends it on may add or leave out.
+    // Identify the event without the trailing line break, because anyone who replays the delivery could add or remove
+    // it.
     Message::new().literal(payload.trim_ascii()).content();
     Ok(())
 }
 
-/// The XML; none where the payload is no text in base64, which then only lacks its labels.
+/// Decodes the payload's XML. Returns `None` if it is not base64-encoded text, in which case the event has no type or
+/// time.
 fn decoded(payload: &str) -> Option<String> {
     let lines: Vec<_> = payload.bytes().filter(|byte| *byte != b'\n').collect();
     String::from_utf8(encode::from_base64(&lines)?).ok()
 }
 
-/// What follows a tag, up to the next one.
+/// Returns the text between `tag` and the next tag.
 fn element<'a>(xml: &'a str, tag: &str) -> Option<&'a str> {
     let (_, behind) = xml.split_once(tag)?;
     let (text, _) = behind.split_once('<')?;

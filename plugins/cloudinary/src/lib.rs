@@ -1,8 +1,8 @@
-//! Cloudinary: `X-Cld-Signature` is the digest in hexadecimal of the body, `X-Cld-Timestamp` and the account's
-//! API secret, one behind the other.
+//! Verifies Cloudinary notifications. `X-Cld-Signature` is the hexadecimal digest of the concatenated body,
+//! `X-Cld-Timestamp` and API secret.
 //!
-//! No HMAC: SHA-1, or SHA-256 where the account is set to it, which the signature's length tells. What must
-//! stay in order shares the asset. Notifications have no id.
+//! The digest is plain SHA-1 or SHA-256, not an HMAC. The algorithm is an account setting, so the plugin infers it from
+//! the signature's length. The ordering key is the asset. Notifications have no id.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Segment, Signature, Verdict, delivery,
@@ -13,7 +13,7 @@ struct Cloudinary;
 
 hookgate_sdk::provider!(Cloudinary);
 
-/// The digits of a SHA-256 digest in hexadecimal.
+/// Length of a SHA-256 digest in hexadecimal.
 const SHA256_DIGITS: usize = 64;
 
 impl Provider for Cloudinary {

@@ -1,9 +1,9 @@
-//! Contentful: `x-contentful-signature` is the HMAC-SHA256 in hexadecimal of method, path, chosen headers and
-//! body, a line each.
+//! Verifies Contentful webhooks. `x-contentful-signature` is the hexadecimal HMAC-SHA256 of the method, path, selected
+//! headers and body, separated by line breaks.
 //!
-//! `x-contentful-signed-headers` names the headers; the timestamp, in milliseconds, must be among them, or it
-//! would prove no age. Contentful escapes the query once more, all of it. What must stay in order shares the
-//! entry or asset.
+//! `x-contentful-signed-headers` lists the signed headers. It must include the timestamp (in milliseconds), because an
+//! unsigned timestamp would not prevent replays. Contentful percent-encodes the whole query again before signing. The
+//! ordering key is the entry or asset.
 
 mod uri;
 
@@ -53,7 +53,7 @@ fn verify() -> Result<u64, Rejection> {
     Ok(signed_at)
 }
 
-/// Path and query as Contentful called them.
+/// Returns the path and query that Contentful requested.
 fn target() -> String {
     let called = delivery::external_url().and_then(|url| {
         let (_, rest) = url.split_once("://")?;
@@ -64,7 +64,7 @@ fn target() -> String {
     called.unwrap_or_else(delivery::target)
 }
 
-/// The signed headers as `name:value`, sorted by name, with `;` between them.
+/// Returns the signed headers as `name:value` pairs, sorted by name and joined with `;`.
 fn signed_headers() -> Result<String, Rejection> {
     let names = delivery::signature_header("x-contentful-signed-headers")?.to_ascii_lowercase();
     let mut names: Vec<_> = names.split(',').map(str::trim_ascii).collect();

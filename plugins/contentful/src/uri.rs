@@ -1,7 +1,7 @@
-//! Path and query as Contentful signs them: escaped once more.
+//! Applies the extra percent-encoding that Contentful uses for the signed path and query.
 
-/// The path with what may not stand in a URI escaped, and the query with all but the plainest characters escaped,
-/// and the escapes' percent signs again.
+/// Returns the request target as Contentful signs it. In the path, characters that are not valid in a URI are escaped.
+/// In the query, everything except letters, digits and `-_.!~*'()` is escaped twice.
 pub(crate) fn normalised(target: &str) -> String {
     let (path, query) = match target.split_once('?') {
         Some((path, query)) => (path, query),

@@ -1,8 +1,9 @@
-//! Discord: `X-Signature-Ed25519` signs `X-Signature-Timestamp` and the body with the application's key.
+//! Verifies Discord requests. `X-Signature-Ed25519` signs `X-Signature-Timestamp` and the body with the application's
+//! key.
 //!
-//! Events and interactions share the scheme. A PING of either is answered; Discord sends them with bad signatures
-//! too, and wants those refused with 401. Interactions have an id, and must be answered with something: what a
-//! consumer does later is announced as deferred.
+//! Webhook events and interactions use the same scheme, and the plugin responds to the PING of each. Discord also sends
+//! PINGs with invalid signatures and expects a 401. Interactions have an id and require a response, so the plugin
+//! returns a deferred response and leaves the real reply to a consumer.
 
 use hookgate_sdk::{
     Event, Json, Key, Message, Provider, Rejection, Response, Signature, SignatureScheme, Verdict,
@@ -68,7 +69,8 @@ fn occurred(signed_at: u64, event_type: String) -> Result<Verdict, Rejection> {
     .accept()
 }
 
-/// Commands and submitted forms show that something is coming, components nothing; completion has no choices.
+/// Returns the deferred response for an interaction type. Commands and submitted forms show a loading state, components
+/// show nothing, and autocomplete gets an empty list of choices.
 fn deferred(kind: &str) -> Response {
     Response::json(match kind {
         "3" => "{\"type\":6}",

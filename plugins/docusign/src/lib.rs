@@ -1,7 +1,8 @@
-//! DocuSign Connect: `X-DocuSign-Signature-1`, `-2` and so on are the HMAC-SHA256 of the body in base64, one for
-//! each of the account's keys.
+//! Verifies DocuSign Connect webhooks. `X-DocuSign-Signature-1`, `-2` and so on each contain the base64 HMAC-SHA256 of
+//! the body under one of the account's keys.
 //!
-//! Any may fit, since which key a source has is not said. There is no id: envelope, event and time make one.
+//! Any of the signatures may match, because the plugin does not know which key the source has. Events have no id, so
+//! one is built from the envelope, the event name and the time.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, id, time,
@@ -11,7 +12,7 @@ struct DocuSign;
 
 hookgate_sdk::provider!(DocuSign);
 
-/// How many keys an account may have.
+/// Maximum number of keys in a DocuSign account.
 const MAX_KEYS: usize = 100;
 
 impl Provider for DocuSign {

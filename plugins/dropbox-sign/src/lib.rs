@@ -1,8 +1,9 @@
-//! Dropbox Sign (HelloSign): `event.event_hash`, in the JSON that the field `json` of a multipart body holds, is
-//! the HMAC-SHA256 in hexadecimal of `event_time` and `event_type` under the account's API key.
+//! Verifies Dropbox Sign (HelloSign) callbacks. The multipart field `json` contains a document whose `event.event_hash`
+//! is the hexadecimal HMAC-SHA256 of `event_time` and `event_type`, keyed with the account's API key.
 //!
-//! Nothing else is signed: a consumer should fetch what matters. Two events of one second and type share the
-//! hash, so the id names the request and the signature too. Dropbox Sign demands a text in the answer.
+//! Nothing else is signed, so consumers should fetch important data from the API. Two events of the same type in the
+//! same second have the same hash, so the event id also includes the ids of the signature request and the signature.
+//! Dropbox Sign requires a specific text in the response.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,
@@ -23,7 +24,7 @@ impl Provider for DropboxSign {
             .ok_or_else(|| Rejection::missing_signature("event_hash: absent"))?;
         let event_time = document.required_text("/event/event_time")?;
         let event_type = document.required_text("/event/event_type")?;
-        // Nothing parts the two in what is signed.
+        // The time and the type are signed without a separator, so the boundary between them must be unambiguous.
         if time::from_seconds(&event_time).is_none()
             || event_type.starts_with(|first: char| first.is_ascii_digit())
         {

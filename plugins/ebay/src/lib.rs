@@ -1,7 +1,9 @@
-//! eBay: `X-EBAY-SIGNATURE` is base64 of a JSON object whose `signature` signs the body with ECDSA over SHA-1.
+//! Verifies eBay notifications. `X-EBAY-SIGNATURE` is a base64-encoded JSON object whose `signature` signs the body
+//! with ECDSA and SHA-1.
 //!
-//! Its `kid` names a key that only a client of eBay's API can fetch, so the operator configures it. A GET with
-//! `challenge_code` is answered with the SHA-256 of that code, the verification token and the endpoint.
+//! The object's `kid` identifies a key that only an eBay API client can fetch, so the operator must configure the key.
+//! The response to a GET with `challenge_code` is the SHA-256 of that code, the verification token and the endpoint
+//! URL.
 
 use hookgate_sdk::{
     Encoding, Event, Json, Key, MacAlgorithm, Message, Part, Provider, Rejection, Response,

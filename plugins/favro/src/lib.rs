@@ -1,5 +1,5 @@
-//! Favro: `X-Favro-Webhook` is the HMAC-SHA1 in base64 of the body's `payloadId` and the URL. No more of the body is
-//! covered.
+//! Verifies Favro webhooks. `X-Favro-Webhook` is the base64 HMAC-SHA1 of the body's `payloadId` and the URL. The rest
+//! of the body is not signed.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Segment, Signature, Verdict, delivery,

@@ -1,10 +1,12 @@
-//! GitLab: a secret token that `X-Gitlab-Token` repeats, or the signature of Standard Webhooks where the hook has
-//! a signing token.
+//! Verifies GitLab webhooks, by either the secret token in `X-Gitlab-Token` or a Standard Webhooks signature if the
+//! hook has a signing token.
 //!
-//! A source has the secret of the one that its hook uses. The plain token covers nothing, so where a source has both,
-//! `plain_token = "false"` keeps a sender from leaving the signature out. Of a signed delivery the signed `webhook-id`
-//! is the id, whatever other headers say; `Idempotency-Key` is that of the others, and `X-Gitlab-Event-UUID` is
-//! shared by all events that one sets off, so it is none. What must stay in order shares the project.
+//! Configure the secret for the method that the hook uses. The plain token does not protect the body, so if a source
+//! has both secrets, set `plain_token = "false"` to make the signature mandatory.
+//!
+//! The event id is the signed `webhook-id` for signed deliveries, regardless of other headers, and `Idempotency-Key`
+//! for other deliveries. `X-Gitlab-Event-UUID` is not used, because an event shares it with all events that it
+//! triggers. The ordering key is the project.
 
 use hookgate_sdk::{
     Elements, Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict,
@@ -31,7 +33,8 @@ impl Provider for GitLab {
     }
 }
 
-/// Verifies the signature or the token, and returns the id and, of a signed delivery, its time in ms since 1970.
+/// Verifies the signature or the token. Returns the event id and, for a signed delivery, the signing time in
+/// milliseconds since 1970.
 fn verify() -> Result<(Option<String>, Option<u64>), Rejection> {
     let refused = match Signed::read()? {
         Some(signed) => match signed.verify() {
@@ -53,7 +56,7 @@ fn counts_plain_token() -> bool {
     source::option("plain_token").as_deref() != Some("false")
 }
 
-/// What the headers of Standard Webhooks say.
+/// The values of the Standard Webhooks headers.
 struct Signed {
     id: String,
     timestamp: String,

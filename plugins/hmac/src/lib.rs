@@ -1,8 +1,7 @@
-//! Any provider that sends an HMAC, described by the source's options alone.
+//! A generic plugin for providers that send an HMAC, configured entirely through the source's options.
 //!
-//! The options say where the signature is, how it is written, what is signed, and where id,
-//! type, time and order are in a delivery. Knows no provider: what a program is needed for has a plugin
-//! of its own.
+//! The options define the signature's location and encoding, the signed content, and the locations of the event's id,
+//! type, time and ordering key. A provider that needs custom code has a dedicated plugin instead.
 
 use hookgate_sdk::family::challenge::Mac;
 use hookgate_sdk::family::options::{text, wrong};
@@ -42,10 +41,10 @@ impl Provider for Hmac {
     }
 }
 
-/// The algorithm that the host knows by name alone, and signs no challenges with.
+/// The name of HMAC-MD5. The host supports it only through `verify_mac_by_name`, and does not sign challenges with it.
 const MD5: &str = "hmac-md5";
 
-/// Returns the algorithm; `None` for [`MD5`].
+/// Returns the configured algorithm, or `None` for [`MD5`].
 fn algorithm() -> Result<Option<MacAlgorithm>, Rejection> {
     Ok(Some(match text("algorithm").as_deref() {
         None | Some("hmac-sha256") => MacAlgorithm::HmacSha256,

@@ -1,11 +1,13 @@
-//! HubSpot: three versions of a signature under the app's client secret, of which v3 counts.
+//! Verifies HubSpot webhooks. HubSpot has three signature versions, all keyed with the app's client secret. By default
+//! only v3 is accepted.
 //!
-//! v3 is the HMAC-SHA256 in base64 of method, URL, body and timestamp (in milliseconds). v1 and v2 are no HMACs: the
-//! SHA-256 of the secret with the body, or with method, URL and body, after it. Such a digest can be made for a longer
-//! body by whoever saw one, and signs no time, so they count only where the option `older_signatures` says so. HubSpot
-//! signs the URL with some of its escapes decoded, so it is tried as called and so decoded. A delivery is a list of
-//! events, and `eventId` alone is not unique: an event's id names its subscription and time too, and the delivery's
-//! id every event.
+//! v3 is the base64 HMAC-SHA256 of the method, URL, body and timestamp (in milliseconds). v1 is the plain SHA-256 of
+//! the secret and the body, and v2 is that of the secret, method, URL and body. These two allow length extension
+//! attacks and sign no timestamp, so they require the option `older_signatures`. HubSpot decodes some percent-escapes
+//! in the URL before signing, so the plugin tries both the original and the decoded URL.
+//!
+//! A delivery is a list of events. `eventId` is not unique, so each event's id also includes its subscription and time.
+//! The delivery's id combines the ids of all its events.
 
 mod url;
 

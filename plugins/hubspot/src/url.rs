@@ -1,6 +1,6 @@
-//! The URL as HubSpot signs it: with some of its escapes decoded, and all other bytes as they are.
+//! Reproduces the URL that HubSpot signs, in which some percent-escapes are decoded and all other bytes are unchanged.
 
-/// The escapes that are decoded, and what they stand for.
+/// The percent-escapes that HubSpot decodes, and their characters.
 const DECODED: [(&str, &str); 12] = [
     ("3A", ":"),
     ("2F", "/"),
@@ -16,7 +16,7 @@ const DECODED: [(&str, &str); 12] = [
     ("3B", ";"),
 ];
 
-/// The URL with those escapes decoded.
+/// Returns the URL with the escapes in `DECODED` replaced by their characters.
 pub(crate) fn decoded(url: &str) -> String {
     let mut pieces = url.split('%');
     let mut decoded = String::from(pieces.next().unwrap_or_default());

@@ -1,10 +1,10 @@
-//! Any provider that sends a JSON Web Token with a delivery, or as its body, described by the source's options
-//! alone.
+//! A generic plugin for providers that send a JSON Web Token with a delivery or as its body, configured entirely
+//! through the source's options.
 //!
-//! The options say which algorithms and which key count, who must have issued the token for whom, and which
-//! claim holds the body's digest: without one the token covers no body, unless the body is what it lacks (a detached JSON
-//! Web Signature, RFC 7515, appendix F). `exp` and `nbf` of a token are the host's to check; a signature that is detached, or
-//! brings its certificates, is no token with times of its own.
+//! The options define the allowed algorithms, the key, the required issuer and audience, and the claim that contains
+//! the body's digest. Without such a claim, a token does not protect a separate body, unless it is a detached JSON Web
+//! Signature over the body (RFC 7515, appendix F). The host checks a token's `exp` and `nbf`. A detached signature, or
+//! one that includes its own certificates, is not treated as a token with those claims.
 
 use hookgate_sdk::family::challenge::Challenge;
 use hookgate_sdk::family::locator::{Given, Locator};
@@ -45,7 +45,7 @@ impl Provider for Jwt {
 }
 
 struct Options {
-    /// By their names.
+    /// Names of the allowed algorithms.
     algorithms: Vec<String>,
     key: Option<Key>,
     chain: Option<CertificateChain>,
@@ -107,7 +107,8 @@ impl Options {
         claims.ok_or_else(|| Rejection::bad_signature("the token does not fit, or not now"))
     }
 
-    /// What a JSON Web Signature holds, or the body, which it covers, where it is detached.
+    /// Verifies a JSON Web Signature and returns its payload. For a detached signature, the payload is the request
+    /// body.
     fn signed(&self, token: &[u8]) -> Result<Option<Json>, Rejection> {
         let key = match (&self.chain, &self.key) {
             (Some(chain), _) => JwsKey::Chain(chain.clone()),
@@ -123,7 +124,7 @@ impl Options {
         let Some(payload) = verification::verify_jws(&self.algorithms, &key, token, None) else {
             return Ok(None);
         };
-        // What stands around the token, nobody signed.
+        // Identify the event by the payload, because any data around the token is not signed.
         Message::new().literal(payload.clone()).content();
         Ok(String::from_utf8(payload).ok().map(Json::Text))
     }
@@ -136,7 +137,8 @@ fn is_claim(locator: &Locator) -> bool {
     }
 }
 
-/// Checks what counts only beside another option, before a good token would be needed to show it.
+/// Validates options that only apply together with another option. Otherwise a mistake in them would not be noticed
+/// until a valid token arrives.
 fn check_dependent_options() -> Result<(), Rejection> {
     let is_pointer = |places: String| places.trim_ascii_start().starts_with('/');
     if text("audience").is_some() && !text("audience_at").is_none_or(is_pointer) {
@@ -156,7 +158,7 @@ fn is_digest_in_base64() -> Result<bool, Rejection> {
     }
 }
 
-/// The algorithm that came with signatures whose algorithms are named.
+/// The only algorithm that `verify_jwt` does not support. It must be passed to `verify_jws` by name.
 const NEW: &str = "ES512";
 
 fn words(text: &str) -> Vec<String> {
@@ -167,7 +169,7 @@ fn is_hmac(name: &str) -> bool {
     name.starts_with("HS")
 }
 
-/// Checks that certificates of the token's own are not mixed with a key of the source's.
+/// Checks that `x5c_roots`, which takes the key from the token's certificates, is not combined with HMACs or `jwks`.
 fn no_key(algorithms: &[String]) -> Result<Option<Key>, Rejection> {
     if algorithms.iter().any(|name| is_hmac(name)) {
         return Err(wrong(
@@ -184,7 +186,7 @@ fn no_key(algorithms: &[String]) -> Result<Option<Key>, Rejection> {
     Ok(None)
 }
 
-/// The token: of the place that the option names, or the whole body.
+/// Returns the token from the location in the option `token`, which may be the whole body.
 fn token() -> Result<Vec<u8>, Rejection> {
     let place = options::required("token")?;
     if place == "body" {
@@ -205,7 +207,7 @@ fn token() -> Result<Vec<u8>, Rejection> {
     }
 }
 
-/// The header and the signature of a token that has nothing between its two full stops.
+/// Returns the header and signature of a detached token. Fails unless the token has the form `HEADER..SIGNATURE`.
 fn check_detached(token: &[u8]) -> Result<(&str, &str), Rejection> {
     let token = core::str::from_utf8(token).unwrap_or_default();
     match token.split('.').collect::<Vec<_>>().as_slice() {
@@ -216,7 +218,7 @@ fn check_detached(token: &[u8]) -> Result<(&str, &str), Rejection> {
     }
 }
 
-/// A token with the body where it has nothing.
+/// Inserts the request body into a detached token as its payload.
 fn attached(token: &[u8]) -> Result<Vec<u8>, Rejection> {
     let (header, signature) = check_detached(token)?;
     let body = encode::base64_url(&delivery::whole_body());
@@ -239,7 +241,8 @@ fn algorithm(name: &str) -> Result<JwtAlgorithm, Rejection> {
     })
 }
 
-/// A secret makes HMACs and a public key none: algorithms of both kinds at once would let one pass for the other.
+/// Selects the key for the allowed algorithms. HMAC and public-key algorithms cannot be mixed, because that would allow
+/// algorithm confusion attacks.
 fn key(algorithms: &[String]) -> Result<Key, Rejection> {
     let hmacs = algorithms.iter().filter(|name| is_hmac(name)).count();
     let url = text("jwks");
@@ -255,7 +258,8 @@ fn key(algorithms: &[String]) -> Result<Key, Rejection> {
     }
 }
 
-/// Keys by URL are mostly those of all of an issuer's customers, each of whom gets good tokens.
+/// Warns if no option restricts tokens to one customer. An issuer usually signs the tokens of all its customers with
+/// the same published key set.
 fn warn_of_strangers() {
     let names_customer = ["audience", "email", "claims"].map(text);
     if text("jwks").is_some() && names_customer.iter().all(Option::is_none) {
@@ -296,7 +300,8 @@ fn check_claims(claims: &Json) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Whose token it is, where the issuer gives tokens to everybody: a verified address, and one of those known.
+/// Checks that the token's email address is verified and is listed in `known`. This identifies the sender when the
+/// issuer gives tokens to anyone.
 fn check_email(claims: &Json, known: &str) -> Result<(), Rejection> {
     let email = claims.text("/email")?;
     let is_known = known
@@ -310,7 +315,7 @@ fn check_email(claims: &Json, known: &str) -> Result<(), Rejection> {
     ))
 }
 
-/// An audience is one text, or a list of which one must fit.
+/// Checks that the audience claim equals `wanted` or, if the claim is an array, contains it.
 fn check_audience(claims: &Json, wanted: &str) -> Result<(), Rejection> {
     let places = text("audience_at").unwrap_or_else(|| "/aud".into());
     for at in places.split_ascii_whitespace() {
@@ -330,7 +335,7 @@ fn check_audience(claims: &Json, wanted: &str) -> Result<(), Rejection> {
                 Some(_) => {}
             },
         }
-        // The first that is there counts.
+        // Only the first audience claim that is present is considered.
         return Err(Rejection::bad_signature(
             [at, ": another audience"].concat(),
         ));

@@ -1,4 +1,4 @@
-// node build.mjs SOURCE WIT OUT: a component of a JavaScript file, with no feature of the runtime that imports WASI.
+// node build.mjs SOURCE WIT OUT: builds a component from a JavaScript file, with all WASI features disabled.
 import { componentize } from "@bytecodealliance/componentize-js";
 import { writeFile } from "node:fs/promises";
 

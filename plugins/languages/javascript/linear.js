@@ -1,6 +1,6 @@
-// Linear: `Linear-Signature` is the HMAC-SHA256 of the body in hexadecimal. The time is in the body, in ms.
+// Linear: `Linear-Signature` is the hexadecimal HMAC-SHA256 of the body. The body has a timestamp in milliseconds.
 //
-// The names of WIT become those of JavaScript: `verify-mac` is `verifyMac`, a variant is `{ tag, val }`.
+// WIT names follow JavaScript conventions: `verify-mac` becomes `verifyMac`, and a variant is `{ tag, val }`.
 
 import { header, json } from "hookgate:provider/delivery@1.0.0";
 import { verifyMac } from "hookgate:provider/verification@1.0.0";
@@ -44,7 +44,7 @@ function reject(kind, reason) {
   return { tag: "reject", val: { kind, reason } };
 }
 
-// A string or a number in the body; numbers keep their source spelling.
+// Returns the string or number at a JSON pointer in the body. Numbers keep their original spelling.
 function find(pointer) {
   const found = json(pointer);
   return found && ["text", "number"].includes(found.tag) ? found.val : undefined;

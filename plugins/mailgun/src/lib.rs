@@ -1,8 +1,9 @@
-//! Mailgun: `signature`, in the body, is the HMAC-SHA256 in hexadecimal of the timestamp and the token beside it.
+//! Verifies Mailgun webhooks. The body's `signature` field is the hexadecimal HMAC-SHA256 of its `timestamp` and
+//! `token` fields.
 //!
-//! Webhooks are JSON; older ones, and forwarded messages, are forms with the three as fields, of those with attachments
-//! forms that may hold files. The signature covers nothing else of the body: whoever saw one request can put it on
-//! another until it is too old.
+//! Current webhooks are JSON. Legacy webhooks and forwarded messages are forms with the same three fields, and are
+//! multipart if they have attachments. The rest of the body is not signed, so anyone who has seen one request can reuse
+//! its signature with another body until the timestamp is too old.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, time,
@@ -12,7 +13,7 @@ struct Mailgun;
 
 hookgate_sdk::provider!(Mailgun);
 
-/// Text that may be absent.
+/// The result of reading an optional field.
 type Text = Result<Option<String>, Rejection>;
 
 impl Provider for Mailgun {
@@ -46,7 +47,7 @@ fn verify(signed: impl Fn(&str) -> Text) -> Result<u64, Rejection> {
     let token = signed("token")?.ok_or_else(|| Rejection::missing_signature("token: absent"))?;
     let signed_at = time::from_seconds(&timestamp)
         .ok_or_else(|| Rejection::malformed("timestamp: not a number of seconds"))?;
-    // A time and a nonce are no content: the body stays what tells events apart.
+    // The signed timestamp and nonce do not describe the event, so deduplication still compares the body.
     Message::new()
         .literal([timestamp, token].concat())
         .verify_mac(

@@ -1,8 +1,8 @@
-//! Mandrill (Mailchimp Transactional): `X-Mandrill-Signature` is the HMAC-SHA1 in base64 of the URL, with the sorted
-//! parameters of the form behind it.
+//! Verifies Mandrill (Mailchimp Transactional) webhooks. `X-Mandrill-Signature` is the base64 HMAC-SHA1 of the URL
+//! followed by the sorted form parameters.
 //!
-//! The form's `mandrill_events` is a list of events as JSON: a message's events share its `_id`, so none of them
-//! has an id of its own. HEAD asks whether the URL is there.
+//! The form field `mandrill_events` is a JSON array of events. All events of a message share its `_id`, so events have
+//! no unique id. Mandrill sends HEAD to check that the URL exists.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,

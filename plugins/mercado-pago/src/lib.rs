@@ -1,9 +1,10 @@
-//! Mercado Pago: `x-signature: ts=<time>,v1=<hex>` signs, with HMAC-SHA256, `data.id` of the query, `x-request-id`
-//! and the time. The body is not covered.
+//! Verifies Mercado Pago webhooks. `x-signature: ts=<time>,v1=<hex>` is an HMAC-SHA256 over the query parameter
+//! `data.id`, the header `x-request-id` and the time. The body is not signed.
 //!
-//! What is missing of the first two is left out of what is signed. Documentation writes letters of `data.id` in
-//! lower case, its library as they are: both are tried. Neither may hold the semicolon that ends it. Whether the time counts in seconds or in milliseconds
-//! the two disagree on as well, so it is not held against the source's tolerance.
+//! If `data.id` or `x-request-id` is absent, it is omitted from the signed content. Neither may contain a semicolon,
+//! which is the delimiter. The provider's documentation converts `data.id` to lower case but its library does not, so
+//! the plugin tries both. The two also disagree on whether the time is in seconds or milliseconds, so its age is not
+//! checked.
 
 use hookgate_sdk::{
     Elements, Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict,

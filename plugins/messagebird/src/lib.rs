@@ -1,8 +1,8 @@
-//! MessageBird (Bird): `MessageBird-Signature-JWT` is a JSON Web Token under the signing key, whose claims hold
-//! the SHA-256 of the URL and of the body.
+//! Verifies MessageBird (Bird) webhooks. `MessageBird-Signature-JWT` is a JSON Web Token, signed with the signing key,
+//! whose claims contain the SHA-256 of the URL and of the body.
 //!
-//! A body without `payload_hash` is refused, and so is that claim without a body: it covers what came or the
-//! token is another request's. The token is valid for a minute from `nbf` on, so each attempt has its own.
+//! The claim `payload_hash` must be present exactly when there is a body. Otherwise the token belongs to another
+//! request. A token is valid for one minute from `nbf`, so each retry has a new token.
 
 use hookgate_sdk::{
     DigestAlgorithm, Event, Json, JwtAlgorithm, Key, Provider, Rejection, Verdict, delivery,

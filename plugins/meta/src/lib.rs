@@ -1,9 +1,10 @@
-//! Meta's Graph webhooks (Facebook, Messenger, Instagram, WhatsApp): `X-Hub-Signature-256` is the HMAC-SHA256 of the
-//! body in hexadecimal, under the app's secret.
+//! Verifies Meta's Graph webhooks (Facebook, Messenger, Instagram, WhatsApp). `X-Hub-Signature-256` is the hexadecimal
+//! HMAC-SHA256 of the body, keyed with the app secret.
 //!
-//! A GET with `hub.verify_token`, the operator's own, asks who listens and gets `hub.challenge` back. A delivery
-//! may hold many changes; only one message, or one status of one, has an id: a message's statuses and its deletion
-//! share the message's, so theirs names what became of it too. What must stay in order shares the sender.
+//! A GET with the operator's `hub.verify_token` is a handshake, and the response echoes `hub.challenge`. A delivery can
+//! contain many changes, but it only gets an event id if it contains a single message or a single status. Status
+//! updates and deletions reuse the message's id, so their event id also includes the status. The ordering key is the
+//! sender.
 
 use hookgate_sdk::{
     Event, Json, JsonValue, MacAlgorithm, Message, Provider, Rejection, Response, Signature,
@@ -50,7 +51,7 @@ fn verify() -> Result<(), Rejection> {
         .verify_mac(MacAlgorithm::HmacSha256, "secret", signature)
 }
 
-/// The only change of the only entry; none where there are several.
+/// Returns the change if the delivery has exactly one entry with exactly one change.
 fn change() -> Option<Json> {
     let several = |list: &str| {
         let second = Json::Body.value(&[list, "/1"].concat());
@@ -88,7 +89,7 @@ fn of_change(change: &Json) -> Event {
     }
 }
 
-/// The message's id and what became of it: an unsent message's deletion has the message's own.
+/// Builds an event id from the message id and its state, because the deletion of a message reuses the message's id.
 fn of_messaging(change: &Json) -> Option<String> {
     let flag = |pointer: &str| change.label(pointer).as_deref() == Some("true");
     let message = change.first_label(&["/message/mid"])?;
@@ -100,7 +101,8 @@ fn of_messaging(change: &Json) -> Option<String> {
     Some(id::joined(&[message.as_str(), kind]))
 }
 
-/// The only object of a list. Other products have other things at these places: that costs no delivery.
+/// Returns the object if the array has exactly one. Other Meta products put other types at these paths, so a type
+/// mismatch is not an error.
 fn only(change: &Json, list: &str) -> Option<Json> {
     let mut objects = change.objects(list).unwrap_or_default();
     let first = objects.pop()?;

@@ -1,8 +1,8 @@
-//! Microsoft Graph's change notifications: every item of `value` repeats the subscription's `clientState`.
+//! Verifies Microsoft Graph change notifications. Every item in `value` must contain the subscription's `clientState`.
 //!
-//! Nothing is signed: it is the operator's own text that tells Graph from others, so all items must have it. A
-//! `validationToken` in the query, when a subscription is made or renewed, is sent back as it is. The tokens of
-//! notifications with resource data are not looked at.
+//! Nothing is signed, so the `clientState` that the operator chose is the only proof that Graph sent an item. When a
+//! subscription is created or renewed, the plugin echoes the query parameter `validationToken`. It does not check the
+//! tokens in notifications that include resource data.
 
 use hookgate_sdk::{Event, Json, Provider, Rejection, Response, Verdict, delivery, verification};
 
@@ -14,7 +14,7 @@ impl Provider for Graph {
     const MANIFEST: &'static str = include_str!("../manifest.json");
 
     fn handle() -> Result<Verdict, Rejection> {
-        // SharePoint spells it without the capital.
+        // SharePoint spells the parameter in lower case.
         for name in ["validationToken", "validationtoken"] {
             if let Some(token) = delivery::query(name)? {
                 return Response::text(token).respond();

@@ -1,8 +1,9 @@
-//! Notion: `X-Notion-Signature` is the HMAC-SHA256 of the body in hexadecimal, after `sha256=`, under the
-//! subscription's verification token.
+//! Verifies Notion webhooks. `X-Notion-Signature` is `sha256=` followed by the hexadecimal HMAC-SHA256 of the body,
+//! keyed with the subscription's verification token.
 //!
-//! The token comes once, unsigned, in the first request. The operator learns it from the log, where the option
-//! `log_new_secret` says so and the URL that was called proves it, and enters it in Notion's settings. What must stay in order shares the page.
+//! Notion sends the token once, in an unsigned first request. The plugin logs it if the option `log_new_secret` is set
+//! and the request URL contains the matching proof. The operator then enters the token in Notion's settings. The
+//! ordering key is the page.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,
@@ -45,12 +46,13 @@ fn verify(header: Option<&str>) -> Result<(), Rejection> {
     )
 }
 
-/// The shortest proof that is taken, in bytes: it is to be guessed by nobody.
+/// Minimum length in bytes of the `log_new_secret` proof, which must be unguessable.
 const MIN_PROOF: usize = 16;
 
-/// Tells the operator of a secret that the source does not have yet; the secret itself where the delivery proves
-/// that it comes from whom the operator gave the URL to. Anybody can send a secret of his own otherwise, and forge
-/// with it once the operator has taken it from the log.
+/// Logs that a handshake offered a secret that the source does not have yet.
+///
+/// The secret itself is only logged if the request's `proof` parameter matches `log_new_secret`. Otherwise an attacker
+/// could submit a secret, wait for the operator to copy it from the log, and then forge deliveries.
 fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
     if verification::verify_token("secret", secret.as_bytes()) {
         return Ok(());

@@ -1,7 +1,7 @@
-//! Paddle Classic: the form field `p_signature` is the RSA signature (PKCS#1, SHA-1), in base64, of all other fields as
-//! PHP's `serialize` writes them, sorted by name.
+//! Verifies Paddle Classic alerts. The form field `p_signature` is the base64 RSA signature (PKCS#1, SHA-1) of all
+//! other fields, sorted by name and encoded like PHP's `serialize`.
 //!
-//! `alert_id` names the alert over its retries. What must stay in order shares the subscription or order.
+//! The event id is `alert_id`, which stays the same across retries. The ordering key is the subscription or order.
 
 use hookgate_sdk::{
     Event, Key, Message, Pair, Provider, Rejection, Signature, SignatureScheme, Verdict, delivery,
@@ -40,7 +40,7 @@ impl Provider for PaddleClassic {
     }
 }
 
-/// An array of texts by text, as PHP serialises it. A name twice is two readings of one form.
+/// Encodes sorted fields like PHP's `serialize` of a string map. A repeated name is rejected because it is ambiguous.
 fn serialized(fields: &[Pair]) -> Result<Vec<u8>, Rejection> {
     let mut text = ["a:", &fields.len().to_string(), ":{"]
         .concat()

@@ -1,9 +1,9 @@
-//! PayPal: `PAYPAL-TRANSMISSION-SIG` is the RSA signature (PKCS#1, SHA-256), in base64, of the transmission's id
-//! and time, the webhook's id and the body's CRC-32, with `|` between them.
+//! Verifies PayPal webhooks. `PAYPAL-TRANSMISSION-SIG` is the base64 RSA signature (PKCS#1, SHA-256) of the
+//! transmission id, transmission time, webhook id and the body's CRC-32, joined with `|`.
 //!
-//! The key is in the certificate at `PAYPAL-CERT-URL`, which the host fetches from PayPal's hosts alone and
-//! holds to PayPal's names. A CRC is no digest: whoever holds a signature can make another body for it, so it
-//! is TLS that keeps bodies as they are.
+//! The public key is in the certificate at `PAYPAL-CERT-URL`. The host only fetches it from PayPal's hosts, and checks
+//! that it was issued to PayPal. A CRC is not a cryptographic hash, so anyone who has a signature can construct another
+//! body that matches it. The body's integrity therefore depends on TLS.
 
 use hookgate_sdk::{
     Event, Json, Key, Message, Provider, Rejection, Segment, Signature, SignatureScheme, Verdict,

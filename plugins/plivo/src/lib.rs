@@ -1,9 +1,10 @@
-//! Plivo: `X-Plivo-Signature-V3` is a list of HMAC-SHA256 in base64, under the account's auth token, of the URL
-//! without its query, the sorted query, the sorted parameters of a form, and a nonce.
+//! Verifies Plivo callbacks. `X-Plivo-Signature-V3` is a list of base64 HMAC-SHA256 values, keyed with the account's
+//! auth token. The signed content is the URL without its query, the sorted query, the sorted form parameters and a
+//! nonce.
 //!
-//! V2 covers the URL without its query, and the nonce, alone: any body fits it. It is taken only where the option
-//! `older_signatures` says so and the newer one did not come.
-//! Neither signs a time, and calls and messages have no event id but their own and a state.
+//! V2 signs only the URL without its query and the nonce, so it is valid for any body. It is accepted only if the
+//! option `older_signatures` is set and the request has no V3 signature. Neither version signs a timestamp. Callbacks
+//! have no event id, only the id and state of the call or message.
 
 use hookgate_sdk::family::options;
 use hookgate_sdk::{
@@ -32,7 +33,7 @@ impl Provider for Plivo {
         Event {
             event_type: parameters.first(&["Event", "MessageType", "CallStatus"]),
             ordering_key: parameters.first(&["CallUUID", "MessageUUID"]),
-            // Plivo takes an answer for instructions.
+            // Plivo interprets a response body as instructions, so the body must be empty.
             response: Some(Response::empty(200)),
             ..Event::default()
         }
@@ -40,7 +41,7 @@ impl Provider for Plivo {
     }
 }
 
-/// What comes in the query and in a form, sorted as it is signed.
+/// The query and form parameters, sorted in signing order.
 struct Parameters {
     query: Vec<Pair>,
     form: Vec<Pair>,
@@ -58,7 +59,7 @@ impl Parameters {
         }
     }
 
-    /// The first of these names that has a value, in a form or in a GET's query.
+    /// Returns the value of the first of `names` that is present in the form or the query.
     fn first(&self, names: &[&str]) -> Option<String> {
         names.iter().find_map(|name| {
             let of = |pairs: &[Pair]| delivery::label(delivery::parameter(pairs, name));
@@ -73,7 +74,8 @@ fn is_form() -> bool {
 
 fn verify_v3(signatures: &str, parameters: &Parameters) -> Result<(), Rejection> {
     let nonce = delivery::signature_header("x-plivo-signature-v3-nonce")?;
-    // With the end of the last parameter before it, it would fit a form without that end.
+    // A dot separates the parameters from the nonce. If the nonce could contain one, an attacker could move the end of
+    // the last parameter into the nonce.
     if nonce.contains('.') {
         return Err(Rejection::malformed(
             "X-Plivo-Signature-V3-Nonce: a full stop, which ends what is signed before it",
@@ -90,7 +92,7 @@ fn verify_v3(signatures: &str, parameters: &Parameters) -> Result<(), Rejection>
         [signed.as_slice(), b".", nonce.as_bytes()].concat(),
         signatures,
     )?;
-    // Without the nonce, which is another for each attempt.
+    // Identify the event without the nonce, which changes with every retry.
     Message::new().literal(signed).content();
     Ok(())
 }

@@ -1,8 +1,9 @@
-//! Pusher Channels: `X-Pusher-Signature` is the HMAC-SHA256 of the body in hexadecimal, under the secret of the
-//! app's key that `X-Pusher-Key` names.
+//! Verifies Pusher Channels webhooks. `X-Pusher-Signature` is the hexadecimal HMAC-SHA256 of the body, keyed with the
+//! secret of the app key in `X-Pusher-Key`.
 //!
-//! An app may have several keys, hence several secrets; which of them is meant need not be known to try all.
-//! The option `key` holds the header to one key. A delivery is a list of events without ids, with one time.
+//! An app can have several keys, each with a secret. The plugin tries all configured secrets, so it does not need to
+//! know which key each belongs to. The option `key` restricts the accepted values of `X-Pusher-Key`. A delivery is a
+//! list of events that have no ids and share one timestamp.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, source,

@@ -1,7 +1,7 @@
-//! The interface's types and functions, generated from `wit/`.
+//! Types and functions of the plugin interface, generated from `wit/`.
 //!
-//! Nothing here is written by hand and nothing else in the SDK knows how a value crosses the border.
-//! Plugins see the parts that the other modules re-export; the export macro needs the rest public.
+//! This is the only module that knows how values pass between the plugin and the host. Plugins use the items that other
+//! modules re-export. The remaining items are public because the export macro needs them.
 #![allow(
     missing_docs,
     unsafe_code,

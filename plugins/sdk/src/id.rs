@@ -1,23 +1,24 @@
-//! Ids of several parts, and of batches, as one text from which the parts can be told.
+//! Builds event ids from several parts, or from the items of a batch.
 //!
-//! What joins them is escaped within them, so that two different lists never make one id.
+//! Separators inside a part are escaped, so two different lists never produce the same id.
 
 use crate::time;
 
-/// Returns the parts of one id, with `/` between them.
+/// Escapes the parts of an id and joins them with `/`.
 pub fn joined<T: AsRef<str>>(parts: &[T]) -> String {
     let escaped: Vec<_> = parts.iter().map(|part| escaped(part.as_ref())).collect();
     escaped.join("/")
 }
 
-/// Returns the ids of a batch's items, each as [`joined`] makes it, with `,` between them.
+/// Joins the ids of a batch's items with `,`. Each id must come from [`joined`].
 pub fn listed<T: AsRef<str>>(ids: &[T]) -> String {
     let ids: Vec<_> = ids.iter().map(AsRef::as_ref).collect();
     ids.join(",")
 }
 
-/// Returns whether `ID.SECONDS.BODY` could be cut at another place: behind a full stop in the id stands what could be the
-/// time. Whoever captured such a delivery could else move the beginning of its body into the id and the time.
+/// Returns whether the id contains a dot followed by a plausible timestamp, which makes the signed content
+/// `ID.SECONDS.BODY` ambiguous. An attacker could use that to move the start of a captured body into the id and
+/// timestamp.
 pub fn holds_time(id: &str) -> bool {
     let mut parts = id.split('.').skip(1);
     parts.any(|part| time::from_seconds(part).is_some_and(time::is_of_our_age))

@@ -1,8 +1,8 @@
-//! SendGrid's Event Webhook: `X-Twilio-Email-Event-Webhook-Signature` is the ECDSA P-256 signature, DER in
-//! base64, of the timestamp's header and the body, by a key of which SendGrid shows the public half.
+//! Verifies SendGrid's Event Webhook. `X-Twilio-Email-Event-Webhook-Signature` is the ECDSA P-256 signature (DER, in
+//! base64) of the timestamp header and the body. SendGrid displays the public key.
 //!
-//! The body ends in CR LF, which is signed. It is a list of events, whose ids together
-//! are its own.
+//! The body ends in CR LF, which is part of the signed content. It is a list of events, and the delivery's id combines
+//! their ids.
 
 use hookgate_sdk::{
     Event, Json, Key, Message, Provider, Rejection, Signature, SignatureScheme, Verdict, delivery,

@@ -1,9 +1,10 @@
-//! Shopify: `X-Shopify-Hmac-Sha256` is the HMAC-SHA256 of the body in base64, under the app's client secret.
+//! Verifies Shopify webhooks. `X-Shopify-Hmac-Sha256` is the base64 HMAC-SHA256 of the body, keyed with the app's
+//! client secret. No timestamp is signed.
 //!
-//! No time is signed. `X-Shopify-Webhook-Id` names the delivery to one subscription and stays over its
-//! retries; `X-Shopify-Event-Id` is one for several topics and subscriptions, so as an id it would swallow all
-//! but the first of them, and it counts only where the other is missing. Headers of the Events preview lack
-//! the `X-`. What must stay in order shares the resource: the topic's first part and the id.
+//! The event id is `X-Shopify-Webhook-Id`, which identifies a delivery to one subscription and stays the same across
+//! retries. `X-Shopify-Event-Id` is only a fallback: it is shared across topics and subscriptions, so all but the first
+//! of those deliveries would be dropped as duplicates. In Shopify's Events preview, the headers have no `X-` prefix.
+//! The ordering key is the resource, made of the first part of the topic and the resource's id.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict, delivery, time,
@@ -38,7 +39,7 @@ fn verify() -> Result<(), Rejection> {
         .verify_mac(MacAlgorithm::HmacSha256, "secret", signature)
 }
 
-/// A header under its name with `x-`, or else without.
+/// Reads a header by its `x-` name, and falls back to the name without that prefix.
 fn header(name: &str) -> Result<Option<String>, Rejection> {
     match delivery::header(name)? {
         Some(value) => Ok(Some(value)),
@@ -50,7 +51,8 @@ fn label(name: &str) -> Option<String> {
     delivery::label(header(name))
 }
 
-/// Such as `products/788032119674292922`: a deletion's body has no other id than the number.
+/// Returns a key such as `products/788032119674292922`. It uses the numeric id, which is the only id in a deletion
+/// event.
 fn ordering_key(topic: Option<&str>) -> Option<String> {
     let id = Json::Body.first_label(&["/id", "/inventory_item_id", "/admin_graphql_api_id"])?;
     Some(match topic.and_then(|topic| topic.split('/').next()) {

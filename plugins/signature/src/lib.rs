@@ -1,8 +1,7 @@
-//! Any provider that signs with a private key and puts the signature into a header, described by the source's
-//! options alone.
+//! A generic plugin for providers that sign with a private key, configured entirely through the source's options.
 //!
-//! As `hmac`, but for the key: the operator configures the provider's public key. Providers whose keys are
-//! fetched, or whose signature is a token, have plugins of their own or `jwt`.
+//! It works like `hmac`, except that the operator configures the provider's public key. Providers whose keys must be
+//! fetched, or whose signature is a token, use `jwt` or a dedicated plugin.
 
 use hookgate_sdk::family::options::{required, wrong};
 use hookgate_sdk::family::signed::Signed;

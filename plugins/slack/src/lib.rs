@@ -1,9 +1,9 @@
-//! Slack: `X-Slack-Signature: v0=<hex>` signs `v0:<timestamp>:<body>` with HMAC-SHA256.
+//! Verifies Slack requests. `X-Slack-Signature: v0=<hex>` signs `v0:<timestamp>:<body>` with HMAC-SHA256.
 //!
-//! The Events API sends JSON; `url_verification` is signed like all else and answered with its challenge.
-//! Interactions and slash commands are forms, the former with JSON in `payload`; neither has an event id, but
-//! each body is one of a kind (a trigger's id, an action's time), and Slack shows what answers them, so they
-//! get an empty 200. What must stay in order shares the channel. The check of a slash command's URL is not signed.
+//! The Events API sends JSON. Its `url_verification` handshake is signed too, and the response echoes the challenge.
+//! Interactions and slash commands are forms, and interactions have JSON in the field `payload`. Neither has an event
+//! id, but a trigger id or action time makes each body unique. Slack displays the response to the user, so they get an
+//! empty 200. The ordering key is the channel. Slack's check of a slash command's URL is not signed.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,
@@ -32,7 +32,7 @@ impl Provider for Slack {
     }
 }
 
-/// Returns whether Slack only tries a slash command's URL, as it does now and then, unsigned and without a command.
+/// Returns whether this is Slack's periodic check of a slash command's URL, which is unsigned and has no command.
 fn is_check() -> bool {
     delivery::has_content_type("application/x-www-form-urlencoded")
         && matches!(delivery::header("x-slack-signature"), Ok(None))

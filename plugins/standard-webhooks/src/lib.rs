@@ -1,10 +1,11 @@
-//! Standard Webhooks, and Svix and Finch, which differ in the headers' names: `<id>.<timestamp>.<body>` is
-//! signed with HMAC-SHA256 (`v1,<base64>`) or with Ed25519 (`v1a,<base64>`).
+//! Verifies Standard Webhooks, including the Svix and Finch variants that use other header names.
+//! `<id>.<timestamp>.<body>` is signed with HMAC-SHA256 (`v1,<base64>`) or Ed25519 (`v1a,<base64>`).
 //!
-//! A full stop ends the id in what is signed, so it may hold none with what could be the time behind it. The header is a
-//! list with spaces: any signature of a known version may fit, others are ignored. A source has the secret, the public
-//! key, or both. Each attempt is signed anew, so the time is the attempt's. The body is the sender's own; type, time and
-//! order are read where the specification recommends them.
+//! A dot ends the id in the signed content, so the id must not contain a dot followed by a plausible timestamp. The
+//! signature header is a space-separated list. One valid signature is enough, and unknown versions are ignored. A
+//! source can have the secret, the public key or both. Each retry is signed again with a new timestamp. The sender
+//! defines the body, so the event's type, time and ordering key are read from the fields that the specification
+//! recommends.
 
 use hookgate_sdk::family::{accepted, options};
 use hookgate_sdk::{
@@ -16,7 +17,7 @@ struct StandardWebhooks;
 
 hookgate_sdk::provider!(StandardWebhooks);
 
-/// The names of id, timestamp and signature.
+/// Header names for the id, timestamp and signature in each variant.
 const HEADERS: [[&str; 3]; 3] = [
     ["webhook-id", "webhook-timestamp", "webhook-signature"],
     ["svix-id", "svix-timestamp", "svix-signature"],
@@ -47,7 +48,7 @@ impl Provider for StandardWebhooks {
     }
 }
 
-/// What the headers say.
+/// The values of the id, timestamp and signature headers.
 struct Signed {
     id: String,
     timestamp: String,
@@ -95,7 +96,7 @@ impl Signed {
         if asymmetric.iter().any(|signature| fits(&message, signature)) {
             return Ok(());
         }
-        // Some join them with commas and spaces: Supabase does.
+        // Some providers, such as Supabase, separate signatures with a comma and a space.
         let trimmed = |text: &str| Signature::base64(text.strip_suffix(',').unwrap_or(text));
         let symmetric = elements.with_prefix("v1,").map(trimmed);
         let verified = message.verify_mac(MacAlgorithm::HmacSha256, "secret", symmetric);

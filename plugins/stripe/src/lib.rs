@@ -1,10 +1,10 @@
-//! Stripe: `Stripe-Signature: t=<seconds>,v1=<hex>` signs `<t>.<body>` with HMAC-SHA256.
+//! Verifies Stripe webhooks. `Stripe-Signature: t=<seconds>,v1=<hex>` signs `<t>.<body>` with HMAC-SHA256.
 //!
-//! While a secret is rolled there are several `v1`, any of which may fit; `v0` is a fake for tests. The
-//! secret is used as it stands, `whsec_` included. Each attempt is signed anew, so `t` is the attempt's
-//! time. What must stay in order shares the object that the event is about: a subscription's or an
-//! invoice's states overwrite one another, while one customer's many objects need not wait for each
-//! other.
+//! During a secret rotation there are several `v1` signatures, and any of them may match. `v0` is a fake signature for
+//! tests. The secret is used verbatim, including the `whsec_` prefix. Each retry is signed again with a new `t`.
+//!
+//! The ordering key is the object that the event is about, not the customer. Updates to one subscription or invoice
+//! overwrite each other, but a customer's different objects do not need to wait for each other.
 
 use hookgate_sdk::{
     Elements, Event, Json, MacAlgorithm, Message, Provider, Rejection, Signature, Verdict,

@@ -1,9 +1,8 @@
-//! Any provider that proves itself by a token that it repeats in every delivery, described by the source's
-//! options alone.
+//! A generic plugin for providers that authenticate with the same static token in every delivery, configured entirely
+//! through the source's options.
 //!
-//! The token may be in a header (behind `Bearer `, or a user and password in base64 behind `Basic `), in the
-//! query, or in a field of the body. Such a token signs nothing: it is as secret as everything that sees a
-//! request is, and no body is covered.
+//! The token can be in a header (after `Bearer `, or as a base64 user and password after `Basic `), in the query or in
+//! a body field. A token is not a signature: anyone who sees a request learns it, and it does not protect the body.
 
 use hookgate_sdk::family::challenge::Challenge;
 use hookgate_sdk::family::locator::Given;
@@ -53,7 +52,7 @@ fn verify() -> Result<(), Rejection> {
     }
 }
 
-/// What follows the prefix, in which case does not matter: `Bearer` and `Basic` are such.
+/// Returns the text after `prefix`. The prefix is matched case-insensitively, as `Bearer` and `Basic` require.
 fn behind<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
     let found = text.get(..prefix.len())?;
     let rest = text.get(prefix.len()..)?;

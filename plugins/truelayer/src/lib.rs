@@ -1,7 +1,9 @@
-//! TrueLayer: `Tl-Signature` is a detached JSON Web Signature (ES512) of method, path, the headers that it names, and body.
+//! Verifies TrueLayer webhooks. `Tl-Signature` is a detached JSON Web Signature (ES512) over the method, the path, the
+//! headers that the signature lists, and the body.
 //!
-//! One key signs for all customers, any of whom can enter any URL, and events do not say whose they are: a token
-//! in the query tells them apart. The key set is the source's, whatever the signature's `jku` says.
+//! TrueLayer uses one key for all customers, any customer can register any URL, and events do not identify the
+//! customer. A token in the query therefore proves that an event is meant for this source. The key set always comes
+//! from the source's configuration, and the signature's `jku` is ignored.
 
 use hookgate_sdk::family::options;
 use hookgate_sdk::verification::{self, JwsKey};
@@ -11,7 +13,7 @@ use hookgate_sdk::{
 
 const HEADER: &str = "tl-signature";
 const TIME: &str = "x-tl-webhook-timestamp";
-/// The most headers that a signature may name.
+/// Maximum number of headers that a signature may list.
 const MOST: usize = 32;
 
 struct TrueLayer;
@@ -51,7 +53,8 @@ impl Provider for TrueLayer {
     }
 }
 
-/// Returns what may be signed as the path. Its libraries take one with a last slash and without, and say nothing of queries.
+/// Returns the candidates for the signed path. The provider's libraries accept the path with or without a trailing
+/// slash, and do not specify whether the query is included.
 fn paths() -> Vec<String> {
     let target = delivery::external_url().map_or_else(delivery::target, |url| {
         let rest = url.split_once("://").unwrap_or_default().1;
@@ -64,7 +67,7 @@ fn paths() -> Vec<String> {
     all
 }
 
-/// Returns the lines of the headers that the signature names, spelled as it does, and the time among them.
+/// Returns the signed header lines, with names spelled as the signature lists them, and the timestamp if it is signed.
 fn signed_headers(signature: &str) -> Result<(String, Option<u64>), Rejection> {
     let head = signature.split('.').next().unwrap_or_default();
     let head = encode::from_base64(head.as_bytes()).and_then(|bytes| String::from_utf8(bytes).ok());

@@ -1,18 +1,18 @@
-//! The parameters of a request, and what of them is signed.
+//! Reads a request's parameters and builds their part of the signed content.
 //!
-//! Twilio sorts by key alone, then by value, and counts equal pairs once; sorting key and value as one text
-//! would differ where one key begins with another. Decoded, and bytes all along.
+//! Twilio sorts by key and then by value, and removes duplicate pairs. Sorting the concatenated key and value would
+//! give a different order when one key is a prefix of another. Parameters are percent-decoded and handled as bytes.
 
 use hookgate_sdk::{Pair, delivery};
 
-/// The parameters, sorted, equal ones once.
+/// A request's parameters, sorted and with duplicate pairs removed.
 pub(crate) struct Form {
     pairs: Vec<Pair>,
     is_body: bool,
 }
 
 impl Form {
-    /// Those of the body; none where it is no form.
+    /// Reads the parameters from the body. The result is empty if the body is not a form.
     pub(crate) fn read() -> Self {
         let is_body = delivery::has_content_type("application/x-www-form-urlencoded");
         let pairs = if is_body {
@@ -26,7 +26,7 @@ impl Form {
         }
     }
 
-    /// Those of the query.
+    /// Reads the parameters from the query.
     pub(crate) fn of_query() -> Self {
         Self {
             pairs: once(delivery::sorted_query()),
@@ -34,7 +34,7 @@ impl Form {
         }
     }
 
-    /// Whether the body is a form, so that all of it is signed.
+    /// Returns whether the parameters came from a form body, in which case the signature covers the whole body.
     pub(crate) fn is_body(&self) -> bool {
         self.is_body
     }
@@ -43,7 +43,7 @@ impl Form {
         self.pairs.is_empty()
     }
 
-    /// What is signed behind the URL: keys and values, one behind the other.
+    /// Returns the concatenated keys and values, which follow the URL in the signed content.
     pub(crate) fn signed(&self) -> Vec<u8> {
         let mut signed = Vec::new();
         for Pair { name, value } in &self.pairs {
@@ -53,7 +53,7 @@ impl Form {
         signed
     }
 
-    /// The first of these parameters that is there, is text and is not empty.
+    /// Returns the value of the first of `keys` that has a non-empty UTF-8 value.
     pub(crate) fn first(&self, keys: &[&str]) -> Option<&str> {
         keys.iter().find_map(|key| {
             let found = self.pairs.iter().find(|pair| pair.name == key.as_bytes());

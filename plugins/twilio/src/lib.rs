@@ -1,10 +1,10 @@
-//! Twilio: `X-Twilio-Signature` is the HMAC-SHA1 in base64, under the account's Auth Token, of the URL that
-//! was called, with the parameters of a form behind it.
+//! Verifies Twilio requests. `X-Twilio-Signature` is the base64 HMAC-SHA1 of the request URL followed by the form
+//! parameters, keyed with the account's Auth Token.
 //!
-//! Any other body is covered by its SHA-256 in the URL, as the parameter `bodySHA256`; a body that nothing
-//! covers is refused. Twilio signs the URL with or without its port, and its query with or without some
-//! escapes, depending on time and service, so each of them is tried. Nothing is signed of the time or of `I-Twilio-Idempotency-Token`, which is the only id that all
-//! kinds of requests share. What must stay in order shares the conference, call or message.
+//! A body that is not a form must have its SHA-256 in the URL parameter `bodySHA256`, or it is rejected. Twilio's
+//! services have differed over time in whether they sign the URL's port and some escapes in its query, so the plugin
+//! tries each variant. No timestamp is signed. The event id is the unsigned `I-Twilio-Idempotency-Token`, which is the
+//! only id that all kinds of requests have. The ordering key is the conference, call or message.
 
 mod form;
 mod url;
@@ -26,7 +26,7 @@ impl Provider for Twilio {
     fn handle() -> Result<Verdict, Rejection> {
         let form = Form::read();
         verify(&form)?;
-        // Parameters come in the body, or, of a GET, in the URL.
+        // Parameters are in the body, or in the query for a GET.
         let parameters = if form.is_empty() {
             Form::of_query()
         } else {
@@ -53,7 +53,7 @@ fn verify(form: &Form) -> Result<(), Rejection> {
     let url = delivery::called_url()?;
     check_body(form)?;
     let verify = |url: &String| {
-        // One text: whatever of it is the URL, it is the same content.
+        // Use a single segment, so that moving bytes between the URL and the parameters cannot create a new event.
         let message = Message::new().literal([url.as_bytes(), &form.signed()].concat());
         message.verify_mac(MacAlgorithm::HmacSha1, "secret", signature.clone())?;
         if form.is_body() {
@@ -71,7 +71,7 @@ fn verify(form: &Form) -> Result<(), Rejection> {
     verified
 }
 
-/// Whether something that is signed covers the body: its parameters or, in the URL, its digest.
+/// Checks that the signature covers the body, either as form parameters or through a digest in the URL.
 fn check_body(form: &Form) -> Result<(), Rejection> {
     match delivery::query("bodySHA256")? {
         Some(digest)
@@ -87,7 +87,7 @@ fn check_body(form: &Form) -> Result<(), Rejection> {
     }
 }
 
-/// Such as `message.delivered` or `call.completed`.
+/// Returns the event type, such as `message.delivered` or `call.completed`.
 fn event_type(parameters: &Form) -> Option<String> {
     let kinds: [(&str, &str, &[&str]); 4] = [
         ("ConferenceSid", "conference", &["StatusCallbackEvent"]),
@@ -104,7 +104,8 @@ fn event_type(parameters: &Form) -> Option<String> {
     })
 }
 
-/// Twilio takes an answer for instructions, and any other format than `TwiML` for an error.
+/// Returns an empty `TwiML` document. Twilio reads the response as instructions, and treats any other format as an
+/// error.
 fn no_instructions() -> Response {
     Response {
         status: 200,

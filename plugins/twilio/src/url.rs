@@ -1,10 +1,10 @@
-//! The URL as Twilio may have signed it: with its port left out or spelled out, and with some characters of its query
-//! escaped or not. All other bytes stay as they are: no parsing, no normalising, since what was signed is text.
+//! Lists the variants of a URL that Twilio may have signed: with or without the port, and with or without escapes for
+//! some query characters. The URL is not otherwise parsed or normalized, because the signature covers its exact text.
 //!
-//! Its own library for Node.js tries the same (twilio/twilio-node, src/webhooks; #621 for `@` and `:`, #1061 and #1183
-//! for `'`). None of these characters separates anything in a query, so no two requests become one.
+//! Twilio's Node.js library tries the same variants (twilio/twilio-node, src/webhooks). The affected characters, `@`,
+//! `:` and `'`, are not query delimiters, so two different requests never map to the same URL.
 
-/// The URL in every spelling that may have been signed, as it was called first; no spelling twice.
+/// Returns each distinct variant of the URL that Twilio may have signed, starting with the original.
 pub(crate) fn spellings(url: &str) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for query in [None, Some(unescaped as fn(&str) -> String), Some(escaped)] {
@@ -23,7 +23,7 @@ pub(crate) fn spellings(url: &str) -> Vec<String> {
     all
 }
 
-/// The query without the escapes of `:`, `@` and `'`.
+/// Returns the query with the percent-escapes of `:`, `@` and `'` decoded.
 fn unescaped(query: &str) -> String {
     let mut pieces = query.split('%');
     let mut text = String::from(pieces.next().unwrap_or_default());
@@ -46,7 +46,8 @@ fn escaped(query: &str) -> String {
     query.replace('\'', "%27")
 }
 
-/// The URL without its port where it has one, else with the scheme's own; none where it is no such URL.
+/// Removes the URL's port, or adds the scheme's default port if there is none. Returns `None` unless the scheme is HTTP
+/// or HTTPS.
 fn with_port_changed(url: &str) -> Option<String> {
     let (scheme, port) = [("https://", ":443"), ("http://", ":80")]
         .into_iter()

@@ -1,7 +1,8 @@
-//! Xero: `x-xero-signature` is the HMAC-SHA256 of the body in base64, under the webhook's key.
+//! Verifies Xero webhooks. `x-xero-signature` is the base64 HMAC-SHA256 of the body, keyed with the webhook key.
 //!
-//! To see whether signatures are verified, Xero sends deliveries without events, some badly signed: good ones must
-//! get an empty 200, bad ones 401. Events have no id but a sequence. What must stay in order shares the resource.
+//! Xero tests signature verification by sending deliveries without events, some with invalid signatures. It expects an
+//! empty 200 for the valid ones and 401 for the others. Events have a sequence number but no id. The ordering key is
+//! the resource.
 
 use hookgate_sdk::{
     Event, Json, MacAlgorithm, Message, Provider, Rejection, Response, Signature, Verdict,
@@ -42,7 +43,7 @@ fn verify() -> Result<(), Rejection> {
     )
 }
 
-/// Such as `CONTACT.Create`.
+/// Returns the event type, such as `CONTACT.Create`.
 fn event_type() -> Option<String> {
     let category = Json::Body.only_label("/events", "/eventCategory");
     let kind = Json::Body.only_label("/events", "/eventType");

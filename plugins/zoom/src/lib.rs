@@ -1,7 +1,7 @@
-//! Zoom: `x-zm-signature: v0=<hex>` signs `v0:<timestamp>:<body>` with HMAC-SHA256.
+//! Verifies Zoom webhooks. `x-zm-signature: v0=<hex>` signs `v0:<timestamp>:<body>` with HMAC-SHA256.
 //!
-//! `endpoint.url_validation`, which comes when the URL is saved and every 72 hours, is answered with its
-//! `plainToken` and that one's HMAC. Events have no id. What must stay in order shares the meeting or user.
+//! Zoom sends `endpoint.url_validation` when the URL is saved and then every 72 hours. The response contains the
+//! request's `plainToken` and the HMAC of that token. Events have no id. The ordering key is the meeting or user.
 
 use hookgate_sdk::{
     Encoding, Event, Json, MacAlgorithm, Message, Part, Provider, Rejection, Response, Signature,
@@ -18,7 +18,7 @@ impl Provider for Zoom {
     fn handle() -> Result<Verdict, Rejection> {
         let event_type = Json::Body.label("/event");
         if event_type.as_deref() == Some("endpoint.url_validation") {
-            // Some of these come unsigned; a signature that is there must fit.
+            // Some validation requests are unsigned. If there is a signature, it must be valid.
             if delivery::header("x-zm-signature")?.is_some() {
                 verify()?;
             }

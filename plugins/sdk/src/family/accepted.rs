@@ -1,21 +1,22 @@
-//! What an accepted event is answered with, where its provider takes nothing else for success.
+//! Builds the response to an accepted event, for providers that require a specific status or body.
 //!
-//! A bad value costs no event: it is passed over here, and the gateway warns of it when it loads the source.
+//! Invalid option values are ignored here so that they cannot cause events to be lost. The gateway warns about them
+//! when it loads the source.
 
 use super::options::text;
 use crate::{Part, Response};
 
-/// The longest answer, in bytes: with its header it has to fit into a claim.
+/// Maximum response body in bytes. The response and its header are stored in the event's deduplication record.
 const LONGEST: usize = 4000;
 
-/// Returns what the options `accepted_answer` and `accepted_status` ask for; `None` leaves the answer to the gateway.
+/// Returns the response configured by `accepted_answer` and `accepted_status`. `None` selects the gateway's default.
 pub fn response() -> Option<Response> {
     let status = text("accepted_status").and_then(|text| text.parse().ok());
     let status = status.filter(|status| (200..=299).contains(status));
     let Some(answer) = text("accepted_answer").filter(|text| text.len() <= LONGEST) else {
         return status.map(Response::empty);
     };
-    // Nothing may stand before an XML declaration, and a text of several lines begins with a blank easily.
+    // An XML declaration must come first in the document, and multi-line option values often start with whitespace.
     let document = answer.trim_ascii_start();
     let (media_type, body) = match document.as_bytes().first() {
         Some(b'{') => ("application/json", document),

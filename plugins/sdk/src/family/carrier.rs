@@ -1,16 +1,16 @@
-//! Where a delivery carries its signatures: in headers, the query or the body, perhaps as several lists.
+//! Extracts signatures from the headers, query or body of a delivery.
 
 use super::locator::{self, Given, Locator};
 use super::options::{self, wrong};
 use super::template::Piece;
 use crate::{Rejection, delivery};
 
-/// The options `header`, `other_headers` and `list_separator`.
+/// The location of the signatures, from the options `header`, `other_headers` and `list_separator`.
 pub(super) struct Carrier {
     place: Locator,
-    /// Further headers that may carry a signature, as some do while a secret is rotated.
+    /// Additional headers that may contain a signature. Some providers send them during a secret rotation.
     other_headers: Vec<String>,
-    /// What stands between lists, each of which is a whole of its own.
+    /// Separator between independent signature lists within one value.
     list_separator: Option<&'static str>,
 }
 
@@ -24,7 +24,7 @@ impl Carrier {
         })
     }
 
-    /// Makes one of a header's name or a locator.
+    /// Creates a carrier from a header name or a locator such as `query:signature`.
     pub(super) fn at(place: String) -> Result<Self, Rejection> {
         let place = if locator::begins(&place) {
             Locator::parse(&place).map_err(|problem| wrong("header", problem))?
@@ -38,7 +38,7 @@ impl Carrier {
         })
     }
 
-    /// Refuses a place that can hold no signature of this template.
+    /// Rejects a configuration in which the signature is located inside the content that it signs.
     pub(super) fn check(&self, template: &[Piece]) -> Result<(), Rejection> {
         let around = match self.place {
             Locator::Header(_) => return Ok(()),
@@ -53,7 +53,8 @@ impl Carrier {
         Ok(())
     }
 
-    /// Returns what the places hold; never nothing. `is_base64`: a blank in the query was a plus that nobody escaped.
+    /// Returns the values that contain signatures, or a rejection if there are none. If `is_base64` is set, a space in
+    /// a query value is restored to `+`, because the sender did not escape that character.
     pub(super) fn values(&self, is_base64: bool) -> Result<Vec<String>, Rejection> {
         let mut values = match &self.place {
             Locator::Header(name) => self.lines(name)?,
@@ -71,7 +72,8 @@ impl Carrier {
         Ok(values)
     }
 
-    /// Returns a header's one value or, where it holds several lists, each of its lines.
+    /// Returns the header's single value. If `list_separator` is set, the header may repeat and all values are
+    /// returned.
     fn lines(&self, name: &str) -> Result<Vec<String>, Rejection> {
         if self.list_separator.is_none() {
             return delivery::header(name).map(Vec::from_iter);
@@ -81,14 +83,14 @@ impl Carrier {
         lines.iter().filter_map(text).collect()
     }
 
-    /// Returns the lists in a value, each with its own time and signatures.
+    /// Splits a value into signature lists. Each list has a separate timestamp and signatures.
     pub(super) fn lists<'a>(&self, value: &'a str) -> impl Iterator<Item = &'a str> {
         let cut = self.list_separator.map(|separator| value.split(separator));
         let whole = cut.is_none().then_some(value);
         cut.into_iter().flatten().chain(whole)
     }
 
-    /// Returns the refusal of a delivery without a signature at its place.
+    /// Returns a missing-signature rejection that names the expected location.
     pub(super) fn lacks(&self, how: &str) -> Rejection {
         let (kind, name) = match &self.place {
             Locator::Header(name) => ("header ", name.as_str()),

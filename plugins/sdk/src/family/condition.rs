@@ -1,30 +1,30 @@
-//! The option `challenge_if`: by what a handshake is told from a delivery.
+//! Parses and evaluates the option `challenge_if`, which distinguishes handshakes from events.
 //!
-//! An event that is taken for a handshake is lost, so what cannot be read for sure meets no condition.
+//! An event that is mistaken for a handshake is lost, so an ambiguous or unreadable value never meets a condition.
 
 use super::locator::{self, Given, Locator};
 use super::options;
 use crate::{Json, JsonError, Rejection, delivery};
 
-/// One thing that holds of a handshake.
+/// A condition that a request must meet to be a handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Condition {
-    /// The method is this one.
+    /// The request has this HTTP method.
     Method(String),
-    /// The whole body is this text, which may be empty.
+    /// The entire body equals this text, which may be empty.
     Body(String),
-    /// This value is there.
+    /// The locator finds this value.
     Is(Locator, String),
-    /// Another value is there, or none.
+    /// The locator finds a different value, or no value.
     IsNot(Locator, String),
-    /// A value is there; an object or an array is none.
+    /// The locator finds a value other than a JSON object or array.
     Present(Locator),
-    /// Nothing is there.
+    /// The locator finds no value.
     Absent(Locator),
 }
 
 impl Condition {
-    /// Reads the option: conditions with spaces between.
+    /// Reads the space-separated conditions in `challenge_if`.
     pub(super) fn read_all() -> Result<Vec<Self>, Rejection> {
         let text = options::text("challenge_if").unwrap_or_default();
         let all = split(&text).into_iter().map(Self::parse);
@@ -48,7 +48,7 @@ impl Condition {
         }
     }
 
-    /// Returns whether it holds of this delivery.
+    /// Returns whether the current request meets the condition.
     pub(super) fn holds(&self) -> bool {
         let find = |locator: &Locator| locator.find(Given::nothing());
         match self {
@@ -66,7 +66,8 @@ impl Condition {
     }
 }
 
-/// Returns whether a field that was not found may be there all the same: in broken JSON, or behind an unknown coding.
+/// Returns whether a field that was not found could still be present, because the body is invalid JSON or has a content
+/// encoding that may not have been decoded.
 fn may_be_hidden(locator: &Locator) -> bool {
     let is_coded = || !matches!(delivery::header("content-encoding"), Ok(None));
     match locator {
@@ -88,7 +89,7 @@ fn word(text: &str) -> Result<&str, &'static str> {
     Ok(text)
 }
 
-/// Returns the texts of the conditions. A word that begins none belongs to the value before it.
+/// Splits the option into conditions. A word that does not start a condition is part of the preceding value.
 fn split(text: &str) -> Vec<&str> {
     let begins = |text: &str| {
         text.starts_with("method=")

@@ -1,21 +1,25 @@
-//! Signed bytes that could be cut at another place.
+//! Rejects deliveries whose signed content could be split into fields in more than one way.
 //!
-//! Whoever captured a delivery can move what stands at one value's end into the next: joined, they are the bytes that were
-//! signed. So a value is refused that holds what ends it and then what could be the next one, or what bodies are made of
-//! where it touches the body; and so is a body that begins with the end of what stands before it.
+//! The signed content is a concatenation of values. An attacker who captured a delivery could move bytes from the end
+//! of one value to the start of the next without invalidating the signature. To prevent that, this module rejects:
+//!
+//! - a value that contains its own delimiter followed by something that could be the next value,
+//! - a value next to the body that contains characters typical of a body,
+//! - a body whose first bytes could be the end of the preceding value.
 
 use super::options::TimeUnit;
 use super::template::Piece;
 use crate::{Rejection, delivery, time};
 
-/// How much of a body is looked at for its beginning.
+/// Number of bytes inspected at the start of the body.
 const BEGINNING: u64 = 1024;
 
-/// Checks what was found for a piece of the template. A time is of a strict form, and is read as one.
+/// Checks the value `text` of the template piece at index `place`. Timestamps are skipped, because they are parsed in a
+/// strict format elsewhere.
 ///
 /// # Errors
 ///
-/// Malformed where it could end or begin elsewhere.
+/// Returns a malformed rejection if the value's start or end is ambiguous.
 pub(super) fn check_value(
     template: &[Piece],
     place: usize,
@@ -36,7 +40,8 @@ pub(super) fn check_value(
         before,
         [.., Piece::Body] | [.., Piece::Body, Piece::Literal(_)]
     );
-    // Also over a time, which a body may hold as well.
+    // A value counts as adjacent to the body even with a timestamp in between, because a body can contain a timestamp
+    // too.
     let mut at_once = rest
         .iter()
         .take_while(|piece| !matches!(piece, Piece::Literal(_)));
@@ -52,11 +57,11 @@ pub(super) fn check_value(
     Ok(())
 }
 
-/// Checks where the body begins, if it follows another value at once.
+/// Checks the start of the body if the template has no delimiter between the body and the preceding value.
 ///
 /// # Errors
 ///
-/// Malformed where it could begin elsewhere.
+/// Returns a malformed rejection if the start of the body is ambiguous.
 pub(super) fn check_body(template: &[Piece]) -> Result<(), Rejection> {
     let touches = template.windows(2).find_map(|pair| match pair {
         [before, Piece::Body] => Some(before),
@@ -71,11 +76,11 @@ pub(super) fn check_body(template: &[Piece]) -> Result<(), Rejection> {
     }
 }
 
-/// Checks a URL and the body that follows it at once.
+/// Checks the boundary between a URL and a body that are signed with no delimiter between them.
 ///
 /// # Errors
 ///
-/// Malformed where one of them could end or begin elsewhere.
+/// Returns a malformed rejection if the boundary is ambiguous.
 pub fn check_behind_url(url: &str) -> Result<(), Rejection> {
     if !ends_as_url(url) {
         return Err(Rejection::malformed(
@@ -94,41 +99,41 @@ fn check_beginning(ends: fn(u8) -> bool) -> Result<(), Rejection> {
     ))
 }
 
-/// Returns whether a time may end with this byte, and be a time without it.
+/// Returns whether this byte could be an optional last character of a timestamp.
 fn ends_time(byte: u8) -> bool {
     byte.is_ascii_digit() || b"Zz:.+-".contains(&byte)
 }
 
-/// Returns whether a URL, an id or a nonce may end with this byte. Plain words have blanks between.
+/// Returns whether this byte could be the last one of a URL, id or nonce. Unlike prose, those contain no spaces.
 fn ends_value(byte: u8) -> bool {
     byte.is_ascii_graphic()
 }
 
-/// Returns whether a URL has the signs with which bodies begin only as escapes.
+/// Returns whether the URL is free of unescaped characters that could start a body.
 fn ends_as_url(url: &str) -> bool {
     !url.contains(['{', '"', '<']) && !url.ends_with('[')
 }
 
-/// Returns whether a text holds the end of its value and behind that what could be the next one.
+/// Returns whether `text` contains its delimiter `end`, followed by something that could be the next template value.
 fn holds_next(text: &str, end: &str, rest: &[Piece], unit: &TimeUnit) -> bool {
     let parts: Vec<_> = text.split(end).collect();
     let behind = parts.get(1..).unwrap_or_default();
     match rest {
         _ if behind.is_empty() => false,
         [Piece::Timestamp, ..] => holds_time(behind, end, unit),
-        // Ids and times hold full stops and colons, but none of what bodies begin with.
+        // Ids and timestamps may contain dots and colons, but not the characters that typically start a body.
         [Piece::Body, ..] => behind
             .iter()
             .any(|part| part.contains(['{', '[', '<', '"', '='])),
-        // Its length is known.
+        // A digest has a fixed length, so the boundary is unambiguous.
         [Piece::BodySha256] => false,
         _ => true,
     }
 }
 
-/// Returns whether some of these parts, joined as they were, could be a time of signing.
+/// Returns whether any run of consecutive `parts`, joined with `end`, is a plausible signing time.
 fn holds_time(parts: &[&str], end: &str, unit: &TimeUnit) -> bool {
-    /// More than ids and times have; joining all of more would cost too much.
+    /// Real ids and timestamps have fewer parts. Checking every run in a longer list would be too expensive.
     const MOST: usize = 16;
     let could_be = |parts: &[&str]| {
         let time = unit.read(&parts.join(end));
@@ -141,14 +146,15 @@ fn holds_time(parts: &[&str], end: &str, unit: &TimeUnit) -> bool {
         })
 }
 
-/// Returns whether a text holds what bodies are made of and ids, times and nonces are not: brackets, quotes, or an equals
-/// sign that is none at the end of base64.
+/// Returns whether `text` contains characters that occur in bodies but not in ids, timestamps or nonces: brackets,
+/// quotes, or an equals sign that is not base64 padding.
 fn holds_body(text: &str) -> bool {
     text.contains(['{', '}', '[', ']', '<', '>', '"']) || text.trim_end_matches('=').contains('=')
 }
 
-/// Returns whether a body begins with a document, a form's field or plain words, and not with a value's end that a document
-/// follows at once. Forms write the signs of documents as escapes, but for square brackets.
+/// Returns whether the body starts with a JSON or XML document, a form field or plain text. Returns false if it starts
+/// with bytes that could end the preceding value (according to `ends`) and a document follows directly. Forms pass
+/// because they escape the characters that start a document, except for square brackets.
 fn begins_as_body(body: &[u8], ends: fn(u8) -> bool) -> bool {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let body = body.trim_ascii_start();
@@ -166,7 +172,7 @@ mod tests {
     use super::super::template;
     use super::*;
 
-    /// Checks a value between these parts of a template.
+    /// Checks a value that is placed between the template fragments `before` and `behind`.
     fn check(piece: Piece, value: &str, before: &str, behind: &str) -> Result<(), Rejection> {
         let parse = |text: &str| match text {
             "" => Vec::new(),
@@ -219,7 +225,7 @@ mod tests {
             ("c2FsdA==", "", "{body}"),
             ("c2FsdA==", "{body}.", ".{timestamp}"),
             ("{}", "{method}.", ""),
-            // No body is near: fields of a form or document, which are texts of people.
+            // These values are not next to the body. They are form or JSON fields, which may contain free text.
             ("a \"b\"\n=c", "", "{form:b}{secret}"),
             ("a \"b\"\n=c", "{form:a}", "{secret}{form:b}"),
             ("a=b", "", "{timestamp}"),
