@@ -1,6 +1,8 @@
-//! What a token costs, beside plain reads and writes of the same run: `cargo bench -p hookgate-freshness`.
+//! Measures the overhead of tokens compared with plain reads and writes. Run it with
+//! `cargo bench -p hookgate-freshness`.
 //!
-//! One client, and all servers on this machine. A plain call and its twin with a token take turns, so that a drift hits both alike.
+//! There is one client, and all servers run on this machine. Calls with and without a token alternate, so that changes
+//! in machine speed affect both equally.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -13,7 +15,7 @@ use hookgate_freshness::{LastWrites, Replicas, Settings, Token};
 
 const TURNS: usize = 5000;
 
-/// The times of each kind, in µs.
+/// The measured durations for each kind of call, in µs.
 #[derive(Default)]
 struct Times(Vec<(&'static str, Vec<f64>)>);
 

@@ -1,5 +1,8 @@
-//! Runs a program beside a primary, a replica that applies each commit 2 seconds late, and Redis: `with-servers PROGRAM`.
-//! The program gets their URLs, and new secrets unless some are set. The servers and their data end with it.
+//! `with-servers PROGRAM` starts a primary, a replica that applies each commit 2 seconds late, and Redis, and then runs
+//! the program.
+//!
+//! The program receives the servers' URLs in environment variables, along with random secrets unless secrets are
+//! already set. When it exits, the servers are stopped and their data is deleted.
 
 use std::process::ExitCode;
 
@@ -17,7 +20,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         .nth(1)
         .context("no program\nhint: run `make shop`")?;
     eprintln!("starting a primary, a replica that is 2 s late, and Redis");
-    // A standby begins with its primary's settings.
+    // The standby inherits this setting from the primary.
     let primary = Postgres::start("recovery_min_apply_delay = 2s", &[])?;
     let (replica, redis) = (primary.standby()?, Redis::start(&[])?);
     let mut command = Command::new(&program);
@@ -34,7 +37,7 @@ async fn main() -> anyhow::Result<ExitCode> {
             std::env::var(name).unwrap_or_else(|_| data_encoding::HEXLOWER.encode(&random)),
         );
     }
-    // Caught, so that the servers are stopped in order and leave no shared memory.
+    // Handle these signals so that the servers shut down cleanly and leave no shared memory behind.
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,
         signal(SignalKind::terminate())?,

@@ -1,14 +1,14 @@
-//! The primary's share of the reads: a token bucket that every read and every second fill a little.
+//! Limits how many reads fall back to the primary, using a token bucket that refills with every read and over time.
 //!
-//! So in any span the primary takes at most `BURST + share * reads + rate * seconds`. A read that a replica takes only counts
-//! itself, without a lock. A projection's merges have such a share too.
+//! Over any period, the primary serves at most `BURST + share * reads + rate * seconds` reads. A read that a replica
+//! serves only increments a counter and takes no lock. Projections limit their merges with the same kind of budget.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use tokio::time::Instant;
 
-/// The most reads that are saved up.
+/// The capacity of the bucket, in reads.
 const BURST: f64 = 100.0;
 
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct Budget {
 #[derive(Debug)]
 struct Bucket {
     credit: f64,
-    /// The reads and the time that have been credited.
+    /// The read count at the last refill. `at` is the time of that refill.
     reads: u64,
     at: Instant,
 }
@@ -41,17 +41,19 @@ impl Budget {
         }
     }
 
-    /// Counts a read, once its way is decided. Counted before their wait, the reads of a burst would overflow the bucket.
+    /// Counts a read. Call this only after the read has been routed: if the reads of a burst were counted before they
+    /// wait for a replica, their credit would overflow the bucket and be lost.
     pub fn count(&self) {
         self.reads.fetch_add(1, Relaxed);
     }
 
-    /// Returns whether the primary takes a read that no replica can.
+    /// Spends the credit for one read on the primary. Returns `false` if the budget is exhausted.
     pub fn take(&self, now: Instant) -> bool {
         self.take_above(0.0, now)
     }
 
-    /// Returns whether the primary takes a read with a doubtful token. Anybody can make those, so they leave half.
+    /// Like [`Self::take`], but for a read with an untrusted token. Any client can send such tokens, so these reads
+    /// must leave half of the bucket for the others.
     pub fn take_spare(&self, now: Instant) -> bool {
         self.take_above(BURST / 2.0, now)
     }
@@ -79,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns how many of so many reads the primary takes.
+    /// Attempts `reads` reads and returns how many of them the budget allowed.
     fn taken(budget: &Budget, reads: usize, take: impl Fn(&Budget) -> bool) -> usize {
         let taken = (0..reads).filter(|_| {
             let is_taken = take(budget);

@@ -1,7 +1,8 @@
-//! What the polls have found, and which servers take reads by it. No I/O, and no clock but the times in the answers.
+//! Tracks the poll results and decides from them which servers may serve reads. This module does no I/O and reads no
+//! clock; all times come from the poll results.
 //!
-//! A replica takes reads while it answers, follows the primary's cluster and timeline, and lags at most `max_lag`. While the
-//! primary is silent, replicas are held against its last answer.
+//! A replica serves reads while it responds, belongs to the primary's cluster and timeline, and lags by at most
+//! `max_lag`. While the primary is unreachable, replicas are compared with its last known position.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,37 +12,38 @@ use tokio::time::Instant;
 use crate::lag::Lag;
 use crate::position::{Position, Written};
 
-/// The time for which a replica that lagged must have kept up. Else one at the bound would come and go with every poll.
+/// How long a replica that exceeded `max_lag` must keep up before it serves reads again. Without this delay, a replica
+/// close to the limit would be removed and added again with every poll.
 const PROBATION: Duration = Duration::from_secs(1);
 
-/// The name of the primary in log and metrics.
+/// The name of the primary in logs and metrics.
 pub(crate) const PRIMARY: &str = "primary";
 
-/// The reason why a server takes no reads.
+/// The reason why a server is not serving reads.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Trouble {
-    /// It refuses connections or questions, or is silent. Holds the cause.
+    /// A connection attempt or a query failed or timed out. Contains the cause.
     #[error(
         "it does not answer: {0}\nhint: see whether it runs, and try its pool's address with psql"
     )]
     Unreachable(String),
-    /// It is named as the primary, and is a replica.
+    /// The server is configured as the primary, but it is a replica.
     #[error(
         "it is a replica\nhint: name the server that takes writes, or all servers with target_session_attrs=read-write"
     )]
     NotPrimary,
-    /// It is named as a replica, and takes writes.
+    /// The server is configured as a replica, but it accepts writes.
     #[error(
         "it takes writes, so it replays nothing\nhint: if a failover promoted it, let the primary's pool lead to it"
     )]
     NotReplica,
-    /// It follows another cluster's primary.
+    /// The replica belongs to a different cluster than the primary.
     #[error(
         "it is a replica of another cluster\nhint: name only streaming replicas of the primary"
     )]
     OtherCluster,
-    /// It and the primary are on different sides of a failover.
+    /// The replica and the primary are on different timelines, because only one of them has followed a failover.
     #[error(
         "it is on timeline {replica}, and the primary on {primary}\nhint: let it and the primary's pool follow the promoted server; \
          with the role pg_read_all_stats, a replica is seen to follow at once"
@@ -52,29 +54,29 @@ pub enum Trouble {
         /// The primary's timeline.
         primary: u32,
     },
-    /// It has not replayed what the primary had at the start, or at the last failover.
+    /// The replica has not yet replayed everything that the primary had written at startup or at the last failover.
     #[error("it has not caught up with the primary yet")]
     CatchingUp,
-    /// It lags by more than `max_lag`.
+    /// The replica lags by more than `max_lag`. Contains that limit.
     #[error(
         "it lags by more than {0:?}\nhint: look at pg_stat_replication on the primary, and at long queries on the replica"
     )]
     Lagging(Duration),
 }
 
-/// What is known of a server.
+/// The state of one server according to the latest poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
     /// `primary`, or the replica's name.
     pub name: Arc<str>,
-    /// The reason why it takes no reads; `None` if it does.
+    /// The reason why the server is not serving reads, or `None` if it is healthy.
     pub trouble: Option<Trouble>,
-    /// The age of the oldest write that it is not known to have.
+    /// The age of the oldest write that the server is not known to have replayed. Always zero for the primary.
     pub lag: Duration,
 }
 
-/// What a poll has found. The server was there at some time between `asked` and `answered`.
+/// The result of one poll. It describes the server at some moment between `asked` and `answered`.
 #[derive(Debug)]
 pub(crate) struct Answer<T> {
     pub found: Result<T, Trouble>,
@@ -82,13 +84,13 @@ pub(crate) struct Answer<T> {
     pub answered: Instant,
 }
 
-/// All that a read needs to know. Replaced whole after each poll.
+/// A snapshot of everything that is needed to route a read. A new snapshot replaces it after each poll.
 #[derive(Debug)]
 pub(crate) struct View {
-    /// The primary's last known position, which was its own at `asked` or later.
+    /// The primary's last known position, measured at time `asked` or later.
     pub written: Position,
     pub asked: Instant,
-    /// The replicas that take reads, by their number.
+    /// The index and replay position of each replica that may serve reads.
     pub pool: Vec<(usize, Position)>,
     pub primary: Status,
     pub replicas: Vec<Status>,
@@ -109,12 +111,12 @@ struct Replica {
     replayed: Result<Position, Trouble>,
     asked: Instant,
     lag: Lag,
-    /// The last time at which it lagged past the bound.
+    /// The last time at which the replica's lag exceeded `max_lag`.
     lagged: Option<Instant>,
 }
 
 impl Cluster {
-    /// Begins with the primary's first answer, which came at `now`.
+    /// Creates the initial state from the first poll of the primary, which completed at `now`.
     pub fn new(names: &[Arc<str>], max_lag: Duration, written: Written, now: Instant) -> Self {
         let replicas = names.iter().map(|name| {
             let mut lag = Lag::default();
@@ -160,7 +162,7 @@ impl Cluster {
                     replica.lagged = Some(answer.asked);
                 }
             }
-            // What answers next may have been restored from an old backup.
+            // The server that responds next may have been restored from an old backup, so it must catch up again.
             _ => replica.lag.is_known = false,
         }
     }
@@ -189,7 +191,7 @@ impl Cluster {
         }
     }
 
-    /// Returns a replica's position if it may take reads.
+    /// Returns the replica's position if it may serve reads, or the reason why it may not.
     fn admit(&self, replica: &Replica) -> Result<Position, Trouble> {
         let (position, primary) = (replica.replayed.clone()?, self.written.position);
         if position.cluster != primary.cluster {
@@ -212,7 +214,7 @@ impl Cluster {
     }
 }
 
-/// Returns what two positions must share for their LSNs to mean the same.
+/// Returns the cluster and the timeline. The LSNs of two positions are comparable only if both of these match.
 fn history(position: Position) -> (u64, u32) {
     (position.cluster, position.timeline)
 }

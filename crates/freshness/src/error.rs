@@ -1,6 +1,6 @@
-//! What a start, a token and a read can fail with.
+//! The errors that can occur at startup, when creating a token and when routing a read.
 //!
-//! Each message says what to do, and none repeats a secret or an address that the service has passed in.
+//! Each message tells the user what to do. No message repeats a secret or an address that the application passed in.
 
 use std::time::Duration;
 
@@ -8,65 +8,70 @@ use crate::cluster::Trouble;
 use crate::pool::DriverError;
 use crate::token::Key;
 
-/// The refusal of a read: no replica has the reader's write, and the primary has had its share or does not answer. Answer
-/// with 503 and `Retry-After`.
+/// The error returned when no server can serve a read right now.
+///
+/// No replica has the reader's write, and the primary is unreachable or has used up its share of the reads. Respond
+/// with status 503 and a `Retry-After` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("no server can take this read now\nhint: come again in {retry_after:?}")]
 #[non_exhaustive]
 pub struct ComeAgain {
-    /// The time after which another attempt is worthwhile, in whole seconds.
+    /// How long the client should wait before retrying. Always a whole number of seconds.
     pub retry_after: Duration,
 }
 
-/// The reason why [`Replicas`](crate::Replicas) or a [`Projection`](crate::projection::Projection) did not start.
+/// An error that prevented [`Replicas`](crate::Replicas) or a [`Projection`](crate::projection::Projection) from
+/// starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A setting is out of its range.
+    /// A setting is outside its allowed range.
     #[error("`{name}` is {value}\nhint: choose from {range}")]
     Setting {
-        /// The field of the settings.
+        /// The name of the field in the settings.
         name: &'static str,
-        /// Its value.
+        /// The value that was given.
         value: String,
-        /// The values that it may have.
+        /// The allowed range.
         range: String,
     },
-    /// The secret is too short.
+    /// The secret is shorter than 16 bytes.
     #[error(
         "the secret has fewer than {} bytes\nhint: make one with `openssl rand -hex 32`",
         Key::MIN_SECRET
     )]
     Secret,
-    /// The replica with this number, from 1, has a name that is taken or cannot be a metric's label. The name is withheld,
-    /// since it may be a URL with a password.
+    /// A replica's name is already in use or is not a valid metric label value.
+    ///
+    /// Contains the replica's position in the list, starting at 1. The name is omitted because it might be a URL that
+    /// contains a password.
     #[error(
         "the name of replica {0} is of no use\nhint: give each its own, of letters, digits and `-_.:`, other than `primary`"
     )]
     Name(usize),
-    /// The primary is out of reach, or is none.
+    /// The server configured as the primary is unreachable or is a replica.
     #[error("cannot use the primary: {0}")]
     Primary(Trouble),
-    /// A projection has a name that is taken or cannot be a metric's label.
+    /// The projection's name is already in use or is not a valid metric label value.
     #[error(
         "the projection's name is of no use\nhint: give each its own, of letters, digits and `-_.:`"
     )]
     ProjectionName,
 }
 
-/// The reason why there is no token. A write that was committed stays committed.
+/// An error that prevented a token from being created. It does not affect a write that was already committed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// The connection's transaction has written and is still open.
+    /// The connection is inside a transaction with uncommitted writes.
     #[error(
         "a token from inside a transaction precedes its commit\nhint: take the token after COMMIT"
     )]
     Uncommitted,
-    /// The connection leads to a replica.
+    /// The connection is to a replica, not to the primary.
     #[error("a replica gives no token\nhint: take the token on the connection that wrote")]
     Replica,
-    /// The statement failed.
+    /// The query for the primary's WAL position failed.
     #[error("cannot ask the primary for its position")]
     Driver(#[source] DriverError),
 }

@@ -1,44 +1,44 @@
-//! A replica's lag: the age of the oldest position of the primary that the replica has not replayed.
+//! Measures a replica's lag as the age of the oldest WAL position of the primary that the replica has not replayed.
 //!
-//! Only this process's clock is read, and a quiet primary makes no lag. Both differ from
-//! `now() - pg_last_xact_replay_timestamp()`.
+//! Unlike `now() - pg_last_xact_replay_timestamp()`, this measure uses only the local process's clock, and it stays at
+//! zero while the primary is idle.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The most positions that are kept for one replica.
+/// The maximum number of primary positions that are remembered for one replica.
 const MARKS: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Lag {
-    /// The primary's LSNs that are yet to be replayed, each with the time at which it was first seen.
+    /// The primary's LSNs that the replica has yet to replay, each with the time at which it was first seen.
     marks: VecDeque<(u64, Instant)>,
-    /// Whether a mark was replayed. Until then, the replica may lack writes of any age.
+    /// Whether the replica has replayed at least one of the marks. Until it has, it may lack writes of any age.
     pub is_known: bool,
 }
 
 impl Lag {
-    /// Notes where the primary was at a time.
+    /// Records that the primary had written up to `lsn` at time `at`.
     pub fn written(&mut self, lsn: u64, at: Instant) {
         let is_full = self.marks.len() == MARKS;
         match self.marks.back_mut() {
             Some((last, _)) if *last >= lsn => {}
-            // The older time stays, so the lag is never too small.
+            // Keep the older timestamp, so that the lag is never underestimated.
             Some((last, _)) if is_full => *last = lsn,
             _ => self.marks.push_back((lsn, at)),
         }
     }
 
-    /// Notes how far the replica has replayed.
+    /// Records that the replica has replayed up to `lsn`.
     pub fn replayed(&mut self, lsn: u64) {
         while self.marks.pop_front_if(|(mark, _)| *mark <= lsn).is_some() {
             self.is_known = true;
         }
     }
 
-    /// Returns the lag of a replica that had replayed no more at this time.
+    /// Returns the lag at `time`, assuming that the replica had made no further progress by then.
     pub fn at(&self, time: Instant) -> Duration {
         let oldest = self.marks.front();
         oldest.map_or(Duration::ZERO, |(_, seen)| time.duration_since(*seen))

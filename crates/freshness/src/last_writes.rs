@@ -1,7 +1,8 @@
-//! Each user's last write in Redis, for the readers that have no cookie of it: another device, or the user of a webhook.
+//! Stores the token of each user's last write in Redis, for readers that did not receive it as a cookie. Examples are a
+//! user's second device, and a user whose data was changed by a webhook.
 //!
-//! A stored token only moves forward, in whichever order two writers store theirs. Where Redis fails, a read is sent to the
-//! primary, not refused.
+//! A stored token only moves forward, regardless of the order in which concurrent writers store their tokens. If Redis
+//! fails, the read is sent to the primary instead of being rejected.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use tokio::time::timeout;
 
 use crate::token::Token;
 
-/// Compares timeline and LSN in parts of 32 bits: Lua's numbers hold no more than 53, and its texts compare by the locale.
+/// A Lua script that stores a token unless a later one is already stored. It compares the timeline and the LSN in
+/// 32-bit parts, because Lua numbers have only 53 bits of precision and Lua string comparison depends on the locale.
 const KEEP_LATEST: &str = "
 local function is_later(held, new)
     if #held ~= #new or held:sub(1, 19) ~= new:sub(1, 19) then return false end
@@ -26,20 +28,24 @@ local held = redis.call('GET', KEYS[1])
 if not (held and is_later(held, ARGV[1])) then redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2]) end
 ";
 
-/// The last write of each user, under the key `last_write:USER`, for [`Token::LIFETIME`].
+/// A Redis store for the token of each user's last write.
 ///
-/// `C` is a connection that reconnects, such as `redis::aio::ConnectionManager`. It must read from Redis's primary.
+/// A token is stored under the key `last_write:USER` and expires after [`Token::LIFETIME`].
+///
+/// `C` should be a connection that reconnects automatically, such as `redis::aio::ConnectionManager`. It must read from
+/// the Redis primary.
 #[derive(Clone)]
 pub struct LastWrites<C> {
-    /// What stands before a user's name in a key. Default `last_write:`. Services of different clusters need different ones.
+    /// The key prefix, which is followed by the user's name. Defaults to `last_write:`. Services that use different
+    /// PostgreSQL clusters need different prefixes.
     pub prefix: String,
-    /// The time that Redis may take. Default 100 ms.
+    /// The timeout for each Redis call. Defaults to 100 ms.
     pub timeout: Duration,
     connection: C,
 }
 
 impl<C: ConnectionLike + Clone> LastWrites<C> {
-    /// Uses this connection.
+    /// Creates a store that uses `connection`, with the default prefix and timeout.
     pub fn new(connection: C) -> Self {
         Self {
             prefix: "last_write:".into(),
@@ -48,8 +54,9 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
         }
     }
 
-    /// Stores a user's token, unless a later one is there. After an error, the user's other devices may miss the write for
-    /// as long as a replica lags.
+    /// Stores a user's token, unless a later token is already stored.
+    ///
+    /// If this returns an error, the user's other devices may not see the write until the replicas have caught up.
     pub async fn remember(&self, user: &str, token: Token) -> RedisResult<()> {
         static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(KEEP_LATEST));
         let mut call = SCRIPT.key(self.key(user));
@@ -58,7 +65,9 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
             .await
     }
 
-    /// Returns the token of a user's last write; `None` if the user has not written lately. If Redis fails, the token raises
+    /// Returns the token of a user's last write, or `None` if the user has not written recently.
+    ///
+    /// If Redis fails, this returns a placeholder token. A read with that token reports
     /// [`Doubt::Unrecalled`](crate::Doubt::Unrecalled).
     pub async fn recall(&self, user: &str) -> Option<Token> {
         let (get, mut connection) = (redis::Cmd::get(self.key(user)), self.connection.clone());

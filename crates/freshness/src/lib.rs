@@ -1,13 +1,16 @@
-//! Reading what was just written, from PostgreSQL's streaming replicas. For any service on tokio: nothing else of Hookgate
-//! is needed. The manual is `docs/guides/freshness.md`.
+//! Read-your-writes consistency for applications that read from PostgreSQL streaming replicas.
+//!
+//! After a write, the application obtains a [`Token`] that records the write's position in the write-ahead log (WAL). A
+//! later read presents the token and is routed to a server that has the write. The crate works in any tokio service and
+//! needs no other part of Hookgate. The manual is `docs/guides/freshness.md`.
 //!
 //! ```text
 //!  write ─ COMMIT ─> Replicas::token ─> cookie, header, LastWrites
 //!                                           │
 //!  read ─────────────> Replicas::read <─────┘
-//!                           ├─ a replica has replayed the token, now or within `max_wait`: that replica
-//!                           ├─ else the primary, within its share
-//!                           └─ else ComeAgain
+//!                           ├─ a replica that has replayed the write, now or within `max_wait`
+//!                           ├─ otherwise the primary, up to its share of the reads
+//!                           └─ otherwise the error ComeAgain
 //! ```
 //!
 //! ```no_run
@@ -29,17 +32,18 @@
 //! # }
 //! ```
 //!
-//! | module | owns |
+//! | module | responsibility |
 //! |---|---|
-//! | `replicas` | the way of a read, from top to bottom |
-//! | `token`, `last_writes` | a write's position as signed text, and each user's last one in Redis |
-//! | `pool`, `position` | the seam to a driver, and what a server is asked |
-//! | `poll`, `cluster`, `lag` | the polls, and which servers take reads by their answers |
-//! | [`projection`] | the same promise for a read model that is built after the write |
-//! | `budget` | the share of the primary, or of a write model |
-//! | `settings`, `error`, `metrics` | bounds, and what an operator sees |
+//! | `replicas` | routes each read to a server |
+//! | `token`, `last_writes` | encode a write's position as a signed token, and store each user's last token in Redis |
+//! | `pool`, `position` | define the database driver interface and the queries for a server's WAL position |
+//! | `poll`, `cluster`, `lag` | poll the servers and decide which of them may serve reads |
+//! | [`projection`] | gives the same guarantee for a read model that is updated after the write |
+//! | `budget` | limits the share of reads that fall back to the primary or to a write model |
+//! | `settings`, `error`, `metrics` | define the limits, error types and Prometheus metrics |
 //!
-//! Invariant: a read whose tokens raise no [`Doubt`] is sent only to a server that has their writes.
+//! Invariant: unless one of a read's tokens cannot be trusted (see [`Doubt`]), the read is sent only to a server that
+//! has the writes of all its tokens.
 
 mod budget;
 mod cluster;

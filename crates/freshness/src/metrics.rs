@@ -1,6 +1,7 @@
-//! Every metric's name and meaning.
+//! Defines the Prometheus metrics for read routing.
 //!
-//! A read adds to a counter that is there already. The servers' gauges are read from the latest view at a scrape.
+//! The counters are created in advance, so a read only increments them. The per-server gauges are computed from the
+//! latest poll results at scrape time.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use crate::poll::Board;
 use crate::token::Doubt;
 
-/// The ways of a read, in the order of [`WAYS`].
+/// The routing outcome of a read. The variants must be in the same order as their labels in [`WAYS`].
 #[derive(Clone, Copy)]
 pub(crate) enum Way {
     Replica,
@@ -25,7 +26,7 @@ pub(crate) enum Way {
 
 const WAYS: [&str; 4] = ["replica", "replica-after-wait", "primary", "come-again"];
 
-/// In the order of [`Doubt`].
+/// The metric labels for [`Doubt`], in the order of its variants.
 const DOUBTS: [&str; 5] = [
     "unreadable",
     "forged",
@@ -34,7 +35,7 @@ const DOUBTS: [&str; 5] = [
     "unrecalled",
 ];
 
-/// Returns whether a name may be a label's value, which the encoder does not escape.
+/// Returns whether `name` is safe to use as a label value. The metrics encoder does not escape label values.
 pub(crate) fn is_label(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     !name.is_empty() && name.chars().all(is_plain)

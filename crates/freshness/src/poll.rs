@@ -1,7 +1,7 @@
-//! One task for each server, which asks for its position and publishes what follows from the answer.
+//! Runs one task per server that polls the server's WAL position and publishes the updated cluster state.
 //!
-//! Each has a connection of its own, so a silent server holds up no other, and no read asks a question. Every change of a
-//! server's standing is logged once.
+//! Each task has its own connection, so an unresponsive server does not delay the other polls, and routing a read never
+//! requires a query. Every change in a server's health is logged once.
 
 use std::error::Error;
 use std::mem::discriminant;
@@ -17,21 +17,22 @@ use crate::pool::{DriverError, Pool};
 use crate::position::{self, Position, Written};
 use crate::settings::Settings;
 
-/// The time that connecting may take.
+/// The timeout for opening a connection.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// The age at which a connection is replaced. Its successor looks up the host's name anew, as the pool's connections do.
+/// The age at which a polling connection is replaced. The new connection resolves the host name again, as the pool's
+/// connections do.
 const LIFETIME: Duration = Duration::from_mins(1);
 
-/// The time between two attempts to connect that fail.
+/// The interval between failed connection attempts.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What the polls tell the reads.
+/// The shared state through which the polling tasks publish their results to readers.
 #[derive(Debug)]
 pub(crate) struct Board {
     cluster: Mutex<Cluster>,
     pub view: ArcSwap<View>,
-    /// Wakes all that wait for another view.
+    /// Wakes every task that is waiting for a new view.
     changed: Notify,
 }
 
@@ -44,14 +45,15 @@ impl Board {
         }
     }
 
-    /// Shows each view to `decide` until it returns something. Returns `None` at the deadline.
+    /// Calls `decide` with the current view and each new one until it returns `Some`. Returns `None` if the deadline
+    /// passes first.
     pub async fn wait<T>(
         &self,
         deadline: Instant,
         decide: impl Fn(&View) -> Option<T>,
     ) -> Option<T> {
         loop {
-            // Made before the look, so that no view in between is missed.
+            // Register for the notification before loading the view, so that an update in between is not missed.
             let changed = self.changed.notified();
             let decided = decide(&self.view.load());
             if decided.is_some() || Instant::now() >= deadline {
@@ -91,12 +93,12 @@ fn tell(before: &Status, after: &Status) {
     }
 }
 
-/// The poller of one server.
+/// Polls one server for its WAL position.
 pub(crate) struct Poller<P: Pool> {
     pool: Arc<P>,
     interval: Duration,
     timeout: Duration,
-    /// The connection that answered the last poll, and the time at which it is replaced.
+    /// The connection of the last successful poll, and the time at which to replace it.
     kept: Option<(P::Connection, Instant)>,
     next: Instant,
 }
@@ -140,8 +142,8 @@ impl<P: Pool> Poller<P> {
         self.poll(ask, Trouble::NotReplica).await
     }
 
-    /// Waits until the next poll is due, and asks. Only a connection to a server of the right role is kept: after a failover,
-    /// a new one may lead to another server.
+    /// Waits until the next poll is due and runs it. The connection is reused only if the server has the expected role,
+    /// because after a failover a new connection may reach a different server.
     async fn poll<T, F>(
         &mut self,
         ask: impl FnOnce(P::Connection) -> F,
@@ -175,7 +177,8 @@ impl<P: Pool> Poller<P> {
         let now = Instant::now();
         let connection = match self.kept.take() {
             Some((kept, until)) if now < until => return Ok((kept, until)),
-            // A server that has no connection to spare still takes reads on those that it has.
+            // If no new connection can be opened, keep the old one. A server at its connection limit can still serve
+            // reads on existing connections.
             Some((kept, _)) => within(self.timeout, self.pool.connect())
                 .await
                 .unwrap_or(kept),

@@ -1,26 +1,30 @@
-//! The seam to the service's own driver and pools.
+//! The interface to the application's own database driver and connection pools.
 //!
-//! Polls connect as the service's reads do, so address, TLS and credentials are stated once. Nothing is prepared or kept in
-//! a session: a transaction pooler may stand in between.
+//! Polls connect in the same way as the application's reads, so the address, TLS settings and credentials are
+//! configured only once. No prepared statements or session state are used, so connections may go through a transaction
+//! pooler.
 
 use std::error::Error;
 
-/// An error of the driver.
+/// A boxed error from the database driver.
 pub type DriverError = Box<dyn Error + Send + Sync>;
 
-/// The connections to one server. Implemented for `deadpool_postgres::Pool`; for another driver, wrap its pool in a type of
-/// your own.
+/// A pool of connections to one server.
 ///
-/// All connections must lead to the same server: what is known of one replica says nothing of another behind the same load
-/// balancer.
+/// This trait is implemented for `deadpool_postgres::Pool`. To use another driver, wrap its pool in your own type and
+/// implement the trait for that type.
+///
+/// All connections must reach the same server. Do not use a load balancer in front of several replicas, because the
+/// position of one replica says nothing about the others.
 pub trait Pool: Send + Sync + 'static {
-    /// A connection, as [`Replicas::token`](crate::Replicas::token) gets it after a commit.
+    /// The connection type, which is also passed to [`Replicas::token`](crate::Replicas::token) after a commit.
     type Connection: Send;
 
-    /// Opens a connection for the polls. It should have no place in the pool, or a busy pool is taken for a silent server.
+    /// Opens a connection for polling. The connection should not count against the pool's size; otherwise an exhausted
+    /// pool is mistaken for an unresponsive server.
     fn connect(&self) -> impl Future<Output = Result<Self::Connection, DriverError>> + Send;
 
-    /// Runs a statement without parameters. Returns the one `text` of its one row.
+    /// Runs a statement that has no parameters and yields one row with one `text` column. Returns that value.
     fn ask(
         connection: &mut Self::Connection,
         statement: &'static str,

@@ -1,40 +1,44 @@
-//! A place in a cluster's write-ahead log (WAL), and the two statements that ask a server for its own.
+//! Positions in a cluster's write-ahead log (WAL), and the two queries that read a server's current position.
 //!
-//! Each statement answers with numbers in one text, so that any driver can run it; a server of the other role answers with
-//! an empty text. Neither needs a right beyond connecting.
+//! Each query returns its numbers in a single text value, so that any driver can run it. The value is empty if the
+//! server does not have the expected role (primary or replica). Neither query needs any privilege beyond connecting.
 
 use crate::pool::{DriverError, Pool};
 
-/// The timeline is read from the name of a WAL file: the control file has the old one until a checkpoint after a promotion.
+/// Reads the primary's position. The timeline is taken from the WAL file name, because after a promotion the control
+/// file keeps the old timeline until the next checkpoint.
 const PRIMARY: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '' ELSE concat_ws(' ', system_identifier, \
     ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint, \
     pg_current_wal_insert_lsn() - '0/0', pg_current_wal_flush_lsn() - '0/0', current_setting('wal_block_size'), \
     (pg_current_xact_id_if_assigned() IS NOT NULL)::int) END FROM pg_control_system()";
 
-/// Only a member of `pg_read_all_stats` sees `received_tli`. The control file learns of a new timeline later, never earlier.
+/// Reads a replica's position. `received_tli` is visible only to members of `pg_read_all_stats`. Other roles get the
+/// timeline from the control file, which may report a new timeline late, but never early.
 const REPLICA: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN concat_ws(' ', system_identifier, \
     greatest(timeline_id, min_recovery_end_timeline, (SELECT received_tli FROM pg_stat_wal_receiver)), \
     pg_last_wal_replay_lsn() - '0/0') ELSE '' END \
     FROM pg_control_system(), pg_control_checkpoint(), pg_control_recovery()";
 
-/// The longest header of a WAL page, in bytes. No record that begins on a page ends this early on it.
+/// The maximum size of a WAL page header, in bytes. A record that starts on a page cannot end within this many bytes of
+/// the start of the page.
 const PAGE_HEADER: u64 = 40;
 
-/// More than nearly any WAL record has, in bytes.
+/// An upper bound on the size of almost every WAL record, in bytes.
 const RECORD: u64 = 64 * 1024;
 
-/// A place in the WAL. Of two in one cluster, the greater includes all that has survived of the lesser.
+/// A position in the WAL. Within one cluster, a greater position includes every write of a lesser position that was not
+/// lost in a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
     /// The system identifier, which a primary shares with its replicas.
     pub cluster: u64,
-    /// Rises with each failover. The same LSN holds other writes on another timeline.
+    /// Increases with each failover. The same LSN can refer to different writes on different timelines.
     pub timeline: u32,
     pub lsn: u64,
 }
 
 impl Position {
-    /// Returns whether a server at this position has all that was committed before `write` and not lost in a failover.
+    /// Returns whether a server at this position has every commit up to `write`, except those lost in a failover.
     pub fn covers(self, write: Self) -> bool {
         self.cluster == write.cluster && self.timeline >= write.timeline && self.lsn >= write.lsn
     }
@@ -48,25 +52,26 @@ impl Position {
     }
 }
 
-/// A primary's answer.
+/// The primary's write progress, as returned by one query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Written {
-    /// The end of every commit so far, also of those that `synchronous_commit = off` has left in memory.
+    /// The position after all commits so far, including those that are still only in memory because of
+    /// `synchronous_commit = off`.
     pub position: Position,
-    /// The LSN that a replica can reach without a further write.
+    /// The LSN that a replica can reach even if the primary writes nothing more.
     pub sent: u64,
-    /// Whether the connection is in a transaction that has written.
+    /// Whether the connection is inside a transaction with uncommitted writes.
     pub is_uncommitted: bool,
 }
 
-/// Asks a primary how far it has written. Returns `None` if the server is a replica.
+/// Queries how far the primary has written. Returns `None` if the server is a replica.
 pub(crate) async fn written<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<Written>, DriverError> {
     read_written(&P::ask(connection, PRIMARY).await?)
 }
 
-/// Asks a replica how far it has replayed. Returns `None` if the server is a primary.
+/// Queries how far a replica has replayed. Returns `None` if the server is a primary.
 pub(crate) async fn replayed<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<Position>, DriverError> {
@@ -81,11 +86,13 @@ fn read_written(answer: &str) -> Result<Option<Written>, DriverError> {
     };
     let mut position = Position::new(cluster, timeline, inserted)?;
     let (flushed, page) = (u64::try_from(flushed)?, u64::try_from(page)?.max(1));
-    // After a record that fills its page, the primary counts the next page's header already. A replica does not.
+    // When a record ends exactly at a page boundary, the primary's position already includes the next page's header,
+    // but a replica's position does not. Round down so that the replica can reach the position.
     if position.lsn % page <= PAGE_HEADER {
         position.lsn -= position.lsn % page;
     }
-    // An open transaction's WAL is flushed in whole pages, which may cut a record. A replica then waits for the rest.
+    // The WAL of an open transaction is flushed in whole pages, so the flush position may fall in the middle of a
+    // record. A replica cannot replay that record until the rest arrives, so do not count it as lag.
     let sent = match flushed % page {
         0 => flushed.saturating_sub(RECORD),
         _ => flushed,

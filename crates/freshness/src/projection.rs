@@ -1,19 +1,23 @@
-//! Reading what was just written, from a read model that is built after the write: a table of totals, a search index.
+//! Read-your-writes consistency for a projection: a read model that is updated after the write, such as a table of
+//! totals or a search index.
+//!
+//! Each write gives the user a new version number. A later read passes that number as `min_version`.
 //!
 //! ```text
 //!  write ─> the user's new version ─> link, header, session
 //!                                        │
 //!  read ─────────> min_version <─────────┘
-//!                      ├─ the projection has it: Fresh
-//!                      ├─ else merged with the write model for this user, within a share: Fresh
-//!                      ├─ else the projection has it within `max_wait`: Fresh
-//!                      └─ else Behind
+//!                      ├─ the projection has that version: Fresh
+//!                      ├─ otherwise merge in the user's newer writes, for a limited share of reads: Fresh
+//!                      ├─ otherwise the projection reaches that version within `max_wait`: Fresh
+//!                      └─ otherwise: Behind
 //! ```
 //!
-//! Knows no store: a [`Model`] reads. `examples/totals` is a whole one, in PostgreSQL. The lag is polled apart from the
-//! reads, so merges that succeed do not hide a projection that stands still.
+//! This module works with any data store, because all reads go through the [`Model`] trait. `examples/totals` is a
+//! complete implementation for PostgreSQL. The lag is polled independently of the reads, so successful merges do not
+//! hide a stalled projection.
 //!
-//! Invariant: a [`Reading`] is fresh exactly if its version is at least `min_version`.
+//! Invariant: a [`Reading`] is fresh if and only if its version is at least `min_version`.
 
 mod alarm;
 mod metrics;
@@ -37,11 +41,13 @@ use metrics::{Series, Way};
 pub use model::{Merge, Model, Reading, Versioned};
 pub use settings::Settings;
 
-/// The times at which a waiting read looks again, in hundredths of `max_wait`. Most waits are short, and none costs more
-/// than these seven reads.
+/// The times at which a waiting read queries the projection again, as percentages of `max_wait`. The early checks are
+/// close together because most waits are short. No wait costs more than these seven queries.
 const LOOKS: [u32; 7] = [2, 6, 14, 30, 50, 70, 90];
 
-/// A read model and the alarm on its lag. Share one in an [`Arc`]; its polls end when it is dropped.
+/// A read model, together with a background task that monitors its lag.
+///
+/// Share one instance through an [`Arc`]. Dropping it stops the background task.
 pub struct Projection<M> {
     model: Arc<M>,
     settings: Settings,
@@ -50,8 +56,9 @@ pub struct Projection<M> {
     _polls: JoinSet<()>,
 }
 
-/// Reads a `min_version` as it comes in a query, header or cookie. No text is 0. What is no number may have been any
-/// version, so it is the highest.
+/// Parses a `min_version` from a query parameter, header or cookie.
+///
+/// Empty text yields 0. Text that is not a number could have been any version, so it yields `i64::MAX`.
 pub fn min_version(text: impl AsRef<[u8]>) -> i64 {
     match String::from_utf8_lossy(text.as_ref()).trim_matches([' ', '\t', '\r', '\n', '"']) {
         "" => 0,
@@ -60,11 +67,11 @@ pub fn min_version(text: impl AsRef<[u8]>) -> i64 {
 }
 
 impl<M: Model> Projection<M> {
-    /// Starts to poll the model's lag. The name stands in logs and metrics.
+    /// Creates the projection and starts polling the model's lag. `name` identifies it in logs and metrics.
     ///
     /// # Panics
     ///
-    /// Outside a runtime of tokio.
+    /// Panics if called outside a tokio runtime.
     pub fn start(
         name: &'static str,
         model: M,
@@ -84,18 +91,20 @@ impl<M: Model> Projection<M> {
         })
     }
 
-    /// Returns the model.
+    /// Returns the model that was passed to [`Self::start`].
     pub fn model(&self) -> &M {
         &self.model
     }
 
-    /// Reads a user's view. If it lacks `min_version`, waits up to `max_wait` for the projection.
+    /// Reads a user's view. If the view is older than `min_version`, waits up to `max_wait` for the projection to catch
+    /// up.
     ///
-    /// Fails only if the first read of the projection does, whose time is the model's to limit.
+    /// Returns an error only if the first query of the projection fails. That query has no timeout here, so the model
+    /// must apply its own.
     ///
     /// # Cancel safety
     ///
-    /// A read that is dropped leaves nothing behind.
+    /// This method is cancel safe. Dropping the future leaves no state behind.
     pub async fn read_or_wait(
         &self,
         user: &M::User,
@@ -108,8 +117,10 @@ impl<M: Model> Projection<M> {
         Ok(self.wait(user, seen, min_version, Instant::now()).await)
     }
 
-    /// Reads a user's view. If it lacks `min_version`, merges it with the write model. A read that gets no merge, since
-    /// those have had their share or this one fails, waits as in [`Self::read_or_wait`] for what is left of `max_wait`.
+    /// Reads a user's view. If the view is older than `min_version`, merges in the newer writes from the write model.
+    ///
+    /// If the budget for merges is exhausted or the merge fails, this waits for the remainder of `max_wait`, as
+    /// [`Self::read_or_wait`] does.
     pub async fn read_or_merge(
         &self,
         user: &M::User,
@@ -125,7 +136,8 @@ impl<M: Model> Projection<M> {
         let (begun, limit) = (Instant::now(), self.settings.timeout);
         if self.budget.take(begun) {
             match timeout(limit, self.model.merged(user, &seen)).await {
-                // No wait after it: the projection cannot get what the write model lacks.
+                // Do not wait even if the merged view is still too old. The projection cannot receive a write that the
+                // write model does not have.
                 Ok(Ok(merged)) => return Ok(self.count(Way::Merged, merged, min_version)),
                 Ok(Err(error)) => self.series.failed_merges.note(error),
                 Err(_) => self.series.failed_merges.note_silence(limit),
@@ -134,7 +146,7 @@ impl<M: Model> Projection<M> {
         Ok(self.wait(user, seen, min_version, begun).await)
     }
 
-    /// Returns the lag while it is past `max_lag`, so that a page can say how old its data may be.
+    /// Returns the lag if it exceeds `max_lag`, so that a page can show how old its data may be.
     pub fn late_by(&self) -> Option<Duration> {
         let lag = Duration::try_from_secs_f64(self.series.lag.get()).unwrap_or(Duration::MAX);
         (lag > self.settings.max_lag).then_some(lag)
@@ -155,7 +167,7 @@ impl<M: Model> Projection<M> {
                 break;
             }
             match timeout_at(deadline, self.model.projected(user)).await {
-                // A projection on several servers may answer with an older version than before.
+                // A projection that is spread over several servers may return an older version than it did before.
                 Ok(Ok(again)) if again.version > seen.version => seen = again,
                 Ok(Err(error)) => self.series.failed_looks.note(error),
                 Ok(Ok(_)) | Err(_) => {}
@@ -167,7 +179,7 @@ impl<M: Model> Projection<M> {
         self.count(Way::AfterWait, seen, min_version)
     }
 
-    /// Counts a read, and says whether it is fresh.
+    /// Classifies the view as fresh or behind, and counts the read in the metrics and the merge budget.
     fn count(&self, way: Way, seen: Versioned<M::View>, min_version: i64) -> Reading<M::View> {
         let (way, reading) = match seen.version >= min_version {
             true => (way, Reading::Fresh(seen)),
@@ -179,7 +191,7 @@ impl<M: Model> Projection<M> {
     }
 }
 
-// A model's pools may show passwords.
+// The model is omitted because the `Debug` output of its connection pools may contain passwords.
 impl<M> fmt::Debug for Projection<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Projection")

@@ -1,6 +1,8 @@
-//! The way of a read: which server has the writes that its tokens name, and what happens while none has.
+//! Routes each read to a server that has the writes named by the read's tokens, and handles the case where no replica
+//! has them yet.
 //!
-//! A read looks at the latest view and asks no server. It takes a lock only to wait, or on its way to the primary.
+//! Routing uses the latest poll results and never queries a server. A read takes a lock only when it has to wait or
+//! falls back to the primary.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +23,9 @@ use crate::position::{self, Position};
 use crate::settings::Settings;
 use crate::token::{Doubt, Key, Token};
 
-/// A primary and its streaming replicas. Share one in an [`Arc`]; its polls end when it is dropped.
+/// Routes reads between a primary and its streaming replicas.
+///
+/// Share one instance through an [`Arc`]. Dropping it stops the background tasks that poll the servers.
 pub struct Replicas<P> {
     primary: Arc<P>,
     /// The replicas' names and pools.
@@ -31,12 +35,14 @@ pub struct Replicas<P> {
     board: Arc<Board>,
     budget: Budget,
     metrics: Metrics,
-    /// Spreads the reads over the replicas.
+    /// The round-robin counter that spreads reads over the replicas.
     turn: AtomicUsize,
     _polls: JoinSet<()>,
 }
 
-/// The server for one read. Begin the read's transaction after this is returned: an earlier snapshot lacks the write.
+/// The server that was chosen for one read.
+///
+/// Begin the read's transaction only after obtaining the route. A snapshot taken earlier may not include the write.
 pub struct Route<'a, P> {
     pool: &'a P,
     server: &'a str,
@@ -44,11 +50,12 @@ pub struct Route<'a, P> {
 }
 
 impl<P: Pool> Replicas<P> {
-    /// Starts to poll the primary and the named replicas. All instances of a service need the same secret, of at least 16
-    /// bytes.
+    /// Starts polling the primary and the named replicas.
     ///
-    /// The primary must answer. Then this waits up to `max_lag` for a first replica, unless all have a [`Trouble`] that
-    /// waiting does not cure.
+    /// `secret` signs the tokens. It must be at least 16 bytes long and the same in all instances of a service.
+    ///
+    /// The primary must be reachable. This function then waits up to `max_lag` for the first replica to become usable.
+    /// It returns earlier if every replica has a [`Trouble`] that waiting will not resolve.
     pub async fn start(
         primary: P,
         replicas: impl IntoIterator<Item = (impl AsRef<str>, P)>,
@@ -103,10 +110,13 @@ impl<P: Pool> Replicas<P> {
         &self.primary
     }
 
-    /// Returns a token for all that the primary has committed so far. Call it after COMMIT, with the connection that wrote.
+    /// Returns a token that covers everything the primary has committed so far. Call this after `COMMIT`, on the
+    /// connection that made the write.
     ///
-    /// A token from before the commit lets a replica pass that still shows the old row. On the writing connection that is
-    /// refused; on another one it cannot be noticed. Errors are logged too, since callers go on with [`Token::UNKNOWN`].
+    /// A token created before the commit would allow a read from a replica that still has the old row. On the writing
+    /// connection, this mistake is detected and returns an error. On any other connection it cannot be detected.
+    ///
+    /// Errors are also logged, because callers usually continue with [`Token::UNKNOWN`].
     pub async fn token(&self, connection: &mut P::Connection) -> Result<Token, TokenError> {
         let error = match position::written::<P>(connection).await {
             Ok(Some(written)) if written.is_uncommitted => TokenError::Uncommitted,
@@ -121,14 +131,15 @@ impl<P: Pool> Replicas<P> {
         Err(error)
     }
 
-    /// Chooses a server that has the writes of all these tokens. Without a token, any replica within `max_lag` will do.
+    /// Chooses a server that has the writes of all the given tokens. If there are no tokens, any replica within
+    /// `max_lag` qualifies.
     ///
-    /// A token that raises a [`Doubt`] sends the read to the primary. If the primary has no share to spare, a replica takes
-    /// the read all the same.
+    /// A token that cannot be trusted (see [`Doubt`]) sends the read to the primary. If the primary has no spare
+    /// budget, a replica serves the read anyway.
     ///
     /// # Cancel safety
     ///
-    /// A read that is dropped while it waits leaves nothing behind.
+    /// This method is cancel safe. Dropping the future while it waits leaves no state behind.
     pub async fn read(
         &self,
         tokens: impl IntoIterator<Item = Token>,
@@ -164,7 +175,7 @@ impl<P: Pool> Replicas<P> {
         Err(ComeAgain { retry_after })
     }
 
-    /// Returns what is known of the primary, and then of each replica.
+    /// Returns the status of the primary, followed by the status of each replica.
     pub fn status(&self) -> Vec<Status> {
         let view = self.board.view.load();
         [&view.primary]
@@ -174,12 +185,12 @@ impl<P: Pool> Replicas<P> {
             .collect()
     }
 
-    /// Adds the metrics `hookgate_freshness_*` to a registry.
+    /// Adds the `hookgate_freshness_*` metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.metrics.clone()));
     }
 
-    /// Returns the latest write of the tokens that can be trusted, and the doubt about another.
+    /// Returns the latest position among the trusted tokens and, if any token cannot be trusted, the reason.
     fn latest(&self, tokens: impl IntoIterator<Item = Token>) -> (Option<Position>, Option<Doubt>) {
         let (mut latest, mut doubt) = (None, None);
         for token in tokens {
@@ -194,7 +205,7 @@ impl<P: Pool> Replicas<P> {
         (latest, doubt)
     }
 
-    /// Returns the number of a replica that has a write. Those that have it take turns.
+    /// Returns the index of a replica that has replayed `write`, rotating among the replicas that qualify.
     fn replica_with(&self, write: Option<Position>, view: &View) -> Option<usize> {
         let has_it =
             |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
@@ -209,8 +220,8 @@ impl<P: Pool> Replicas<P> {
     async fn wait_for(&self, write: Position) -> Waited {
         let begun = Instant::now();
         let ended = self.board.wait(begun + self.max_wait, |view| {
-            // Only a poll that began after the token was shown can tell that the write is lost. A later timeline says
-            // rather that the polls have missed a failover.
+            // Only a poll that started after the token arrived can prove that the write was lost. A token from a later
+            // timeline more likely means that the polls have not noticed a failover yet.
             let is_lost = view.asked > begun
                 && write.timeline <= view.written.timeline
                 && write.lsn > view.written.lsn;
@@ -227,7 +238,7 @@ impl<P: Pool> Replicas<P> {
         self.board.view.load().primary.trouble.is_none() && take(&self.budget, Instant::now())
     }
 
-    /// Counts a read, and returns its route to a replica, or without one to the primary.
+    /// Counts a read and returns the route to `replica`, or to the primary if `replica` is `None`.
     fn route(&self, replica: Option<usize>, way: Way, doubt: Option<Doubt>) -> Route<'_, P> {
         self.count(way, doubt);
         let replica = replica.map(|number| &self.pools[number]);
@@ -245,7 +256,7 @@ impl<P: Pool> Replicas<P> {
     }
 }
 
-/// The end of a wait.
+/// The outcome of waiting for a replica to replay a write.
 enum Waited {
     Replica(usize),
     InVain,
@@ -260,23 +271,24 @@ fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
 }
 
 impl<'a, P> Route<'a, P> {
-    /// Returns the server's pool.
+    /// Returns the connection pool of the chosen server.
     pub fn pool(&self) -> &'a P {
         self.pool
     }
 
-    /// Returns `primary`, or the replica's name.
+    /// Returns the name of the chosen server: `primary` or a replica's name.
     pub fn server(&self) -> &'a str {
         self.server
     }
 
-    /// Returns the doubt about one of the read's tokens. With a doubt, a replica may lack the reader's last writes.
+    /// Returns the reason why one of the read's tokens could not be trusted, if there is one. In that case, a chosen
+    /// replica may lack the reader's latest writes.
     pub fn doubt(&self) -> Option<Doubt> {
         self.doubt
     }
 }
 
-// Pools may show passwords, so neither of the two shows its pools.
+// The `Debug` output of a pool may contain passwords, so `Replicas` and `Route` both omit their pools.
 impl<P> fmt::Debug for Replicas<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let view = self.board.view.load();

@@ -1,27 +1,31 @@
-//! The bounds of waiting, of lag, and of the primary's load.
+//! The limits on waiting time, replica lag and load on the primary.
 //!
-//! They are checked once, at the start, so that no arithmetic on them can overflow later.
+//! The settings are validated once, at startup, so that later arithmetic on them cannot overflow.
 
 use std::time::Duration;
 
 use crate::error::StartError;
 
-/// The bounds of [`Replicas`](crate::Replicas). Change fields of [`Settings::default`].
+/// The settings of [`Replicas`](crate::Replicas). Start from [`Settings::default`] and change individual fields.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Settings {
-    /// The time between two questions to a server. Default 100 ms; 1 ms to 10 s.
+    /// The interval between polls of each server. Defaults to 100 ms. Allowed range: 1 ms to 10 s.
     pub poll_interval: Duration,
-    /// The time after which a server that has not answered takes no reads. Default 1 s; 1 ms to 10 s.
+    /// The timeout for a poll. A server that does not respond in time stops serving reads. Defaults to 1 s. Allowed
+    /// range: 1 ms to 10 s.
     pub poll_timeout: Duration,
-    /// The longest that a read waits for a replica. Default 200 ms; at most 1 minute.
+    /// The maximum time that a read waits for a replica to catch up. Defaults to 200 ms. The upper limit is 1 minute.
     pub max_wait: Duration,
-    /// The lag past which a replica takes no reads. Default 10 s; 1 ms to 4 minutes, so that every replica that takes reads
-    /// has a write before its token [expires](crate::Token::LIFETIME).
+    /// The lag above which a replica stops serving reads. Defaults to 10 s. Allowed range: 1 ms to 4 minutes.
+    ///
+    /// The upper limit ensures that every replica that serves reads has a write before the write's token
+    /// [expires](crate::Token::LIFETIME).
     pub max_lag: Duration,
-    /// The share of all reads that the primary takes at most. Default 0.1; 0 to 1.
+    /// The maximum fraction of all reads that may fall back to the primary. Defaults to 0.1. Allowed range: 0 to 1.
     pub primary_share: f64,
-    /// The reads a second that the primary takes beyond its share, so that a quiet service refuses nobody. Default 100.
+    /// The number of reads per second that the primary serves in addition to `primary_share`, so that a service with
+    /// little traffic rejects no reads. Defaults to 100.
     pub primary_rate: u32,
 }
 

@@ -1,7 +1,8 @@
-//! A write's position as text for a cookie or a header: `1.CLUSTER.TIMELINE.LSN.TAG`, in hex digits of fixed width.
+//! Encodes a write's WAL position as text for a cookie or a header: `1.CLUSTER.TIMELINE.LSN.TAG`, in fixed-width
+//! hexadecimal.
 //!
-//! The tag is an HMAC-SHA256 of the three numbers. Reading a token never fails: whatever a client sends becomes a token,
-//! and one that cannot be trusted becomes a [`Doubt`] when it is used.
+//! The tag is an HMAC-SHA256 of the three numbers. Parsing never fails: any input from a client becomes a token, and an
+//! invalid token is reported as a [`Doubt`] when it is used.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,10 +12,13 @@ use ring::hmac;
 
 use crate::position::Position;
 
-/// Keeps a tag from fitting anything else that the service signs with the same secret.
+/// A domain separator for key derivation. It keeps a token's tag from being valid for anything else that the
+/// application signs with the same secret.
 const PURPOSE: &[u8] = b"hookgate-freshness 1";
 
-/// The proof of a write, which a later read shows in order to see that write. Its `Display` is the text for a header.
+/// A signed record of a write's position. A later read presents the token to make sure that it sees the write.
+///
+/// The `Display` output is the text to send in a header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Token(Result<Signed, Doubt>);
 
@@ -24,34 +28,34 @@ struct Signed {
     tag: [u8; 32],
 }
 
-/// The reason why a token does not say which replicas have its write.
+/// The reason why a token cannot be trusted to identify the replicas that have its write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Doubt {
-    /// The text is cut, or is no token.
+    /// The text is truncated or is not a token.
     Unreadable,
-    /// The token was changed, or made with another secret.
+    /// The token was modified or was signed with a different secret.
     Forged,
-    /// The token is of another cluster.
+    /// The token belongs to a different cluster.
     OtherCluster,
-    /// The primary has not written that far: the write was lost in a failover or a restore.
+    /// The token's position is ahead of the primary, which means that the write was lost in a failover or a restore.
     Future,
-    /// Redis did not tell the user's last write.
+    /// The user's last token could not be read from Redis.
     Unrecalled,
 }
 
 impl Token {
-    /// The name of the cookie, and a fitting one for a header.
+    /// The name of the cookie. It is also suitable as a header name.
     pub const NAME: &str = "hookgate-freshness";
 
-    /// The time for which cookie and Redis keep a token.
+    /// How long a token is kept in a cookie or in Redis.
     pub const LIFETIME: Duration = Duration::from_mins(5);
 
-    /// The token for a write whose position could not be had. It is [unreadable](Doubt::Unreadable), so its reads go to the
-    /// primary.
+    /// A placeholder for a write whose position is unavailable. It counts as [unreadable](Doubt::Unreadable), so reads
+    /// that present it go to the primary.
     pub const UNKNOWN: Self = Self(Err(Doubt::Unreadable));
 
-    /// Reads a token's text. Blanks, quotes and letter case do not matter.
+    /// Parses a token, ignoring surrounding whitespace, surrounding quotes and letter case.
     pub fn parse(text: impl AsRef<[u8]>) -> Self {
         let text = text.as_ref().trim_ascii();
         let unquoted = text.strip_prefix(b"\"").and_then(|t| t.strip_suffix(b"\""));
@@ -66,7 +70,8 @@ impl Token {
         })
     }
 
-    /// Returns the value of a `Set-Cookie` header. Browsers take it by HTTPS, and most from their own machine too.
+    /// Returns the value for a `Set-Cookie` header, with the `Secure` attribute. Browsers accept such a cookie over
+    /// HTTPS, and most also accept it from localhost.
     pub fn cookie(&self) -> String {
         self.insecure_cookie() + "; Secure"
     }
@@ -116,10 +121,11 @@ fn unhex<const N: usize>(digits: &[u8]) -> Option<[u8; N]> {
 pub(crate) struct Key(hmac::Key);
 
 impl Key {
-    /// The shortest secret, in bytes.
+    /// The minimum length of the secret, in bytes.
     pub const MIN_SECRET: usize = 16;
 
-    /// Derives the key. Returns `None` if the secret is too short without the blanks and byte order mark of its file.
+    /// Derives the key from a secret. Returns `None` if the secret is too short after removing surrounding whitespace
+    /// and a byte order mark, which a secret read from a file may have.
     pub fn new(secret: &str) -> Option<Self> {
         let secret = secret.trim_start_matches('\u{feff}').trim().as_bytes();
         let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), PURPOSE);
@@ -160,7 +166,8 @@ mod tests {
         timeline: 2,
         lsn: 0x1_016b_3748,
     };
-    /// The tag was computed by Python's `hmac`. Tokens outlive a deployment, so this text stays valid.
+    /// The tag was computed independently with Python's `hmac`. Tokens outlive a deployment, so this text must stay
+    /// valid in future versions.
     const TEXT: &str = "1.6a00000000000007.00000002.00000001016b3748.31d63118eb1657c70477f9de86180f6977b983b5def5b7b469efe88d7ace404e";
 
     fn verified(token: Token) -> Result<Position, Doubt> {

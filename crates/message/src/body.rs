@@ -1,4 +1,4 @@
-//! The encodings of a body for a queue that carries only text, and no empty message.
+//! Encodes a request body for a queue that accepts only non-empty text.
 
 use std::borrow::Cow;
 
@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::is_queue_text;
 
-/// The encoding of the delivery's bytes in a message's body.
+/// How the webhook request's body is encoded in the body of the queue message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {
-    /// As they are: they are text that a queue carries.
+    /// The body is unchanged, because it is already text that the queue accepts.
     Identity,
-    /// In base64 (RFC 4648, section 4).
+    /// The body is encoded in base64 (RFC 4648, section 4).
     Base64,
-    /// There are none; a hyphen stands in their place.
+    /// The request had no body. The message contains a single hyphen as a placeholder.
     Empty,
 }
 
-/// A body is not the base64 that its message says it is.
+/// The error returned when a message declares base64 encoding but its body is not valid base64.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the body is not base64, as its message says it is")]
 pub struct NotBase64;
 
 impl Encoding {
-    /// Encodes a delivery's bytes, and says how.
+    /// Encodes a request body for the queue. Returns the encoded bytes and the encoding that was chosen.
     pub fn encode(body: Bytes) -> (Bytes, Self) {
         if body.is_empty() {
             (Bytes::from_static(b"-"), Self::Empty)
@@ -37,7 +37,7 @@ impl Encoding {
         }
     }
 
-    /// Returns the delivery's bytes, of which the message's body is this encoding.
+    /// Decodes a message body that has this encoding, and returns the original request body.
     pub fn decode(self, body: &[u8]) -> Result<Cow<'_, [u8]>, NotBase64> {
         match self {
             Self::Identity => Ok(body.into()),

@@ -1,4 +1,5 @@
-//! The `hookgate` attribute: what a message tells of its delivery beside what CloudEvents has a place for.
+//! The `hookgate` message attribute, which holds the details of a delivery (an inbound webhook request) that have no
+//! CloudEvents attribute.
 
 use std::borrow::Cow;
 
@@ -7,78 +8,83 @@ use uuid::Uuid;
 
 use crate::body::Encoding;
 
-/// The version of the JSON. A consumer that knows an older one cannot rely on what it reads.
+/// The format version of the `hookgate` attribute. A consumer that supports only an older version cannot safely
+/// interpret the attribute.
 pub const CONTEXT_VERSION: u32 = 1;
 
-/// Flag: the same event may have been sent before, and the broker does not know; or nobody can tell this event from an
-/// earlier one.
+/// Flag: this message may be a duplicate. Either the event may have been sent before without the queue being able to
+/// detect that, or the event cannot be distinguished from an earlier one.
 pub const POSSIBLE_DUPLICATE: &str = "possible-duplicate";
-/// Flag: the provider's id was that of an event with another content before.
+/// Flag: the provider previously used the same id for an event with different content.
 pub const SAME_ID: &str = "same-id";
-/// Flag: the content came under another id minutes before, and the signature covers neither id.
+/// Flag: the same content arrived under a different id minutes earlier, and the signature covers neither id.
 pub const SAME_CONTENT: &str = "same-content";
-/// Flag: there were more headers than the message has room for.
+/// Flag: some request headers were dropped because they did not fit in the message.
 pub const HEADERS_CUT: &str = "headers-cut";
 
-/// The attribute's JSON. Keys that are not known are passed over when it is read.
+/// The JSON in the `hookgate` message attribute, which describes the delivery (the inbound webhook request).
+///
+/// Unknown keys are ignored when the JSON is parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Context<'a> {
-    /// The version of this JSON: [`CONTEXT_VERSION`].
+    /// The format version. See [`CONTEXT_VERSION`].
     pub v: u32,
     /// The encoding of the message's body.
     pub encoding: Encoding,
-    /// When the delivery's head arrived, in ms since 1970.
+    /// The time at which the request's headers arrived, in milliseconds since the Unix epoch.
     pub received_at: u64,
-    /// The gateway's own id of the delivery.
+    /// The id that the gateway assigned to the delivery.
     pub delivery: Uuid,
-    /// The plugin that authenticated it.
+    /// The plugin that authenticated the delivery.
     #[serde(borrow)]
     pub plugin: Plugin<'a>,
-    /// 0, or higher after a second message was asked for.
+    /// Starts at 0 and increases when another message for the same event is explicitly requested.
     pub generation: u32,
-    /// By what consumers do the event once: the same for every copy, another for everything else, events under one id
-    /// included. Empty in messages of release 0.1.0; see [`Received::effect`](crate::Received::effect).
+    /// The idempotency key that consumers use to process the event only once.
+    ///
+    /// All copies of an event have the same key. Different events have different keys, even if they share an id. The
+    /// key is empty in messages from release 0.1.0; see [`Received::effect`](crate::Received::effect).
     #[serde(borrow, skip_serializing_if = "str::is_empty", default)]
     pub effect: Cow<'a, str>,
-    /// The provider's place of the event in an order.
+    /// The provider's sequence value, which gives the event's position relative to other events.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub sequence: Option<Cow<'a, str>>,
-    /// The provider's id, as it was sent.
+    /// The provider's event id, exactly as it was sent.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub id: Option<Cow<'a, str>>,
-    /// The parts that the signature does not cover: `id`, `type`, `ordering`, parts of the `body`.
+    /// The parts of the event that the signature does not cover: `id`, `type`, `ordering`, or parts of the `body`.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub unsigned: Vec<Cow<'a, str>>,
-    /// The request's method, where it is not POST.
+    /// The request method, if it was not POST.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub method: Option<Cow<'a, str>>,
-    /// The rest of the path after the source's name, with its `/`.
+    /// The part of the request path after the source's name, including the leading `/`.
     #[serde(borrow, skip_serializing_if = "str::is_empty", default)]
     pub path: Cow<'a, str>,
-    /// The query, without its `?`, tokens masked.
+    /// The query string without the leading `?`. Tokens in it are masked.
     #[serde(borrow, skip_serializing_if = "Option::is_none", default)]
     pub query: Option<Cow<'a, str>>,
-    /// Name and value of each header that travels, in their order.
+    /// The names and values of the forwarded request headers, in their original order.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`].
+    /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`] and [`HEADERS_CUT`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub flags: Vec<Cow<'a, str>>,
 }
 
-/// A plugin's name, which is the provider's, and its version.
+/// Identifies the provider plugin that authenticated a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plugin<'a> {
-    /// The name.
+    /// The plugin's name, which is also the provider's name, such as `github`.
     #[serde(borrow)]
     pub name: Cow<'a, str>,
-    /// The version.
+    /// The plugin's version, such as `0.1.0`.
     #[serde(borrow)]
     pub version: Cow<'a, str>,
 }
 
 impl Context<'_> {
-    /// Returns it without borrowing from its message.
+    /// Converts the context into one that owns its data and no longer borrows from the message.
     pub fn into_owned(self) -> Context<'static> {
         let own = |text: Cow<'_, str>| Cow::Owned(text.into_owned());
         let headers = self.headers.into_iter();

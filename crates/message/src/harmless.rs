@@ -1,14 +1,16 @@
-//! A sender's text on an operator's terminal. Characters that move the cursor, start an escape sequence, turn the
-//! direction of writing or cannot be seen are written as JSON escapes them: `\u001b`.
+//! Escapes untrusted text so that it is safe to print on a terminal.
+//!
+//! Characters that move the cursor, start an escape sequence, change the writing direction or are invisible are
+//! replaced with JSON escapes such as `\u001b`.
 
 use std::fmt::Write as _;
 
-/// Returns a text that stays on its line.
+/// Escapes `text` for display on a single line. Line feeds and tabs are escaped too.
 pub fn line(text: &str) -> String {
     escaped(text, &[])
 }
 
-/// Returns a text with its line feeds and tabs. JSON that `serde_json` wrote stays JSON of the same value.
+/// Escapes `text` but keeps its line feeds and tabs. JSON written by `serde_json` remains valid and keeps its value.
 pub fn lines(text: &str) -> String {
     escaped(text, &['\n', '\t'])
 }

@@ -1,4 +1,5 @@
-//! An event as the headers of a request to an application: the same from the worker and from `hookgate listen`.
+//! Converts an event into the HTTP headers of a request to an application. The worker and `hookgate listen` both use
+//! this conversion, so they send the same headers.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -7,7 +8,9 @@ use crate::message::attribute;
 use crate::received::Received;
 
 impl Received<'_> {
-    /// Returns names and values. Those that the provider sent are as they came, and may be no header's text.
+    /// Returns the names and values of the HTTP headers that describe this event.
+    ///
+    /// Values copied from the provider's request are passed through unchanged and may not be valid header values.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
         let encoded = |text: &str| Some(header_text(text).into());
         let mut sent = self.context.headers.iter();
@@ -36,20 +39,21 @@ impl Received<'_> {
         .filter_map(|(name, value)| Some((name, value?)))
     }
 
-    /// Returns the [effect](Self::effect) as a header holds it.
+    /// Returns the event's [idempotency key](Self::effect), percent-encoded for use in a header.
     pub fn idempotency_key(&self) -> String {
         header_text(&self.effect())
     }
 }
 
-/// Returns text as CloudEvents puts it into a header: what is no printable ASCII in percent (HTTP binding 1.0.2, 3.1.3.2).
+/// Percent-encodes text for a header, as the CloudEvents HTTP binding 1.0.2 specifies in section 3.1.3.2. Spaces, `%`,
+/// `"` and all bytes outside printable ASCII are encoded.
 fn header_text(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_graphic() && byte != b'%' && byte != b'"' {
             encoded.push(byte.into());
         } else {
-            // Writing into memory does not fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(encoded, "%{byte:02X}");
         }
     }

@@ -1,6 +1,6 @@
-//! An event's identity, and its text as consumers see it (`ce-id`).
+//! The types that identify an event, and the text form that consumers see in `ce-id`.
 //!
-//! Digests are made elsewhere: here they are only carried.
+//! This module only stores digests. The caller computes them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,15 +9,17 @@ use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 
 use crate::text::is_queue_text;
 
-/// The longest event id, in bytes. A longer one is replaced by its digest.
+/// The maximum length of an event id, in bytes. A longer id is replaced by its digest.
 pub const MAX_EVENT_ID: usize = 512;
 
-/// A tenant's or source's name: `[a-z0-9][a-z0-9-]{0,62}`, so that `.` separates and `~` cannot begin one.
+/// The name of a tenant or a source, matching `[a-z0-9][a-z0-9-]{0,62}`.
+///
+/// A name never contains `.` or `~`, so `.` can separate names and a `~` prefix can never be mistaken for a name.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Name(Arc<str>);
 
 impl Name {
-    /// Returns the name, or `None` if the text is not one.
+    /// Validates `text` as a name. Returns `None` if it does not match the pattern.
     pub fn new(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
         let lower = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
@@ -27,7 +29,7 @@ impl Name {
         fits.then(|| Self(text.into()))
     }
 
-    /// Returns the name's text.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -56,7 +58,7 @@ impl std::borrow::Borrow<str> for Name {
 pub struct EventId(String);
 
 impl EventId {
-    /// Returns the id, or `None` if a queue would not carry it.
+    /// Validates `id`. Returns `None` if it is empty, is too long, or contains a character that is not allowed.
     pub fn new(id: &str) -> Option<Self> {
         let fits = (1..=MAX_EVENT_ID).contains(&id.len())
             && is_queue_text(id.as_bytes())
@@ -64,23 +66,24 @@ impl EventId {
         fits.then(|| Self(id.to_owned()))
     }
 
-    /// Returns the id that a digest makes: of a content, or of an id that a queue would not carry.
+    /// Creates an id of the form `sha256:HEX`. The digest is either of the event's content or of a provider id that is
+    /// not a valid `EventId`.
     pub fn of_digest(digest: [u8; 32]) -> Self {
         Self(format!("sha256:{}", HEXLOWER.encode(&digest)))
     }
 
-    /// Returns the id's text.
+    /// Returns the id as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// The digest of a delivery's authenticated content, without the parts that change from attempt to attempt.
+/// The digest of a webhook request's authenticated content, excluding the parts that change when the provider retries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint(pub [u8; 32]);
 
 impl Fingerprint {
-    /// Returns it in hexadecimal, as records hold it.
+    /// Returns the fingerprint in lowercase hexadecimal, the form in which it is stored.
     pub fn hex(&self) -> String {
         HEXLOWER.encode(&self.0)
     }
@@ -101,13 +104,13 @@ impl fmt::Debug for Fingerprint {
 /// The identity of an event within its source.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Identity {
-    /// An id: the provider's, or one that its content makes.
+    /// The event is identified by an id alone, either sent by the provider or derived from the content.
     Id(EventId),
-    /// An id that other events may have too, and the event's content.
+    /// The event is identified by an id that other events may share, together with the fingerprint of its content.
     Distinct(EventId, Fingerprint),
 }
 
-/// The identity's text as consumers see it (`ce-id`).
+/// Formats the identity as consumers see it in `ce-id`.
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -118,8 +121,10 @@ impl fmt::Display for Identity {
 }
 
 impl Identity {
-    /// Returns the identity whose text this is, or `None` if it is no identity's. An id that ends as the text of a
-    /// distinct one counts as that.
+    /// Parses the text form of an identity. Returns `None` if the text is not valid.
+    ///
+    /// Text that ends in `~` and 64 hexadecimal digits is always parsed as [`Self::Distinct`], even if it was
+    /// originally a plain id.
     pub fn parse(text: &str) -> Option<Self> {
         let content = |digest: &str| {
             let digest = HEXLOWER_PERMISSIVE.decode(digest.as_bytes()).ok()?;

@@ -1,18 +1,18 @@
-//! The message that stands in the queue for an event: `CloudEvents` 1.0, binary mode, as SQS message attributes.
+//! The format of Hookgate's queue messages: `CloudEvents` 1.0 in binary mode, carried in SQS message attributes.
 //!
-//! The gateway writes it, consumers read it, and both use these types, so that neither can drift from the other. Nothing
-//! here does I/O, computes a digest or knows a plugin or a queue's client.
+//! The gateway writes messages and consumers read them with the same types, so the two sides cannot diverge. This crate
+//! does no I/O, computes no digests, and depends on neither plugins nor a queue client.
 //!
-//! | module | owns |
+//! | module | responsibility |
 //! |---|---|
-//! | `message` | [`Message`], the names of its attributes, and what a queue refuses |
-//! | `context` | [`Context`], the `hookgate` attribute's JSON, and its flags |
-//! | `body` | how bytes travel in a queue that carries text |
-//! | `identity` | [`Identity`]: what an event is known by, and its text (`ce-id`) |
-//! | `received` | [`Received`]: a message taken apart again |
-//! | `headers` | the event as the headers of a request |
-//! | `text` | which text a queue carries |
-//! | [`harmless`] | a sender's text on a terminal |
+//! | `message` | [`Message`], its attribute names, and validation against the queue's limits |
+//! | `context` | [`Context`], the JSON in the `hookgate` attribute, and its flags |
+//! | `body` | encodes arbitrary bytes for a queue that accepts only text |
+//! | `identity` | [`Identity`], which identifies an event, and its text form (`ce-id`) |
+//! | `received` | [`Received`], a message parsed for a consumer |
+//! | `headers` | converts an event into HTTP request headers |
+//! | `text` | checks which characters the queue accepts |
+//! | [`harmless`] | escapes untrusted text for display on a terminal |
 
 mod body;
 mod context;

@@ -1,7 +1,7 @@
-//! A message as a queue takes it, and what a queue refuses.
+//! The queue message type and its validation against the SQS limits.
 //!
-//! Every message is checked (ids, characters, size) before a queue sees it: SQS refuses a whole batch for one bad entry,
-//! other tenants' entries included, and stand-ins do not check at all.
+//! The ids, characters and size of every message are checked before it is sent. SQS rejects a whole batch, including
+//! other tenants' entries, if one entry is invalid, and SQS emulators do not validate at all.
 
 use std::borrow::Cow;
 
@@ -10,81 +10,81 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::is_queue_text;
 
-/// The largest message of SQS, body and attributes together, in bytes
-/// (Amazon SQS message quotas, 1 MiB since August 2025).
+/// The maximum size of an SQS message in bytes, counting the body and the attributes (Amazon SQS message quotas, 1 MiB
+/// since August 2025).
 pub const MAX_MESSAGE: usize = 1024 * 1024;
 
-/// The most attributes of a message of SQS (Amazon SQS message quotas).
+/// The maximum number of attributes in an SQS message (Amazon SQS message quotas).
 pub const MAX_ATTRIBUTES: usize = 10;
 
-/// The longest deduplication or group id of SQS FIFO, in characters
-/// (SQS API reference, SendMessage, `MessageDeduplicationId`).
+/// The maximum length of a deduplication id or message group id in an SQS FIFO queue, in characters (SQS API reference,
+/// SendMessage, `MessageDeduplicationId`).
 pub const MAX_BROKER_ID: usize = 128;
 
-/// The names of attributes.
+/// The names of the message attributes.
 pub mod attribute {
-    /// The version of CloudEvents: 1.0.
+    /// The CloudEvents version, which is always `1.0`.
     pub const SPECVERSION: &str = "ce-specversion";
-    /// The event's id: the text of its identity.
+    /// The event's id: the text form of its [`Identity`](crate::Identity).
     pub const ID: &str = "ce-id";
-    /// `/tenant/source`.
+    /// The tenant and source that received the event, as `/tenant/source`.
     pub const SOURCE: &str = "ce-source";
-    /// The plugin's name, a dot, and the provider's name for what happened.
+    /// The event type: the plugin's name, a dot, and the provider's event type, such as `github.push`.
     pub const TYPE: &str = "ce-type";
-    /// When it happened, or else arrived.
+    /// The time at which the event occurred or, if that is unknown, the time at which it arrived.
     pub const TIME: &str = "ce-time";
-    /// The ordering key: events that share one stay in order.
+    /// The ordering key. Events with the same key are kept in order.
     pub const SUBJECT: &str = "ce-subject";
-    /// The delivery's own.
+    /// The `Content-Type` header of the webhook request.
     pub const CONTENT_TYPE: &str = "content-type";
-    /// The delivery's own (W3C Trace Context).
+    /// The `traceparent` header of the webhook request (W3C Trace Context).
     pub const TRACEPARENT: &str = "traceparent";
-    /// The JSON of a [`Context`](crate::Context).
+    /// A [`Context`](crate::Context), serialized as JSON.
     pub const HOOKGATE: &str = "hookgate";
 }
 
-/// A message as the queue takes it.
+/// A message in the form in which it is sent to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// The id by which the broker recognises copies.
+    /// The id that the queue uses to detect duplicates.
     pub deduplication_id: String,
-    /// The group within which the broker keeps the order.
+    /// The message group. The queue preserves the order of messages within a group.
     pub group_id: String,
-    /// Name and value of each attribute, none empty.
+    /// The names and values of the message attributes. No value may be empty.
     pub attributes: Vec<(Cow<'static, str>, String)>,
-    /// The body: text, never empty.
+    /// The message body, which must be non-empty text.
     #[serde(skip)]
     pub body: Bytes,
 }
 
-/// Why a message cannot be sent. Nothing but its size depends on what a provider sends.
+/// The reason why a message cannot be sent. A provider's request can cause only [`Self::TooLarge`].
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum MessageError {
-    /// Larger than the queue takes.
+    /// The message exceeds the queue's size limit.
     #[error("the message has {size} bytes, attributes included; the queue takes {limit}")]
     TooLarge {
-        /// Body and attributes together, in bytes.
+        /// The combined size of the body and the attributes, in bytes.
         size: usize,
-        /// The most the queue takes, in bytes.
+        /// The queue's size limit, in bytes.
         limit: usize,
     },
-    /// Not what a queue takes at all: a fault of the gateway.
+    /// The message is malformed, which indicates a bug in the gateway.
     #[error("the message's {part} is not what the queue takes")]
     Invalid {
-        /// The part at fault.
+        /// The name of the invalid part of the message.
         part: &'static str,
     },
 }
 
 impl Message {
-    /// Counts body and attributes together, as SQS does: names, types and values.
+    /// Returns the size in bytes as SQS counts it: the body plus each attribute's name, type and value.
     pub fn size(&self) -> usize {
         let attribute =
             |(name, value): &(Cow<'static, str>, String)| name.len() + "String".len() + value.len();
         self.body.len() + self.attributes.iter().map(attribute).sum::<usize>()
     }
 
-    /// Checks whether a queue that takes `limit` bytes takes this message.
+    /// Checks that the message is valid for SQS and no larger than `limit` bytes.
     pub fn check(&self, limit: usize) -> Result<(), MessageError> {
         let is_id = |id: &str| {
             (1..=MAX_BROKER_ID).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic())
@@ -111,7 +111,7 @@ impl Message {
         }
     }
 
-    /// Returns the value of an attribute.
+    /// Returns the value of the attribute called `name`, if the message has it.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes
             .iter()

@@ -1,4 +1,4 @@
-//! A message taken apart again, for whoever consumes it.
+//! Parses a queue message into the fields that a consumer needs.
 
 use std::borrow::Cow;
 
@@ -6,57 +6,57 @@ use crate::body::NotBase64;
 use crate::context::{CONTEXT_VERSION, Context};
 use crate::message::{Message, attribute};
 
-/// An event as its consumer sees it.
+/// An event parsed from a queue message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Received<'a> {
-    /// The event's id (`ce-id`): the same for every copy, unique within its source.
+    /// The event's id (`ce-id`). It is unique within the source, and all copies of the event share it.
     pub id: &'a str,
-    /// Whose event it is.
+    /// The tenant that the event belongs to.
     pub tenant: &'a str,
-    /// The tenant's source that it came by.
+    /// The name of the source (the tenant's webhook endpoint) that received the event.
     pub source: &'a str,
-    /// The plugin's name, a dot, and the provider's name for what happened.
+    /// The event type: the plugin's name, a dot, and the provider's event type, such as `github.push`.
     pub kind: &'a str,
-    /// When it happened, or else arrived (RFC 3339, UTC).
+    /// The time at which the event occurred or, if that is unknown, the time at which it arrived (RFC 3339, UTC).
     pub time: &'a str,
-    /// The ordering key: events that share one stay in order.
+    /// The ordering key. Events with the same key are kept in order.
     pub subject: Option<&'a str>,
-    /// The message group: the key within which the queue keeps the order.
+    /// The message group. The queue preserves the order of messages within a group.
     pub group: &'a str,
-    /// The delivery's content type.
+    /// The `Content-Type` header of the webhook request.
     pub content_type: Option<&'a str>,
-    /// The delivery's `traceparent` (W3C Trace Context).
+    /// The `traceparent` header of the webhook request (W3C Trace Context).
     pub traceparent: Option<&'a str>,
-    /// The `hookgate` attribute: the other facts of the delivery.
+    /// Further details of the webhook request, from the `hookgate` attribute.
     pub context: Context<'a>,
-    /// The delivery's bytes, as they were received.
+    /// The body of the webhook request, exactly as the gateway received it.
     pub body: Cow<'a, [u8]>,
 }
 
-/// Why a message is none of the gateway's.
+/// The reason why a queue message could not be parsed as a Hookgate event.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// An attribute is missing.
+    /// A required attribute is missing. Contains the attribute's name.
     #[error("the message has no attribute `{0}`: it is none of the gateway's")]
     Missing(&'static str),
     /// `ce-source` is not `/tenant/source`.
     #[error("the attribute `ce-source` is `{0}`, not `/tenant/source`")]
     Source(String),
-    /// The `hookgate` attribute is no [`Context`].
+    /// The `hookgate` attribute is not valid JSON for a [`Context`].
     #[error("the attribute `hookgate` cannot be read")]
     Context(#[source] serde_json::Error),
-    /// Written by a newer gateway.
+    /// The message was written by a newer gateway, in a format version that this crate does not support.
     #[error(
         "the attribute `hookgate` has version {0}; this consumer reads versions to {CONTEXT_VERSION}: upgrade it"
     )]
     Version(u32),
-    /// The body is not what the message says.
+    /// The body does not match the encoding that the message declares.
     #[error(transparent)]
     Body(#[from] NotBase64),
 }
 
 impl<'a> Received<'a> {
-    /// Takes a message apart.
+    /// Parses a queue message and decodes its body.
     pub fn read(message: &'a Message) -> Result<Self, ReadError> {
         let needed = |name| message.attribute(name).ok_or(ReadError::Missing(name));
         let path = needed(attribute::SOURCE)?;
@@ -88,8 +88,11 @@ impl<'a> Received<'a> {
 }
 
 impl Received<'_> {
-    /// Returns the text by which the event's effect is to be made once, unique among all sources. Messages of release
-    /// 0.1.0 have none of their own: their id and generation stand for it.
+    /// Returns the idempotency key that a consumer should use to process the event only once. The key is unique across
+    /// all sources.
+    ///
+    /// Messages from release 0.1.0 do not contain a key. For those, the key is built from the tenant, source, id and
+    /// generation.
     pub fn effect(&self) -> Cow<'_, str> {
         if !self.context.effect.is_empty() {
             return Cow::Borrowed(&self.context.effect);
@@ -99,7 +102,7 @@ impl Received<'_> {
     }
 }
 
-/// The version alone, which is read whatever else has become of the JSON.
+/// Only the version field of the `hookgate` attribute, which can be parsed even if the rest of the format has changed.
 #[derive(serde::Deserialize)]
 struct Version {
     v: u32,

@@ -1,14 +1,17 @@
-//! Which text a queue carries.
+//! Checks whether text contains only characters that SQS accepts.
 
-/// The characters that can stand in a header and are valid UTF-8, but that a queue refuses.
+/// The characters that are valid UTF-8 and may appear in an HTTP header, but that SQS rejects.
 pub const NONCHARACTERS: [char; 2] = ['\u{fffe}', '\u{ffff}'];
 
-/// Returns whether SQS carries these bytes as text: UTF-8 of #x9, #xA, #xD, #x20-#xD7FF, #xE000-#xFFFD, #x10000-#x10FFFF
-/// (SQS API reference, SendMessage, `MessageBody`).
+/// Returns whether SQS accepts these bytes as text.
+///
+/// SQS accepts UTF-8 with the characters #x9, #xA, #xD, #x20-#xD7FF, #xE000-#xFFFD and #x10000-#x10FFFF (SQS API
+/// reference, SendMessage, `MessageBody`).
 pub fn is_queue_text(bytes: &[u8]) -> bool {
     let refused =
         |c: char| (c < ' ' && !matches!(c, '\t' | '\n' | '\r')) || NONCHARACTERS.contains(&c);
-    // One pass without a way out of the middle, so that it is done many bytes at once: nearly every body is good.
+    // Fast path for plain ASCII. The loop has no early exit so that the compiler can vectorize it. An early exit would
+    // rarely help, because almost every body passes.
     let is_plain = |b: u8| matches!(b, b' '..=0x7f | b'\t' | b'\n' | b'\r');
     if bytes.iter().fold(true, |all, b| all & is_plain(*b)) {
         return true;

@@ -1,8 +1,8 @@
-//! Builds provider plugins: cargo for the WebAssembly target, then the component around each module.
+//! Builds provider plugins by running cargo for the WebAssembly target and wrapping each module in a component.
 //!
-//! The one build helper: the gateway's build and `hookgate plugin build` go through it alike. Runs
-//! cargo in a directory that holds a crate or a workspace, and writes one `<name>.wasm` for each of its
-//! cdylib packages. Knows nothing of what a plugin does and prints nothing.
+//! Both the gateway's build script and `hookgate plugin build` use this crate. It runs cargo in a directory that
+//! contains a crate or a workspace, and writes one `<name>.wasm` file for each cdylib package. It does not inspect the
+//! plugins' behaviour and prints nothing.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -18,28 +18,29 @@ use wit_component::ComponentEncoder;
 /// The target that plugins are built for.
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
-/// The variable that names another toolchain than the usual one, by its directory (`rustc --print sysroot`).
+/// The environment variable that selects a different Rust toolchain for plugins. Its value is the toolchain's
+/// directory, as printed by `rustc --print sysroot`.
 pub const TOOLCHAIN: &str = "HOOKGATE_PLUGIN_TOOLCHAIN";
 
-/// A small stack, since an instance's memory is set up anew for every delivery. rustc has wasm-ld place
-/// it below the data, so that what overflows it traps.
+/// Limits the stack to 16 KiB, because an instance's memory is initialized again for every webhook request. rustc tells
+/// wasm-ld to place the stack below the data, so a stack overflow traps.
 const STACK: &str = "target.wasm32-unknown-unknown.rustflags=[\"-Clink-arg=-zstack-size=16384\"]";
 
-/// A component that was built.
+/// A plugin component that was built and written to disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Built {
-    /// The plugin's name: the package's, without `hookgate-` before it and `-plugin` after it.
+    /// The plugin's name, which is the package name without the prefix `hookgate-` and the suffix `-plugin`.
     pub name: String,
-    /// The file.
+    /// The path of the `.wasm` file.
     pub path: PathBuf,
     /// The file's length in bytes.
     pub bytes: u64,
 }
 
-/// Why no plugin was built. Every message says what was being done to what.
+/// An error that prevented the plugins from being built. Every message names the operation and the path involved.
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
-    /// The directory holds no crate.
+    /// The directory contains no `Cargo.toml`.
     #[error("building {}: no Cargo.toml there\nhint: name the directory of a plugin's crate; `hookgate plugin new` makes one", .0.display())]
     NoManifest(PathBuf),
     /// Cargo is not installed.
@@ -48,58 +49,58 @@ pub enum BuildError {
     /// Rust is installed without the WebAssembly target.
     #[error("building {}: Rust's target {TARGET} is not installed\nhint: rustup target add {TARGET}", .0.display())]
     NoTarget(PathBuf),
-    /// Cargo failed; `messages` is what it wrote.
+    /// Cargo exited with an error.
     #[error("building {}: cargo failed\n{}\nhint: mend what cargo reports; `cargo check --target {TARGET}` in that directory repeats it", directory.display(), messages.trim_end())]
     Cargo {
-        /// Where cargo ran.
+        /// The directory in which cargo ran.
         directory: PathBuf,
-        /// Cargo's own messages, without those about its progress.
+        /// Cargo's error output, without the progress lines.
         messages: String,
     },
-    /// No package builds a module.
+    /// No package produces a WebAssembly module.
     #[error("building {}: no package there is a plugin\nhint: a plugin's Cargo.toml has `crate-type = [\"cdylib\"]` under [lib]", .0.display())]
     NoPlugin(PathBuf),
-    /// Two packages have the same plugin's name.
+    /// Two packages map to the same plugin name.
     #[error("building {}: two packages make a plugin named {name}\nhint: rename one; `hookgate-` and `-plugin` do not count", directory.display())]
     SameName {
-        /// Where cargo ran.
+        /// The directory in which cargo ran.
         directory: PathBuf,
-        /// The name that both have.
+        /// The conflicting plugin name.
         name: String,
     },
-    /// The module does not say which interface it is made for.
+    /// The module contains no metadata that describes its WIT interface.
     #[error("making a component of {}: the module describes no interface\nhint: export the plugin's type with `hookgate_sdk::provider!`", .0.display())]
     NotAComponent(PathBuf),
-    /// The module and the interface that it describes do not fit.
+    /// The module does not match the interface that it declares.
     #[error("making a component of {}: {problem}\nhint: use the hookgate-sdk of this gateway's version", module.display())]
     Component {
-        /// The module.
+        /// The path of the module.
         module: PathBuf,
-        /// What does not fit.
+        /// A description of the mismatch.
         problem: String,
     },
-    /// A file or a process could not be used.
+    /// A file or process operation failed.
     #[error("{doing} {}: {source}\nhint: check that the path exists and that this user may use it", path.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed, such as `reading`.
         doing: &'static str,
-        /// To what.
+        /// The path that the operation was applied to.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// Builds every plugin of the crate or workspace in `directory` and writes it into `out`, which is
-/// made where it is missing. `progress` is given cargo's progress line by line.
+/// Builds every plugin of the crate or workspace in `directory` and writes the components to `out`, creating that
+/// directory if necessary. `progress` is called with each of cargo's progress lines.
 ///
-/// Cargo works in `target_directory`, or else where it would by itself. A build script names one: the
-/// cargo that runs it holds the lock of the usual one.
+/// `target_directory` overrides cargo's target directory. A build script must set it, because the cargo process that
+/// runs the script holds the lock on the default directory.
 ///
 /// # Errors
 ///
-/// See [`BuildError`]. Nothing is written unless all plugins became components; each file is replaced
-/// in one step.
+/// See [`BuildError`]. Nothing is written unless all plugins were converted to components. Each file is replaced
+/// atomically.
 pub fn build(
     directory: &Path,
     out: &Path,
@@ -123,14 +124,14 @@ pub fn build(
         .collect()
 }
 
-/// Returns where plugins go unless told otherwise: `target/plugins` of the workspace around a directory, or of the
-/// directory itself where there is none.
+/// Returns the default output directory: `target/plugins` in the workspace that contains `directory`, or in `directory`
+/// itself if there is no workspace.
 pub fn default_output(directory: &Path) -> PathBuf {
     let root = workspace_root(directory).unwrap_or_else(|_| directory.into());
     root.join("target/plugins")
 }
 
-/// Returns the directory of the workspace's manifest: cargo keeps the lock file there.
+/// Returns the directory of the workspace's manifest, which is where cargo keeps the lock file.
 fn workspace_root(directory: &Path) -> Result<PathBuf, BuildError> {
     let mut command = cargo(directory);
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
@@ -147,7 +148,7 @@ fn workspace_root(directory: &Path) -> Result<PathBuf, BuildError> {
     Ok(manifest.parent().unwrap_or(directory).into())
 }
 
-/// Runs the build and returns its messages, one JSON document a line.
+/// Runs `cargo build` and returns its messages, one JSON document per line.
 fn run_cargo(
     directory: &Path,
     target_directory: Option<&Path>,
@@ -184,8 +185,8 @@ fn run_cargo(
 
 fn cargo(directory: &Path) -> Command {
     let mut command = Command::new(program("CARGO", "cargo"));
-    // Flags for the machine's own processor and linker would break the WebAssembly build; colours
-    // would hide which lines are progress; and below `cargo clippy`, the wrapper would be clippy.
+    // Flags for the host's processor and linker would break the WebAssembly build. Colour codes would prevent progress
+    // lines from being recognized. Under `cargo clippy`, the inherited wrapper would be clippy.
     command
         .current_dir(directory)
         .env_remove("RUSTFLAGS")
@@ -206,7 +207,8 @@ fn of_toolchain(program: &str) -> Option<OsString> {
     Some(toolchain.join("bin").join(program).into())
 }
 
-/// Reads both outputs at once, lest cargo wait on a full pipe: all of stdout, and stderr's complaints.
+/// Reads stdout and stderr concurrently, so that cargo never blocks on a full pipe. Returns all of stdout, and stderr
+/// without the progress lines.
 fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(String, String)> {
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     thread::scope(|scope| {
@@ -224,7 +226,7 @@ fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(Stri
     })
 }
 
-/// Hands lines about progress on, and returns the others.
+/// Passes progress lines to `progress` and returns the remaining lines.
 fn sort_lines(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<String> {
     let mut complaints = String::new();
     for line in BufReader::new(pipe).split(b'\n') {
@@ -240,7 +242,8 @@ fn sort_lines(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<St
     Ok(complaints)
 }
 
-/// Cargo sets its progress off by a verb that ends in the twelfth column.
+/// Returns the trimmed line if it is a progress line. Cargo starts those with a right-aligned verb that ends in column
+/// 12.
 fn progress_of(line: &str) -> Option<&str> {
     let (verb, rest) = line.split_at_checked(12)?;
     let verb = verb.trim_start();
@@ -266,7 +269,8 @@ fn failed(directory: &Path, messages: String) -> BuildError {
     }
 }
 
-/// Says what a failure means: the target is looked for only after one, since a standard library built from source needs none.
+/// Chooses the error for a failed build. The target's presence is checked only after a failure, because a build that
+/// compiles the standard library from source does not need the target installed.
 fn explain(directory: &Path, complaints: String) -> BuildError {
     if target_is_installed(directory) {
         failed(directory, complaints)
@@ -280,14 +284,14 @@ fn target_is_installed(directory: &Path) -> bool {
     command
         .current_dir(directory)
         .args(["--print", "target-libdir", "--target", TARGET]);
-    // Where rustc cannot say, cargo's own messages say more than a guess.
+    // If rustc cannot be run, assume that the target is installed. Cargo's messages are more useful than a guess.
     let Ok(output) = command.output() else {
         return true;
     };
     Path::new(String::from_utf8_lossy(&output.stdout).trim_end()).is_dir()
 }
 
-/// Returns the modules that the workspace's packages built, by their plugins' names.
+/// Returns the paths of the modules that the workspace's packages produced, keyed by plugin name.
 fn modules(
     messages: &str,
     root: &Path,
@@ -312,8 +316,8 @@ fn modules(
     }
 }
 
-/// Returns the plugin's name and module, where the message is about one. A dependency from elsewhere that also
-/// builds a cdylib is none.
+/// Returns the plugin name and module path if this cargo message reports a plugin artifact. A cdylib built by a
+/// dependency outside the workspace is not a plugin.
 fn module(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
     let own = Path::new(message["manifest_path"].as_str()?).starts_with(root);
     let is_cdylib = message["target"]["kind"]
@@ -336,7 +340,7 @@ fn module(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
     ))
 }
 
-/// Returns the name in a package id, `URL#NAME@VERSION` or, where the URL ends in the name, `URL#VERSION`.
+/// Extracts the name from a package id. The id is `URL#NAME@VERSION`, or `URL#VERSION` if the URL ends in the name.
 fn package(id: &str) -> &str {
     let (url, fragment) = id.rsplit_once('#').unwrap_or((id, ""));
     match fragment.split_once('@') {
@@ -350,7 +354,7 @@ fn plugin_name(package: &str) -> &str {
     name.strip_suffix("-plugin").unwrap_or(name)
 }
 
-/// Returns the component around a module.
+/// Wraps a core module in a component and returns the component's bytes.
 fn component(module: &Path) -> Result<Vec<u8>, BuildError> {
     let bytes = io_at("reading", module, fs::read(module))?;
     let problem = |error| BuildError::Component {
@@ -367,7 +371,7 @@ fn component(module: &Path) -> Result<Vec<u8>, BuildError> {
     encoder.validate(true).encode().map_err(problem)
 }
 
-/// Writes beside the file and renames: who watches the directory never sees half a plugin.
+/// Writes a temporary file and renames it, so that a process watching the directory never sees a partial plugin.
 fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
     let path = out.join(format!("{name}.wasm"));
     let temporary = out.join(format!(".{name}.{}.tmp", std::process::id()));
@@ -375,7 +379,7 @@ fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
         .and_then(|()| fs::rename(&temporary, &path));
     if written.is_err() {
-        // The first error is the one to report.
+        // Ignore a failure to clean up, so that the original error is reported.
         let _ = fs::remove_file(&temporary);
     }
     io_at("writing", &path, written)?;

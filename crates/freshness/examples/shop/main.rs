@@ -1,7 +1,7 @@
-//! A shop whose page reads a replica and still shows a payment at once, whether its button or a webhook brought it.
-//! `make shop` runs it beside a primary, a replica and Redis.
+//! An example shop that reads from a replica and still shows each payment immediately, whether the payment came from
+//! the page's button or from a webhook. `make shop` runs it with a primary, a replica and Redis.
 //!
-//! It has no login: a customer is a name in the path. So it listens on this machine alone.
+//! The shop has no login: a customer is only a name in the URL path. It therefore listens on localhost only.
 
 mod page;
 mod signature;
@@ -24,7 +24,8 @@ use prometheus_client::registry::Registry;
 use redis::aio::ConnectionManager;
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS payments (customer text NOT NULL, amount integer NOT NULL, effect text UNIQUE)";
-/// A repeat writes too: a commit that wrote nothing would not wait for a synchronous standby, which may lack the row yet.
+/// Inserts a payment. A duplicate deliberately rewrites the existing row, because a commit that wrote nothing would not
+/// wait for a synchronous standby, and that standby may not have the row yet.
 const PAY: &str = "INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT (effect) DO UPDATE SET amount = payments.amount";
 const PAID: &str = "SELECT coalesce(sum(amount), 0) FROM payments WHERE customer = $1";
 
@@ -57,7 +58,7 @@ impl TryFrom<String> for Customer {
 }
 
 impl Shop {
-    /// Commits a payment, once for each `effect`, and returns its token.
+    /// Commits a payment and returns its token. `effect` is the idempotency key: a payment is recorded once per key.
     async fn pay(&self, payment: &Payment, effect: Option<&str>) -> anyhow::Result<Token> {
         let mut client = self.replicas.primary().get().await?;
         let transaction = client.transaction().await?;
@@ -65,7 +66,7 @@ impl Shop {
             .execute(PAY, &[&payment.customer.0, &payment.amount, &effect])
             .await?;
         transaction.commit().await?;
-        // The payment stands. An error page would have the customer pay again.
+        // The payment is committed even if no token is available. An error page would make the customer pay again.
         Ok(self
             .replicas
             .token(&mut client)
@@ -74,7 +75,8 @@ impl Shop {
     }
 }
 
-/// Takes the button's payment. The browser gets the token as a cookie, and the customer's other devices from Redis.
+/// Handles a payment made with the page's button. The browser receives the token as a cookie, and the customer's other
+/// devices get it from Redis.
 async fn button(
     State(shop): State<Arc<Shop>>,
     Path(customer): Path<Customer>,
@@ -95,8 +97,8 @@ async fn button(
         .into_response())
 }
 
-/// Takes a payment from `hookgate-worker`. No browser is there, so Redis alone carries the token; after a failure the worker
-/// comes again.
+/// Handles a payment delivered by `hookgate-worker`. There is no browser to receive a cookie, so the token is stored
+/// only in Redis. If this handler fails, the worker retries.
 async fn hook(
     State(shop): State<Arc<Shop>>,
     headers: HeaderMap,
@@ -122,7 +124,7 @@ async fn hook(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Shows what a customer has paid. With `?naive` it reads without tokens, as most pages do.
+/// Shows the total that a customer has paid. With `?naive`, the read uses no tokens, as most applications do.
 async fn show(
     State(shop): State<Arc<Shop>>,
     Path(Customer(customer)): Path<Customer>,
@@ -158,7 +160,7 @@ async fn metrics(State(shop): State<Arc<Shop>>) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// Any error of a request. Its answer is 503, and tells nothing of the cause.
+/// An error in a request handler. It becomes a 503 response that does not reveal the cause.
 struct Failure(anyhow::Error);
 
 impl<E: Into<anyhow::Error>> From<E> for Failure {
@@ -220,7 +222,7 @@ async fn main() -> anyhow::Result<()> {
     let listener = listener
         .with_context(|| format!("cannot listen on port {port}\nhint: choose another by PORT"))?;
 
-    // Before the start, which then waits until the replica has the table.
+    // Create the table first, so that `Replicas::start` waits until the replica has it too.
     primary
         .get()
         .await

@@ -1,10 +1,10 @@
-//! The shop's two pages.
+//! Renders the shop's two HTML pages: the account page and the 503 page.
 
 const STYLE: &str = ":root { color-scheme: light dark; font: 1.1rem/1.5 system-ui, sans-serif }
 main { max-width: 30rem; margin: 3rem auto; padding: 0 1rem; overflow-wrap: anywhere }
 button { font: inherit; padding: .5rem 1.5rem }";
 
-/// Returns a customer's page, with the server that `paid` was read from.
+/// Renders a customer's account page, including the name of the server that `paid` was read from.
 pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> String {
     let customer = customer.replace('&', "&amp;").replace('<', "&lt;");
     let way = match is_naive {
@@ -20,7 +20,7 @@ pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> Strin
     ))
 }
 
-/// Returns the page of a 503.
+/// Renders the page for a 503 response.
 pub fn come_again() -> String {
     document("<h1>The shop is busy</h1>\n<p><a href=\"\">Look again</a> in a moment.</p>")
 }

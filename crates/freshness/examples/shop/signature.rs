@@ -1,4 +1,4 @@
-//! The worker's signature, as Standard Webhooks defines it.
+//! Verifies the Standard Webhooks signature on requests from `hookgate-worker`.
 
 use axum::http::HeaderMap;
 use data_encoding::BASE64;
@@ -8,7 +8,8 @@ use ring::hmac;
 pub struct Secret(hmac::Key);
 
 impl Secret {
-    /// Reads a secret as the worker does: `whsec_` and base64, or any other text as it is.
+    /// Parses a secret in the same way as the worker: either `whsec_` followed by base64, or any other text, which is
+    /// used unchanged.
     pub fn new(text: &str) -> anyhow::Result<Self> {
         let bytes = match text.strip_prefix("whsec_") {
             Some(encoded) => BASE64.decode(encoded.as_bytes()).unwrap_or_default(),
@@ -21,8 +22,9 @@ impl Secret {
         Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
     }
 
-    /// Returns `webhook-id`, which is the event's idempotency key, if a signature fits. The request's age does not matter
-    /// here: the shop keeps every key, so a replay has no effect.
+    /// Verifies the request's signature and returns the `webhook-id` header, which is the event's idempotency key.
+    ///
+    /// The age of the request is not checked. The shop keeps every key, so a replayed request has no effect.
     pub fn verified_id<'a>(&self, headers: &'a HeaderMap, body: &[u8]) -> Option<&'a str> {
         let header = |name| headers.get(name)?.to_str().ok();
         let (id, timestamp) = (

@@ -1,5 +1,8 @@
-//! Pays, and reads the total from a projection that is behind: without a version, with a wait, and with a merge.
-//! `cargo run -p hookgate-freshness --example totals` starts a PostgreSQL of its own, which `make backends` installs.
+//! An example that makes a payment and then reads the total from a lagging projection in three ways: without a version,
+//! by waiting, and by merging.
+//!
+//! Run it with `cargo run -p hookgate-freshness --example totals`. It starts its own PostgreSQL server, which
+//! `make backends` installs.
 
 mod model;
 

@@ -1,4 +1,4 @@
-//! A write model of payments, and its projection: each customer's total. Both are tables of PostgreSQL here.
+//! The example's write model (payments) and its projection (each customer's total). Both are PostgreSQL tables.
 
 use std::time::Duration;
 
@@ -15,13 +15,15 @@ pub const TABLES: &str = "
     CREATE INDEX ON payments (at) WHERE NOT is_projected;
     CREATE TABLE totals (customer text PRIMARY KEY, version bigint NOT NULL, paid bigint NOT NULL)";
 
-/// The customer's row is locked until the commit, so versions are committed in their order. Those of a sequence are not.
+/// Inserts a payment under the customer's next version. The customer's row stays locked until the commit, so versions
+/// are committed in ascending order. A sequence would not guarantee that.
 const PAY: &str = "
     WITH customer AS (
         INSERT INTO customers VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET version = customers.version + 1 RETURNING *)
     INSERT INTO payments SELECT name, version, $2 FROM customer RETURNING version";
 
-/// For one projector at a time. View and version change together.
+/// Adds new payments to the totals, updating each total and its version together. Only one projector may run this
+/// statement at a time.
 const PROJECT: &str = "
     WITH new AS (UPDATE payments SET is_projected = true WHERE NOT is_projected RETURNING *)
     INSERT INTO totals SELECT customer, max(version), sum(amount) FROM new GROUP BY customer
@@ -29,7 +31,8 @@ const PROJECT: &str = "
 
 const PROJECTED: &str = "SELECT version, paid FROM totals WHERE customer = $1";
 
-/// By version, not by `is_projected`: the projector may have taken a payment since the total was read.
+/// Sums the payments after a given version. It filters by version and not by `is_projected`, because the projector may
+/// have processed a payment since the total was read.
 const LATER: &str = "
     SELECT coalesce(max(version), $2), coalesce(sum(amount), 0)::bigint FROM payments WHERE customer = $1 AND version > $2";
 
@@ -46,7 +49,7 @@ impl Totals {
         Ok(row.try_get(0)?)
     }
 
-    /// Brings the totals up to date, as a projector does all the time.
+    /// Brings the totals up to date. A real projector would do this continuously.
     pub async fn project(&self) -> Result<()> {
         Ok(self.0.get().await?.batch_execute(PROJECT).await?)
     }

@@ -1,10 +1,10 @@
-//! Which replicas take reads, by answers at chosen times.
+//! Tests which replicas may serve reads, using poll results with chosen timestamps.
 
 use super::*;
 
 const MAX_LAG: Duration = Duration::from_secs(10);
 
-/// A primary that began at LSN 100 of timeline 1, and one replica.
+/// A primary that starts at LSN 100 on timeline 1, and one replica.
 struct Pair(Cluster, Instant);
 
 fn position(timeline: u32, lsn: u64) -> Position {

@@ -1,6 +1,7 @@
-//! The task that asks for a projection's lag, and raises the alarm past `max_lag`.
+//! The background task that polls a projection's lag and raises an alarm when the lag exceeds `max_lag`.
 //!
-//! A projection whose lag cannot be had is taken to stand still, so a broken question raises the alarm too.
+//! While the lag is unavailable, the projection is assumed to be stalled. A lag query that keeps failing therefore
+//! raises the alarm too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ pub(super) struct Alarm {
     lag: Seconds,
     late: Gauge,
     failures: Failures,
-    /// The last lag that was told, and when.
+    /// The last lag that the model reported, and the time of that report.
     known: (Duration, Instant),
 }
 
@@ -44,7 +45,7 @@ impl Alarm {
         }
     }
 
-    /// Asks in a task of its own: a panic of the model must not end the polls.
+    /// Queries the lag in a separate task, so that a panic in the model does not stop the polling.
     async fn ask<M: Model>(&self, model: Arc<M>) -> Option<Duration> {
         let (mut question, limit) = (JoinSet::new(), self.settings.timeout);
         question.spawn(async move { timeout(limit, model.lag()).await });

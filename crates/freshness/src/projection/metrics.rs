@@ -1,7 +1,7 @@
-//! Every metric of the projections, and the log of the failures that no read returns.
+//! Defines the Prometheus metrics for projections, and logs the model errors that are not returned to a caller.
 //!
-//! A service's projections share the families, since a scrape may name each only once. A read adds to a counter that is
-//! there already.
+//! All projections of a service share the same metric families, because a scrape may contain each family only once. The
+//! counters are created in advance, so a read only increments them.
 
 use std::error::Error;
 use std::sync::atomic::AtomicU64;
@@ -17,10 +17,10 @@ use tokio::time::Instant;
 use crate::metrics::is_label;
 use crate::pool::DriverError;
 
-/// The least time between two lines about one call's failures.
+/// The minimum interval between two log messages about failures of the same model method.
 const QUIET: Duration = Duration::from_mins(1);
 
-/// The ways of a read, in the order of [`WAYS`].
+/// The outcome of a read. The variants must be in the same order as their labels in [`WAYS`].
 #[derive(Clone, Copy)]
 pub(super) enum Way {
     Projection,
@@ -35,7 +35,7 @@ type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 pub(super) type Seconds = Gauge<f64, AtomicU64>;
 
-/// The metrics of all projections of a service.
+/// The Prometheus metrics that all projections of a service share.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     reads: Family<Labels<2>, Counter>,
@@ -45,7 +45,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Adds the metrics `hookgate_projection_*` to a registry.
+    /// Adds the `hookgate_projection_*` metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("hookgate_projection");
         registry.register("reads", "Reads, by how they ended", self.reads.clone());
@@ -56,7 +56,8 @@ impl Metrics {
         registry.register("late", "1 while the lag is past max_lag", self.late.clone());
     }
 
-    /// Returns a projection's series, or `None` if its name is taken or cannot be a label.
+    /// Creates the time series for a projection. Returns `None` if `name` is already in use or is not a valid label
+    /// value.
     pub(super) fn of(&self, name: &'static str) -> Option<Series> {
         let label = ("projection", name);
         (is_label(name) && self.late.get(&[label]).is_none()).then(|| Series {
@@ -81,7 +82,7 @@ impl Metrics {
     }
 }
 
-/// The series of one projection. Its gauges go with it: nobody would keep them true.
+/// The time series of one projection. Dropping this value removes its gauges, which would otherwise go stale.
 pub(super) struct Series {
     pub name: &'static str,
     reads: [Counter; WAYS.len()],
@@ -110,7 +111,7 @@ impl Drop for Series {
     }
 }
 
-/// The failures of one function of a model. All are counted, and one a minute is logged.
+/// Records the failures of one model method. Every failure is counted, and at most one per minute is logged.
 pub(super) struct Failures {
     projection: &'static str,
     call: &'static str,

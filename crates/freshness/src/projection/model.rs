@@ -1,54 +1,64 @@
-//! The seam to the service's own read model and write model, and what a read returns.
+//! The traits that connect a projection to the application's read model and write model, and the types that a read
+//! returns.
 //!
-//! A version counts one user's writes, in the order of their commits. A view at a version holds all writes up to it.
+//! A version numbers one user's writes in commit order. A view at a given version includes all writes up to that
+//! version.
 
 use std::time::Duration;
 
 use crate::pool::DriverError;
 
-/// A user's view, and the version of the last write that it holds.
+/// A user's view of the data, with the version of the last write that the view includes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versioned<V> {
-    /// What the user is shown.
+    /// The data to show to the user.
     pub view: V,
-    /// 0 before the user's first write.
+    /// The version of the last write that is included in `view`, or 0 before the user's first write.
     pub version: i64,
 }
 
-/// The result of a read.
+/// The result of reading from a projection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub enum Reading<V> {
-    /// A view that has `min_version`.
+    /// A view whose version is at least `min_version`.
     Fresh(Versioned<V>),
-    /// The newest view that could be had, which lacks `min_version`. Show it, and say that a change is still on its way.
+    /// The newest available view, which is older than `min_version`. Show it with a notice that a change is still being
+    /// processed.
     Behind(Versioned<V>),
 }
 
-/// A read model in any store. Its futures are dropped at their time limits.
+/// A read model in any data store.
+///
+/// The futures that its methods return are dropped if they time out.
 pub trait Model: Send + Sync + 'static {
-    /// The name of what has a version of its own: a user, an order.
+    /// The key of an entity that has its own version counter, such as a user or an order.
     type User: ?Sized + Sync;
-    /// What is read of a user.
+    /// The data that a read returns for one user.
     type View: Send + Sync;
-    /// An error of the store. Those that no read returns are logged.
+    /// The store's error type. Errors that are not returned to the caller of a read are logged.
     type Error: Into<DriverError> + Send;
 
-    /// Reads view and version from the projection, in one snapshot. A user that it lacks has an empty view at version 0.
+    /// Reads a user's view and its version from the projection. Both must come from the same snapshot. For an unknown
+    /// user, return an empty view at version 0.
     fn projected(
         &self,
         user: &Self::User,
     ) -> impl Future<Output = Result<Versioned<Self::View>, Self::Error>> + Send;
 
-    /// Returns the age of the oldest write that the projection lacks, or zero if it has all. The time since its last
-    /// update is no lag: a quiet service would raise the alarm.
+    /// Returns the age of the oldest write that the projection has not applied, or zero if it is up to date.
+    ///
+    /// Do not return the time since the projection's last update, or an idle service will raise the lag alarm.
     fn lag(&self) -> impl Future<Output = Result<Duration, Self::Error>> + Send;
 }
 
-/// A read model whose view of one user can be brought up to date from the write model.
+/// A read model that can bring one user's view up to date by reading from the write model.
 pub trait Merge: Model {
-    /// Returns a view with all of the user's writes after `seen.version` applied to it, or one that is built anew. Reads
-    /// the primary, and writes nothing. The projection may have gone on since `seen`.
+    /// Returns an up-to-date view, either by applying all of the user's writes after `seen.version` to `seen` or by
+    /// rebuilding the view from scratch.
+    ///
+    /// Implementations must read from the primary and must not write. The projection may have advanced since `seen` was
+    /// read.
     fn merged(
         &self,
         user: &Self::User,

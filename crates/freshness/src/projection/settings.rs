@@ -1,30 +1,31 @@
-//! The bounds of waiting, of lag, and of the write model's load.
+//! A projection's limits on waiting time, lag and load on the write model.
 //!
-//! They are checked once, at the start. No setting makes a read wait for more than 500 ms.
+//! The settings are validated once, at startup. No setting can make a read wait longer than 500 ms.
 
 use std::time::Duration;
 
 use crate::error::StartError;
 use crate::settings::within;
 
-/// A longer wait would only hide a projection that is too slow.
+/// The upper limit for `max_wait`. A longer wait would only hide the fact that a projection is too slow.
 const LONGEST_WAIT: Duration = Duration::from_millis(500);
 
-/// The bounds of a [`Projection`](super::Projection). Change fields of [`Settings::default`].
+/// The settings of a [`Projection`](super::Projection). Start from [`Settings::default`] and change individual fields.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Settings {
-    /// The longest that a read waits for the projection. Default, and at most, 500 ms.
+    /// The maximum time that a read waits for the projection to catch up. Defaults to 500 ms, which is also the upper
+    /// limit.
     pub max_wait: Duration,
-    /// The lag past which the alarm is raised. Default 1 minute; 1 ms to 1 hour.
+    /// The lag above which the alarm is raised. Defaults to 1 minute. Allowed range: 1 ms to 1 hour.
     pub max_lag: Duration,
-    /// The time between two questions for the lag. Default 1 s; 1 ms to 1 minute.
+    /// The interval between lag queries. Defaults to 1 s. Allowed range: 1 ms to 1 minute.
     pub poll_interval: Duration,
-    /// The time after which a merge, or a question for the lag, has failed. Default 1 s; 1 ms to 1 minute.
+    /// The timeout for a merge or a lag query. Defaults to 1 s. Allowed range: 1 ms to 1 minute.
     pub timeout: Duration,
-    /// The share of all reads that are merged at most. Default 0.1; 0 to 1.
+    /// The maximum fraction of all reads that may be served by a merge. Defaults to 0.1. Allowed range: 0 to 1.
     pub merge_share: f64,
-    /// The merges a second beyond that share. Default 100.
+    /// The number of merges per second that are allowed in addition to `merge_share`. Defaults to 100.
     pub merge_rate: u32,
 }
 

@@ -1,4 +1,5 @@
-//! Times and failures, on a clock that the tests own. Reads of real tables are in `tests/it/projections.rs`.
+//! Tests the timing and failure handling of projections with a simulated clock. Tests against real tables are in
+//! `tests/it/projections.rs`.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -8,7 +9,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-/// An answer of the model: a version, or a lag in seconds.
+/// One scripted result of the mock model. The number in `Is` is a version or a lag in seconds.
 #[derive(Clone, Copy)]
 enum Step {
     Is(u32),
@@ -19,7 +20,7 @@ enum Step {
 
 use Step::{Fails, Hangs, Is, Panics};
 
-/// The answers of one function. The last is repeated.
+/// The scripted results of one model method. The last result repeats indefinitely.
 struct Script(Mutex<(VecDeque<Step>, usize)>);
 
 impl Script {
@@ -113,7 +114,7 @@ fn scrape(metrics: &Metrics) -> String {
     text
 }
 
-/// Returns the series that are not zero, without their prefix and the projection's name.
+/// Returns the nonzero metric series, without their prefix and the projection's name.
 fn raised(metrics: &Metrics) -> String {
     let text = scrape(metrics).replace("projection=\"p\"", "");
     let series = text.lines().filter_map(|line| {

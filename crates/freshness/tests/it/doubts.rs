@@ -1,4 +1,4 @@
-//! Tokens that cannot be trusted: the primary, and never a refusal.
+//! Tests that a read with an untrusted token goes to the primary and is never rejected.
 
 use hookgate_freshness::{Doubt, Replicas, Token};
 
@@ -69,7 +69,7 @@ async fn a_flood_of_bad_tokens_is_not_refused_and_leaves_the_primary_to_the_writ
     assert_eq!(at_primary, 50);
     let (_, token) = service.write(7).await;
     assert_eq!(service.read(7, &[token]).await, Ok((1, "primary", None)));
-    // A bad token does not undo a good one beside it.
+    // An invalid token does not cancel a valid token in the same read.
     let both = service.read(7, &[token, Token::UNKNOWN]).await;
     assert_eq!(both, Ok((1, "primary", Some(Doubt::Unreadable))));
 }

@@ -1,4 +1,4 @@
-//! A user's last write in Redis.
+//! Tests storing and recalling a user's last write in Redis.
 
 use std::time::Duration;
 

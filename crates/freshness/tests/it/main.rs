@@ -1,4 +1,5 @@
-//! Reads against real servers: a primary, streaming replicas that are late, stuck or gone, Redis, and a projection.
+//! Integration tests against real servers: a primary, streaming replicas that lag, stall or disappear, Redis, and a
+//! projection.
 
 mod doubts;
 mod last_writes;

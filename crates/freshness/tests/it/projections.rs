@@ -1,4 +1,5 @@
-//! Reads of the example's projection, in a real database, while its projector is late, races with them, or stands still.
+//! Tests reads of the example's projection in a real database while its projector lags, runs concurrently or is
+//! stopped.
 
 #[path = "../../examples/totals/model.rs"]
 mod model;
@@ -28,7 +29,7 @@ async fn start() -> (Postgres, Projection<Totals>) {
     (server, totals.expect("a start"))
 }
 
-/// Returns the total after so many payments of 10.
+/// Returns the expected total after `version` payments of 10 each.
 fn after(version: i64) -> Versioned<i64> {
     let view = 10 * version;
     Versioned { view, version }
@@ -114,7 +115,7 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
     })
     .await;
 
-    // In a task, as a handler is.
+    // Read from a spawned task, as a request handler would.
     let shared = Arc::clone(&totals);
     let reads = tokio::spawn(async move {
         [

@@ -1,4 +1,4 @@
-//! A read after a write, while all servers are well.
+//! Tests reading after a write while all servers are healthy.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -10,7 +10,8 @@ use crate::world::*;
 
 #[tokio::test]
 async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_after_it_the_new() {
-    // No commit reaches this replica's readers within the test, so nothing else may commit.
+    // The replica applies no commit during this test, so autovacuum is disabled to keep other commits from blocking its
+    // replay.
     let (primary, replica) = pair("recovery_min_apply_delay = 1h\nautovacuum = off").await;
     let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
     let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
@@ -81,8 +82,9 @@ async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_
     assert_eq!(ways.map(|to| count(&patient, to)), [1, 1, 0, 0]);
 }
 
-/// Has 400 users read 25 times each, with a token and straight from the replica, and write before every nth read. Returns the
-/// stale reads with a token, the stale naive ones, and the reads that the primary took.
+/// Runs 400 users who each read 25 times, both with a token and directly from the replica, and who write before every
+/// `write_every`-th read. Returns the number of stale reads with a token, stale direct reads, and reads served by the
+/// primary.
 async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
     let (primary, replica) = pair(replica_settings).await;
     let (service, naive) = (
@@ -138,7 +140,7 @@ async fn a_commit_that_is_still_in_the_primarys_memory_is_in_its_token() {
     let (primary, replica) = pair("synchronous_commit = off\nwal_writer_delay = 10s").await;
     let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
     for _ in 0..5 {
-        // Lets the replica reach all that is on the primary's disk.
+        // A synchronous commit lets the replica catch up with everything on the primary's disk.
         let flush = "BEGIN; SET LOCAL synchronous_commit = on; UPDATE users SET version = version + 1 WHERE id = 1; COMMIT";
         ask(&primary, flush).await;
         let (written, token) = service.write(7).await;
@@ -151,7 +153,8 @@ async fn a_token_at_the_begin_of_a_page_is_where_the_replica_ends() {
     let (primary, replica) = pair("autovacuum = off").await;
     let service = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     let mut client = service.0.primary().get().await.unwrap();
-    // The primary's own records may come in between, and then move the replica on.
+    // The primary may write WAL records of its own in between, which advance the replica, so repeat until the positions
+    // line up.
     until(
         "token and replica are at the begin of a WAL file",
         async || {
@@ -202,7 +205,7 @@ async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_t
     );
 }
 
-/// Another driver's pool, which counts its statements.
+/// A custom `Pool` implementation that counts the statements it runs.
 struct Counted(deadpool_postgres::Pool);
 
 static ASKED: AtomicUsize = AtomicUsize::new(0);

@@ -1,4 +1,5 @@
-//! Servers that are stuck, gone, misnamed or failed over: each is told, and the primary's load stays bounded.
+//! Tests servers that are stalled, down, misconfigured or failed over. Each problem must be reported, and the load on
+//! the primary must stay bounded.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +10,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::world::*;
 
-/// Has 50 users write once a second and read all the time, for `STOPPED_SECONDS` and at least 3,000 reads. No replica takes
-/// them, and none may be stale.
+/// Runs 50 users who write once per second and read continuously, for `STOPPED_SECONDS` and at least 3,000 reads. No
+/// replica is available to serve the reads, and no read may be stale.
 #[allow(clippy::print_stdout, reason = "the figure of `make chaos`")]
 async fn expect_the_primarys_share(what: &str, service: &Service) {
     let seconds = std::env::var("STOPPED_SECONDS")
@@ -80,7 +81,7 @@ async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
     expect_the_replica_back(&service).await;
 }
 
-/// All processes of a server, stopped until this is dropped.
+/// Suspends all processes of a server until this value is dropped.
 struct Frozen(Vec<Pid>);
 
 impl Frozen {
@@ -99,7 +100,7 @@ impl Frozen {
 
     fn signal(&self, signal: Signal) {
         for pid in &self.0 {
-            // A connection's process may have ended meanwhile.
+            // A backend process may have exited in the meantime.
             let _ = kill_process(*pid, signal);
         }
     }
@@ -313,13 +314,13 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
     .await;
     disconnect(&promoted).await;
 
-    // One replica gets far ahead of the fork, with a write that the failover loses.
+    // Move one replica far past the point where the timelines diverge, with a write that the failover will lose.
     ask(&old, "SELECT pg_switch_wal()").await;
     let (_, lost) = service.write(2).await;
     assert_eq!(service.read(2, &[lost]).await, Ok((1, "c", None)));
     assert_eq!(ask(&promoted, "SELECT pg_promote()").await, "t");
 
-    // While both take writes, the old side is not fooled by the new side's smaller LSN.
+    // While both servers accept writes, the old side must not treat the new side's smaller LSN as already replayed.
     let (_, new) = Service::of(&promoted, &[], settings(|_| {}))
         .await
         .write(3)

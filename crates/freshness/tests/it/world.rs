@@ -1,4 +1,4 @@
-//! Servers with a table of users, and a service's writes and reads of it.
+//! Test fixtures: servers with a `users` table, and a service that reads and writes that table.
 
 use std::cell::RefCell;
 use std::io;
@@ -15,7 +15,7 @@ pub const LATE: &str = "recovery_min_apply_delay = 2s";
 pub const PAUSE: &str = "SELECT pg_wal_replay_pause()";
 pub const RESUME: &str = "SELECT pg_wal_replay_resume()";
 
-/// Generous: a busy machine must not fail a test.
+/// The timeout for waits. It is generous so that a busy machine does not fail a test.
 pub const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Starts a primary whose users 0 to 999 are at version 0. Its standbys inherit the settings.
@@ -51,7 +51,7 @@ pub async fn ask(server: &Postgres, statements: &str) -> String {
         .await
 }
 
-/// Stops a replica's replay, which goes on receiving.
+/// Pauses WAL replay on a replica. The replica continues to receive WAL.
 pub async fn pause(replica: &Postgres) {
     ask(replica, PAUSE).await;
     until("replay is paused", async || {
@@ -74,7 +74,7 @@ pub fn pool(server: &Postgres) -> Pool {
     pool_at(&server.url("postgres"))
 }
 
-/// Returns the defaults, but for the bounds that a busy machine could pass, and with a change.
+/// Returns the default settings with `change` applied. The limits that a busy machine could exceed are raised.
 pub fn settings(change: impl FnOnce(&mut Settings)) -> Settings {
     let mut settings = Settings::default();
     (settings.poll_timeout, settings.max_lag) = (Duration::from_secs(10), 2 * DEADLINE);
@@ -95,11 +95,11 @@ pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 /// A service whose replicas are named `a`, `b`, `c`.
 pub struct Service(pub Replicas<Pool>);
 
-/// What a read saw, where, and with which doubt.
+/// The result of a read: the version it saw, the server it used, and why its token was untrusted, if it was.
 pub type Seen<'a> = (i32, &'a str, Option<Doubt>);
 
 impl Service {
-    /// Starts it, and waits until all replicas take reads.
+    /// Starts the service and waits until all replicas serve reads.
     pub async fn of(primary: &Postgres, replicas: &[&Postgres], settings: Settings) -> Self {
         let service = Self::start(
             pool(primary),
@@ -126,7 +126,7 @@ impl Service {
         Self(replicas.await.expect("a start"))
     }
 
-    /// Raises a user's version. Returns the new one, and its token.
+    /// Increments a user's version. Returns the new version and the write's token.
     pub async fn write(&self, user: i32) -> (i32, Token) {
         let mut client = self.0.primary().get().await.expect("a connection");
         let raise = "UPDATE users SET version = version + 1 WHERE id = $1 RETURNING version";
@@ -147,7 +147,8 @@ impl Service {
         ))
     }
 
-    /// Waits until the primary and the replicas have these troubles. The cause of `Unreachable` does not count.
+    /// Waits until the primary and the replicas report the `expected` problems. The cause inside `Unreachable` is
+    /// ignored.
     pub async fn finds(&self, expected: &[Option<Trouble>]) {
         let troubles = || {
             self.0
@@ -176,7 +177,7 @@ impl Service {
         value.unwrap_or_else(|| panic!("no {series} in {text}"))
     }
 
-    /// Returns the value of a series that counts.
+    /// Returns the value of a counter.
     pub fn count(&self, series: &str) -> u32 {
         self.metric(series)
             .to_string()
@@ -202,7 +203,7 @@ thread_local! {
     static LOG: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The log of one test, whose tasks all run on its thread.
+/// Collects one test's log in a thread-local buffer. All tasks of a test run on the test's thread.
 struct Log;
 
 impl io::Write for Log {
@@ -215,7 +216,7 @@ impl io::Write for Log {
     }
 }
 
-/// Keeps what is logged from now on, for [`logged`].
+/// Starts capturing log output for [`logged`].
 pub fn keep_log() {
     let _ = tracing_subscriber::fmt()
         .with_writer(|| Log)
@@ -223,7 +224,7 @@ pub fn keep_log() {
         .try_init();
 }
 
-/// Returns how often this test's log holds these words.
+/// Returns how often `words` appears in this test's log.
 pub fn logged(words: &str) -> usize {
     LOG.with_borrow(|log| String::from_utf8_lossy(log).matches(words).count())
 }
