@@ -1,4 +1,4 @@
-//! What an attacker does who knows how a provider signs, but not the secret.
+//! Tests forgeries by an attacker who knows a provider's signature scheme but not the secret.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::presets::{SHIPPED, shipped};
 
-/// Seconds since 1970 at which all deliveries arrive.
+/// The arrival time of all deliveries, in seconds since the Unix epoch.
 const NOW: f64 = 1_760_000_000.0;
 
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
@@ -62,7 +62,8 @@ fn delivery(
     })
 }
 
-/// Has the gateway sign a challenge of the attacker's, and sends it as an event under that signature.
+/// Makes the gateway sign a challenge that the attacker chose, then sends the challenge as an event with that
+/// signature. Returns both verdicts.
 fn forge(plugin: &WasmPlugin, signs_challenges: bool, token: &str) -> (Verdict, Verdict) {
     let setup = setup(plugin, true);
     let challenge = delivery(
@@ -99,18 +100,19 @@ fn a_signed_challenge_is_no_event() {
             "the provider gets its answer: {answer:?}"
         );
         assert!(matches!(forged, Verdict::Reject(_)), "{forged:?}");
-        // The same signature is good where no challenge is ever signed: it is the rule that refuses it.
+        // A source that never signs challenges accepts the same signature, so the rejection above is due to the
+        // challenge rule.
         let (_, good) = forge(plugin, false, &token);
         assert!(matches!(good, Verdict::Accept(_)), "{good:?}");
     }
-    // What could be more than a challenge is never signed.
+    // The gateway never signs a value that could also be an event body.
     for token in ["%7B%22id%22%3A1%7D", &"a".repeat(longest + 1), "a.b"] {
         let (answer, _) = forge(plugin, true, token);
         assert!(matches!(answer, Verdict::Reject(_)), "{token}: {answer:?}");
     }
 }
 
-/// Returns a handshake of the provider's with this challenge.
+/// Builds the provider's handshake request with `text` as the challenge.
 fn challenge(name: &str, text: &str) -> Arc<Delivery> {
     let encoded: String = text.bytes().map(|byte| format!("%{byte:02x}")).collect();
     let get = |parameter| {
@@ -138,7 +140,7 @@ fn is_malformed(verdict: &Verdict) -> bool {
     matches!(verdict, Verdict::Reject(refused) if refused.kind == RejectKind::Malformed)
 }
 
-/// Makes a claim, the right one or another.
+/// Generates a JWT claim value that is either `right` or something else.
 fn claim(right: &'static str) -> impl Strategy<Value = Value> {
     prop_oneof![
         4 => Just(json!(right)),
@@ -164,7 +166,7 @@ proptest! {
             let verdict = handled.unwrap().verdict;
             let expected = match manifest.challenge.as_ref().unwrap().fits(text.as_bytes()) {
                 true => matches!(verdict, Verdict::Respond(_)),
-                // Without a value it is no handshake, but a delivery without a signature.
+                // A request with an empty challenge is treated as an unsigned delivery, not as a handshake.
                 false if text.is_empty() => matches!(verdict, Verdict::Reject(_)),
                 false => is_malformed(&verdict),
             };
@@ -191,15 +193,15 @@ proptest! {
         let delivery = delivery(Method::POST, "/in/acme/s", Some(("authorization", &token)), "{}");
         let verdict = plugin.handle(&delivery, &Arc::new(setup)).unwrap().verdict;
         let is = |name: &str| claims.get(name) == Some(&json!("a"));
-        // An end that is no number is none that has not come.
+        // An `exp` claim that is not a number counts as expired.
         let ends = claims.get("exp").is_some_and(|end| !end.is_null() && end.as_f64().is_none_or(|end| end < NOW));
         let counts = is("iss") && is("aud") && is("sub") && !ends;
         prop_assert_eq!(matches!(verdict, Verdict::Accept(_)), counts, "{:?}: {:?}", claims, verdict);
     }
 }
 
-/// Colons part the signed fields, and nothing escapes them: signed with another character in its place, a field would be cut
-/// elsewhere by whoever reads it.
+/// Adyen joins the signed fields with colons and does not escape them. If a control character could take the place of a
+/// colon, a reader might split the fields differently than the signer did.
 #[test]
 fn a_control_character_in_a_signed_field_is_refused_whoever_signed_it() {
     let plugin = shipped("adyen");

@@ -1,4 +1,5 @@
-//! An authentic delivery of every provider, and a source that takes it: signed here, published, or self-made.
+//! Provides an authentic delivery for every provider, with a source that accepts it. Each delivery is signed here or
+//! comes from a test vector (published or self-made).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use serde_json::json;
 use crate::plugins::{plugins_with_vectors, presets};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped, vectors_by_name};
 
-/// An authentic delivery and its source.
+/// An authentic delivery, with the plugin and source settings that accept it.
 pub(crate) struct Signed {
     pub(crate) plugin: &'static WasmPlugin,
     pub(crate) setup: Arc<Setup>,
@@ -25,7 +26,7 @@ pub(crate) struct Signed {
 }
 
 impl Signed {
-    /// Returns the sample of a plugin; `None` where only the provider can sign it.
+    /// Signs the plugin's sample delivery. Returns `None` if only the provider can sign it.
     pub(crate) fn sample(plugin: &'static WasmPlugin) -> Option<Self> {
         let setup = setup(plugin);
         let request = sample::sign(plugin, &setup, &draft()).ok()?;
@@ -42,7 +43,7 @@ impl Signed {
     }
 }
 
-/// Returns a published or self-made delivery of every provider that has one, and its source.
+/// Returns one delivery from the test vectors of each provider that has any, keyed by provider name.
 pub(crate) fn of_vectors() -> BTreeMap<String, Signed> {
     let of_presets = vectors_by_name().into_iter();
     let of_presets = of_presets.map(|(name, all)| (name, all, vectors::Presets::default()));
@@ -74,13 +75,13 @@ pub(crate) fn of_vectors() -> BTreeMap<String, Signed> {
     found
 }
 
-/// Returns a delivery with a JSON Web Token of a provider whose keys are fetched or certified: under a key of the tests' own,
-/// which the source names.
+/// Builds a JSON Web Token delivery for a provider whose keys are normally fetched or certified. The token is signed
+/// with a test key, and the source is configured to trust that key.
 pub(crate) fn under_own_key(name: &str) -> Signed {
     with_app_in("data", name)
 }
 
-/// Returns the same, where Apple names the app in this member of its token.
+/// Like [`under_own_key`], but an Apple token names the app in the JSON member `member`.
 pub(crate) fn with_app_in(member: &str, name: &str) -> Signed {
     let plugin = shipped(name);
     let mut setup = Arc::into_inner(setup(plugin)).unwrap();

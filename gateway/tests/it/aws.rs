@@ -1,5 +1,5 @@
-//! DynamoDB and SQS beyond the contract, against stand-ins: what is asked of a table and a queue, and what
-//! each failure is taken for.
+//! Tests DynamoDB and SQS behaviour that the contract suite does not cover, against emulators: the requirements on the
+//! table and the queue, and how each failure is classified.
 
 pub mod bench;
 mod dynamodb;

@@ -1,11 +1,13 @@
-//! Chaos over the real pipeline: two instances on one pair in memory, every backend call refused, delayed,
-//! lost before or after its effect, instances killed and stopped, providers that hang up and come again.
+//! Chaos tests of the real pipeline. Two gateway instances share an in-memory claim store and queue. Any backend call
+//! may be rejected, delayed, or lost before or after it takes effect. Instances are killed and suspended, and providers
+//! disconnect and retry.
 //!
-//! A seed is a schedule. Time is tokio's, paused: it runs as fast as nothing else happens. Everything that
-//! was acknowledged must be in the queue at that moment; at the end every event is there, once inside the
-//! window, a second copy only after it and with its flag, and in the order promised.
+//! Each seed determines one schedule of faults. The tests use tokio's paused clock, which advances whenever all tasks
+//! are idle. An event must be in the queue at the moment it is acknowledged. At the end, every event must be in the
+//! queue in the promised order, and only once within the deduplication window. A second copy may appear only after the
+//! window, and must be flagged as a possible duplicate.
 //!
-//! `CHAOS_SEEDS` says how many schedules, `CHAOS_FROM` which is the first.
+//! `CHAOS_SEEDS` sets the number of schedules, and `CHAOS_FROM` sets the first seed.
 
 mod alike;
 mod faulty;
@@ -23,9 +25,9 @@ use hookgate::tenants::InFlightPolicy;
 use provider::Story;
 use world::{Tally, WINDOW, World};
 
-/// Schedules in the everyday suite.
+/// The default number of schedules.
 const SEEDS: u64 = 400;
-/// Events of one schedule.
+/// The number of events in each schedule.
 const EVENTS: usize = 6;
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -46,7 +48,7 @@ fn whatever_fails_nothing_is_lost_or_doubled_and_the_order_holds() {
     }
 }
 
-/// Runs one schedule to its end.
+/// Runs the schedule for one seed to completion.
 fn schedule(seed: u64) -> Tally {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -54,7 +56,7 @@ fn schedule(seed: u64) -> Tally {
         .build()
         .unwrap();
     let (world, stories) = runtime.block_on(async {
-        // Pauses between attempts have their share of chance.
+        // Seed the global generator too, because the pauses between retries are randomized.
         fastrand::seed(seed);
         let world = World::new(seed);
         let monkey = tokio::spawn(World::monkey(world.clone()));
@@ -70,12 +72,12 @@ fn schedule(seed: u64) -> Tally {
             );
         }
         monkey.await.unwrap();
-        // Settles, and whatever is still on its way.
+        // Let the remaining settle calls and other in-flight requests finish.
         tokio::time::sleep(Duration::from_secs(20)).await;
         (world, stories)
     });
     let calls = world.calls();
-    // Drops the tasks of the dead, in whatever they were doing.
+    // Dropping the runtime cancels the tasks of killed instances, wherever they were suspended.
     drop(runtime);
     assert_eq!(world.calls(), calls, "seed {seed}: a drop called a backend");
     let held = world.held();
@@ -125,7 +127,8 @@ fn is_flagged(message: &Message) -> bool {
     context.contains("possible-duplicate")
 }
 
-/// Checks that if e1's 2xx was sent before e2's first request arrived, e1 precedes e2 in their group.
+/// Checks the ordering guarantee: if one event's 2xx was sent before another event's first request arrived, the first
+/// event precedes the second in their message group.
 fn in_order(copies: &HashMap<&str, Vec<&Held>>, stories: &[Story]) -> Result<(), String> {
     for earlier in stories {
         for later in stories {

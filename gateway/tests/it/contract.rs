@@ -1,10 +1,10 @@
-//! What every backend must do: one suite for claim stores, one for queues, one for the pair of them. A
-//! backend is put on a bench and runs all of a suite's cases.
+//! The contract tests that every backend must pass: one suite for claim stores, one for queues, and one for the two
+//! together. Each backend provides a test fixture, called a bench, and runs all cases of a suite.
 //!
-//! Cases know the seams alone. They wait through the bench, which moves a clock or really waits, with leases
-//! of 200 ms and lives of seconds; keys are made anew, so that cases may share one server.
+//! The cases use only the backend traits. They wait through the bench, which either advances a manual clock or really
+//! sleeps. Leases last 200 ms and records expire within seconds. Every case uses new keys, so cases can share a server.
 
-/// A test of each case on one bench.
+/// Generates one test per case for the named bench.
 macro_rules! contract {
     ($name:ident: $($case:ident),* $(,)?) => {
         mod $name {
@@ -35,11 +35,11 @@ pub const LEASE: Duration = Duration::from_millis(200);
 pub const TTL: Duration = Duration::from_secs(60);
 pub const WINDOW: Duration = Duration::from_secs(3);
 
-/// Time as a backend and its owners see it.
+/// The clock that a backend and the owners of its claims use.
 pub trait Time {
     fn clock(&self) -> SharedClock;
 
-    /// Lets this time pass.
+    /// Lets `time` pass, by advancing the clock or by sleeping.
     async fn pass(&self, time: Duration);
 
     fn now(&self) -> u64 {
@@ -53,7 +53,7 @@ pub trait StoreBench: Time {
 
     fn store(&self) -> &Self::Store;
 
-    /// Leaves a record that is not there yet, as an operator or another version would.
+    /// Writes a new record directly, as an operator or another gateway version might.
     async fn plant(&self, key: &str, claim: Claim) {
         let key = key.to_owned();
         self.store()
@@ -66,7 +66,7 @@ pub trait StoreBench: Time {
         self.store().claim(request).await.unwrap()
     }
 
-    /// Claims what must be free.
+    /// Claims a key and panics unless the claim is granted.
     async fn own(&self, request: &ClaimRequest) -> Grant {
         match self.claim(request).await {
             Claimed::Owner(grant) => grant,
@@ -87,7 +87,7 @@ pub trait StoreBench: Time {
     }
 }
 
-/// A queue under test, whose deduplication window is [`WINDOW`] where the broker's can be chosen.
+/// A queue under test. Its deduplication window is [`WINDOW`] if the backend allows the window to be configured.
 pub trait QueueBench: Time {
     type Queue: EventQueue;
 
@@ -97,12 +97,13 @@ pub trait QueueBench: Time {
         WINDOW
     }
 
-    /// Returns what it says of a send that another one would say this of: not every queue tells copies apart.
+    /// Maps an expected send result to the result that this queue reports. Not every queue reveals whether a message
+    /// was deduplicated.
     fn says(&self, sent: Sent) -> Sent {
         sent
     }
 
-    /// Returns everything of these groups that it holds, in its order.
+    /// Returns all messages of these groups that are in the queue, in order.
     async fn held(&self, groups: &[&str]) -> Vec<Message>;
 
     fn lease(&self, length: Duration) -> Span {
@@ -110,7 +111,7 @@ pub trait QueueBench: Time {
     }
 }
 
-/// Returns a key that nobody has used.
+/// Returns a key that has never been used.
 pub fn fresh(name: &str) -> String {
     format!("t.s.{name}-{}", uuid::Uuid::new_v4().simple())
 }
@@ -132,7 +133,7 @@ pub fn request(key: &str) -> ClaimRequest {
     }
 }
 
-/// Returns a claim whose lease runs for as long as the test, on a machine that is busy too.
+/// Returns a claim request whose lease outlasts the test, even on a busy machine.
 pub fn lasting(key: &str) -> ClaimRequest {
     ClaimRequest {
         lease: LEASE * 100,
@@ -140,7 +141,7 @@ pub fn lasting(key: &str) -> ClaimRequest {
     }
 }
 
-/// Asks for one more message, as an operator does.
+/// Builds an operator's request to send another message for an event.
 pub fn asked(generation: u32) -> Reopening {
     Reopening {
         generation,
@@ -148,7 +149,7 @@ pub fn asked(generation: u32) -> Reopening {
     }
 }
 
-/// Returns a record of that generation as its owner settles it.
+/// Returns the record that an owner writes when it settles its claim on this generation as accepted.
 pub fn accepted(now: u64, token: Token, generation: u32, answer: &str) -> Claim {
     Claim {
         version: RECORD_VERSION,
@@ -170,7 +171,7 @@ pub fn accepted(now: u64, token: Token, generation: u32, answer: &str) -> Claim 
     }
 }
 
-/// Returns a record that waits for its owner, who is gone.
+/// Returns a record that is still being processed, as left by an owner that crashed.
 pub fn open(now: u64, token: Token, generation: u32) -> Claim {
     Claim {
         state: State::Processing,

@@ -1,8 +1,9 @@
-//! Signed values that could be cut at another place. Whoever captured a delivery may move what stands at one value's end
-//! into the next: joined, they are the bytes that were signed. No such delivery may be another event.
+//! Tests that moving the boundary between signed values cannot forge an event. An attacker who captured a delivery can
+//! move bytes from the end of one value to the start of the next, which leaves the concatenation and its signature
+//! unchanged. Such a delivery must never be accepted as a different event.
 //!
-//! Knows no scheme: bytes are moved between the body, the query and each header, over every separator that providers use,
-//! in a body that holds all of them and times as well.
+//! The tests do not depend on any signature scheme. They move bytes between the body, the query and each header, across
+//! every separator that providers use. The body contains all of those separators, as well as timestamps.
 
 use hookgate::delivery::{Delivery, Verdict};
 use hookgate::plugin::WasmPlugin;
@@ -12,25 +13,25 @@ use http::{HeaderName, HeaderValue};
 use crate::authentic::{Signed, of_vectors, under_own_key};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped};
 
-/// What stands between signed values, or nothing.
+/// The separators that providers put between signed values, including none.
 const SEPARATORS: [&str; 7] = ["", ".", ":", ";", "|", ",", ";ts:"];
 
-/// How far a signed time may be from the gateway's, as sources have it by default.
+/// The default maximum difference between a signed timestamp and the gateway's clock.
 const MAX_AGE_MS: u64 = 300_000;
 
-/// The time at which all is signed, as providers write it.
+/// The signing time of all deliveries, in each format that providers use.
 const TIMES: [&str; 3] = ["1760000000", "1760000000000", "2025-10-09T08:53:20Z"];
 
-/// With every separator, and times in every form behind and before it.
+/// A body that contains every separator, with timestamps in every format before and after separators.
 const BODY: &str = r#"{"id":"evt_of_the_tests","a":"x.1760000000.y:1760000000:z|1760000000|0","b":"1760000000000","c":".2025-10-09T08:53:20Z.","d":"e;ts:1760000000;f, g"}"#;
 
-/// Returns other borders between two neighbours: `LEFT SEPARATOR RIGHT` stays the same text.
+/// Returns other ways to split two adjacent values, such that `LEFT SEPARATOR RIGHT` remains the same text.
 fn moved(left: &str, right: &str) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for separator in SEPARATORS {
         let whole = [left, separator, right].concat();
         let places = whole.match_indices(separator).map(|(at, _)| at);
-        // Where nothing parts them, what is near the border and now and then a place tell.
+        // Without a separator, every position is a candidate. Try those near the original boundary and every 32nd one.
         let is_tried = |at: &usize| {
             let far = at.abs_diff(left.len());
             far > 0 && (!separator.is_empty() || far < 4 || at.is_multiple_of(32))
@@ -55,7 +56,8 @@ fn with_body(mut delivery: Delivery, body: &str) -> Delivery {
     delivery
 }
 
-/// Returns the delivery with bytes moved between its body and a header, whichever of them stands first.
+/// Returns variants of the delivery with bytes moved between the body and a header, for both orders in which the two
+/// might be signed.
 fn between_body_and(delivery: &Delivery, name: &HeaderName) -> Vec<Delivery> {
     let value = delivery.headers[name].to_str().unwrap();
     let body = std::str::from_utf8(&delivery.body).unwrap();
@@ -66,8 +68,8 @@ fn between_body_and(delivery: &Delivery, name: &HeaderName) -> Vec<Delivery> {
         .collect()
 }
 
-/// Returns the delivery with bytes moved between two headers, and with a time of the body's in the second one's place: all
-/// before it is in the first then.
+/// Returns variants of the delivery with bytes moved between two headers. In some variants, a timestamp from the body
+/// becomes the second header, and everything before that timestamp moves into the first header.
 fn between_headers(delivery: &Delivery, first: &HeaderName, second: &HeaderName) -> Vec<Delivery> {
     let value = |name: &HeaderName| delivery.headers[name].to_str().unwrap();
     let body = std::str::from_utf8(&delivery.body).unwrap();
@@ -94,7 +96,7 @@ fn between_headers(delivery: &Delivery, first: &HeaderName, second: &HeaderName)
         .collect()
 }
 
-/// Returns the delivery with the body's beginning at the end of its query, or that end at the body's beginning.
+/// Returns variants of the delivery with the start of the body moved to the end of the query, or the reverse.
 fn between_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
     let body = std::str::from_utf8(&delivery.body).unwrap();
     let cut = (1..body.len().min(20)).map(|at| body.split_at(at));
@@ -126,10 +128,10 @@ fn between_query_and_body(delivery: &Delivery) -> Vec<Delivery> {
     cut.chain(shorter).collect()
 }
 
-/// Returns every other cut of what is signed of a delivery.
+/// Returns every variant of a delivery that splits its signed bytes differently.
 fn recut(signed: &Signed) -> Vec<Delivery> {
     let delivery = &signed.delivery;
-    // What can be changed at will is not under the signature.
+    // A header that can be changed without causing a rejection is not covered by the signature.
     let is_signed = |name: &&HeaderName| {
         let verdict = |changed| signed.handle(changed).verdict;
         let changed = with_header(delivery, name, "1").map(verdict);
@@ -146,7 +148,8 @@ fn recut(signed: &Signed) -> Vec<Delivery> {
     all
 }
 
-/// Returns a signed delivery with a body of many cuts; as the provider's is where it signs no other.
+/// Signs a delivery whose body can be split in many ways. Falls back to the provider's sample if that body cannot be
+/// signed.
 fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
     let setup = setup(plugin);
     let rich = sample::Draft {

@@ -1,5 +1,5 @@
-//! Each family of HMACs against an independent computation: thousands of deliveries with bodies of any bytes, signed
-//! here by `ring` from what the documentation says, each once good and once with one bit turned.
+//! Compares each HMAC scheme with an independent implementation. Thousands of deliveries with arbitrary bodies are
+//! signed here with `ring`, following the provider's documentation. Each is tested unchanged and with one bit flipped.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -39,11 +39,12 @@ struct Case {
 }
 
 impl Case {
-    /// Returns whether it is refused for what it was signed with; what it holds beside that may be anything.
+    /// Returns whether the delivery is rejected because of its signature. Rejections because of its content do not
+    /// count.
     fn is_refused(&self) -> bool {
         let mut keys = self.plugin.manifest().keyring();
         let form = self.plugin.manifest().secrets[0].form;
-        // Written so that the manifest's form makes these bytes of it.
+        // Encode the key so that the key format in the manifest decodes it to these bytes.
         let text = match form {
             KeyForm::Whsec => BASE64.encode(&self.key).into_bytes(),
             _ => self.key.clone(),
@@ -79,7 +80,7 @@ impl Case {
         matches!(handled.verdict, Verdict::Reject(_))
     }
 
-    /// Good as it is, and under no other key or body.
+    /// Checks that the signature is accepted, and that it is rejected after a change to the key or the body.
     fn check(mut self, bit: usize) -> Result<(), TestCaseError> {
         prop_assert!(!self.is_refused(), "a good signature is refused");
         let at = bit % (self.key.len() * 8);
@@ -113,7 +114,7 @@ fn plain(algorithm: &'static digest::Algorithm, pieces: &[&[u8]]) -> String {
 
 type Signed = (Vec<(&'static str, String)>, Vec<(&'static str, String)>);
 
-/// Returns the options and headers of a body under each scheme.
+/// Signs a body with scheme number `n`. Returns the plugin, with the options and headers for that scheme.
 fn families(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     match n {
         0..5 => of_headers(n, key, body),
@@ -225,7 +226,8 @@ fn of_more(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     }
 }
 
-/// Returns every hash and every spelling of the generic plugin, over the forms of signed content.
+/// Signs a body for the generic `hmac` plugin. `n` selects the hash function, the signature encoding and the layout of
+/// the signed content.
 fn generic(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     let (name, algorithm) = [
         ("hmac-sha1", hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
@@ -265,7 +267,7 @@ fn generic(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     (&HMAC, (options, headers))
 }
 
-/// Schemes of their own, and every combination of the generic plugin's.
+/// The number of schemes under test: 9 provider-specific ones, plus every combination for the generic plugin.
 const FAMILIES: usize = 9 + 4 * 4 * 3;
 
 proptest! {
@@ -273,10 +275,10 @@ proptest! {
     #[test]
     fn every_hmac_family_agrees_with_an_independent_computation(
         n in 0..FAMILIES,
-        // Of bytes that a file of text can hold, for those that take the secret as it is.
+        // Use printable bytes, because some schemes use the text of the secret directly as the key.
         key in prop::collection::vec(b'0'..=b'z', 20..64),
         body in prop_oneof![
-            // Behind a URL that is signed too, a body has to begin as one.
+            // Schemes that sign the URL followed by the body require a recognizable start of the body, such as `{`.
             prop::collection::vec(any::<u8>(), 0..200).prop_map(|bytes| [b"{", &*bytes].concat()),
             "\\{\"id\":\"[a-z0-9]{1,8}\",\"n\":[0-9]{1,20}\\}".prop_map(String::into_bytes),
         ],
@@ -286,7 +288,7 @@ proptest! {
         Case { plugin, key, options, headers, body }.check(bit)?;
     }
 
-    /// Twilio's signs the URL and, sorted, the form's fields.
+    /// Twilio signs the URL followed by the form fields in sorted order.
     #[test]
     fn twilios_forms_agree_with_an_independent_computation(
         fields in prop::collection::btree_map("[A-Za-z]{1,8}", "[ -~]{0,12}", 0..8),

@@ -1,7 +1,9 @@
-//! What manifests say of identity, held against what their plugins do: every part of a signed delivery is changed, one at
-//! a time. What is refused is signed; what is accepted is what the signature does not cover, and a message has to say so.
+//! Checks each manifest's statements about signed and unsigned fields against the plugin's behaviour. Every part of a
+//! signed delivery is changed, one at a time. If the delivery is then rejected, that part is signed. If it is accepted,
+//! that part is unsigned, and the queue message must declare it as unsigned.
 //!
-//! Knows no locators: how a plugin finds its labels does not matter, only what a sender can make of them.
+//! The tests do not depend on where a plugin finds an event's labels (id, type and ordering key), only on whether a
+//! sender can change them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use serde_json::Value;
 use crate::authentic::{Signed, of_vectors, under_own_key};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped, verdict};
 
-/// Returns the labels of an event, as it has them.
+/// Returns the id, type and ordering key of an event.
 fn labels(event: &Event) -> [(Label, Option<&str>); 3] {
     [
         (Label::Id, event.id.as_deref()),
@@ -25,7 +27,8 @@ fn labels(event: &Event) -> [(Label, Option<&str>); 3] {
     ]
 }
 
-/// Returns the delivery with one value changed, for every value in it but the content type, which says how others are read.
+/// Returns one variant of the delivery for each value in it, with that value changed. The content type is skipped
+/// because it determines how the other values are parsed.
 fn changed(delivery: &Delivery) -> Vec<Delivery> {
     let mut all = Vec::new();
     let names = delivery
@@ -61,7 +64,7 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
         ),
         Err(_) => all.extend(changed_pairs(text).into_iter().map(with_body)),
     }
-    // What was not there before may be as unsigned as what was.
+    // Also add a field, because a new field may be unsigned just like an existing one.
     let more = match text.strip_suffix('}') {
         Some(object) => format!(r#"{object},"more":1}}"#),
         None => format!("{text}&more=1"),
@@ -82,7 +85,7 @@ fn changed_pairs(text: &str) -> Vec<String> {
     (0..pairs.len()).map(with).collect()
 }
 
-/// Returns the document once for every string, number and boolean in it, with that one changed.
+/// Returns one copy of the document for each string, number and boolean in it, with that value changed.
 fn changed_leaves(json: &Value) -> Vec<Value> {
     match json {
         Value::String(text) => vec![Value::String(format!("{text}1"))],
@@ -116,8 +119,8 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
     }
 }
 
-/// Returns what the event has, and what of it a sender can change. Panics where a message would not say of a changed body
-/// that it is not signed.
+/// Returns the labels that the event has, and the labels that a sender can change without the secret. Panics if a
+/// changed body is accepted although the message would not declare the body as unsigned.
 fn forgeable(signed: &Signed) -> (BTreeSet<Label>, BTreeSet<Label>) {
     let manifest = signed.plugin.manifest();
     let (name, delivery) = (&manifest.name, &signed.delivery);
@@ -156,7 +159,7 @@ fn forgeable(signed: &Signed) -> (BTreeSet<Label>, BTreeSet<Label>) {
 fn what_a_manifest_calls_signed_cannot_be_changed_and_what_it_calls_unsigned_can() {
     let mut wrong = Vec::new();
     let mut published = of_vectors();
-    // Two have tests of their own, below.
+    // GitLab and PayPal have separate tests below.
     for name in SHIPPED
         .names()
         .filter(|name| !["gitlab", "paypal"].contains(name))
@@ -176,7 +179,8 @@ fn what_a_manifest_calls_signed_cannot_be_changed_and_what_it_calls_unsigned_can
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// PayPal signs the body's CRC-32, and another body with the same one is soon found: 64 digits of it are chosen so.
+/// PayPal signs only the body's CRC-32, so another body with the same checksum is easy to construct. This test does so
+/// by choosing 64 binary digits in the body.
 #[test]
 fn a_checksum_signs_no_body_and_messages_say_so() {
     let signed = of_vectors().remove("paypal").unwrap();
@@ -184,7 +188,8 @@ fn a_checksum_signs_no_body_and_messages_say_so() {
         format!(r#"{{"id":"forged","event_type":"A","resource":{{"id":"1"}},"x":"{digits:064b}"}}"#)
     };
     let crc = |digits: u64| crc32fast::hash(body(digits).as_bytes());
-    // Each digit changes the same bits of the sum, whatever the others are: a system of equations.
+    // Each digit flips a fixed set of checksum bits regardless of the other digits, so this is a system of linear
+    // equations.
     let mut solved = [(0, 0); 32];
     let reduce = |solved: &[(u32, u64); 32], mut sum: u32, mut digits: u64| {
         for (bit, (other, with)) in solved.iter().enumerate().rev() {
@@ -217,7 +222,8 @@ fn a_checksum_signs_no_body_and_messages_say_so() {
     assert!(!handled.verified.covers_body(&all));
 }
 
-/// Checks that nobody makes a new event by writing signed fields otherwise, where the body as a whole is not signed.
+/// Checks that encoding the signed fields differently does not create a new event, for schemes that do not sign the raw
+/// body.
 #[test]
 fn fields_that_are_written_otherwise_are_the_same_content() {
     let mut tried = BTreeSet::new();
@@ -254,7 +260,7 @@ fn fields_that_are_written_otherwise_are_the_same_content() {
     assert_eq!(tried, expected.into());
 }
 
-/// Returns the form with its last field first, and each letter and digit as an escape.
+/// Returns an equivalent form with the last field moved to the front and every letter and digit percent-encoded.
 fn respelled(form: &str) -> String {
     let escaped = |text: &str| {
         let bytes = text.bytes().map(|byte| match byte {
@@ -280,7 +286,8 @@ fn respelled(form: &str) -> String {
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// GitLab's signature covers the id, its plain token nothing: the manifest says what holds of both.
+/// GitLab's signature covers the id, but its plain token covers nothing. The manifest declares only what is true for
+/// both methods.
 #[test]
 fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
     let plugin = shipped("gitlab");
@@ -325,13 +332,13 @@ fn a_gitlab_source_that_wants_signatures_takes_no_token_in_their_place() {
         verdict(plugin, &strict, request.clone()),
         Verdict::Reject(_)
     ));
-    // The token is good: only the option is against it.
+    // The token is valid, so the rejection above is due only to the option.
     let lax = setup(plugin);
     assert!(matches!(verdict(plugin, &lax, request), Verdict::Accept(_)));
 }
 
-/// Checks that where all of a provider's customers share its keys, an option names the customer: one that has to be there,
-/// or one whose absence is told wherever the source is.
+/// Checks the providers that sign with the same keys for all customers. Each must have an option that identifies the
+/// customer, and that option must either be required or cause a warning when it is missing.
 #[test]
 fn no_source_with_fetched_keys_takes_other_customers_deliveries_in_silence() {
     let named = [
@@ -356,7 +363,8 @@ fn no_source_with_fetched_keys_takes_other_customers_deliveries_in_silence() {
     }
 }
 
-/// Such a digest can be made for a longer body by whoever saw one.
+/// A hash of the secret followed by the message is open to length extension: anyone who has seen one digest can compute
+/// the digest of a longer body.
 #[test]
 fn no_preset_hashes_its_secret_before_what_a_sender_writes() {
     for name in SHIPPED.names() {

@@ -1,7 +1,9 @@
-//! Deliveries as providers really send them, each of a kind that is refused where a fact about its provider is wrong:
-//! units of time, lists of lists, second headers, test modes, forms with files, marks before JSON.
+//! Tests deliveries as providers really send them. Each would be rejected if Hookgate had a detail about the provider
+//! wrong, such as time units, nested signature lists, additional headers, test modes, multipart forms, or a byte order
+//! mark before JSON.
 //!
-//! Signatures are made here with `ring`, by the providers' documentation, and by nothing of the code under test.
+//! The signatures are computed here with `ring`, following the providers' documentation and without using the code
+//! under test.
 
 mod answers;
 mod everybody;
@@ -30,7 +32,7 @@ fn mac(algorithm: hmac::Algorithm, key: &[u8], message: &str) -> Vec<u8> {
     hmac::sign(&key, message.as_bytes()).as_ref().to_vec()
 }
 
-/// Returns the HMAC-SHA256 under the secret's text, in hexadecimal.
+/// Returns the hexadecimal HMAC-SHA256 of `message`, using the text of the secret as the key.
 fn hex(message: &str) -> String {
     HEXLOWER.encode(&mac(hmac::HMAC_SHA256, SECRET.as_bytes(), message))
 }
@@ -56,7 +58,7 @@ fn delivery(method: Method, target: &str, headers: &[(&str, &str)], body: &[u8])
     }
 }
 
-/// Returns a source of the provider with these options.
+/// Returns the settings of a source for the provider, with these options added.
 fn with(name: &str, options: &[(&str, &str)]) -> Arc<Setup> {
     let mut source = Arc::into_inner(setup(shipped(name))).unwrap();
     for (option, value) in options {
@@ -70,7 +72,7 @@ fn verdict_of(name: &str, setup: &Arc<Setup>, delivery: Delivery) -> Verdict {
     handled.unwrap().verdict
 }
 
-/// Returns what a source of the provider says of a POST.
+/// Sends a POST to a source for the provider and returns the plugin's verdict.
 fn verdict(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Verdict {
     let post = delivery(Method::POST, "/in/acme/orders", headers, body.as_ref());
     verdict_of(name, &setup(shipped(name)), post)
@@ -85,7 +87,7 @@ fn refused(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) {
     assert!(matches!(verdict, Verdict::Reject(_)), "{name}: {verdict:?}");
 }
 
-/// Returns the body of an answer to a handshake.
+/// Returns the response to a handshake. Panics if the verdict is not a handshake response.
 fn answer(verdict: Verdict) -> hookgate::delivery::Response {
     match verdict {
         Verdict::Respond(response) => response,
@@ -107,7 +109,7 @@ fn an_id_that_cannot_be_read_is_told_from_none() {
         let found = id_of("stripe", &[("stripe-signature", &signature)], body);
         assert_eq!(found.as_deref(), id, "stripe: {body}");
     }
-    // Two different ones name no event: somebody between joined two requests.
+    // Two different delivery headers yield no event id, because an intermediary must have merged two requests.
     let signature = format!("sha256={}", hex("{}"));
     for (second, id) in [("d1", Some("d1")), ("d2", None)] {
         let ids = [("x-github-delivery", "d1"), ("x-github-delivery", second)];
@@ -140,7 +142,7 @@ fn times_are_read_in_the_units_that_providers_sign() {
     assert_eq!(event.signed_at, Some(NOW_MS));
     assert!(event.id.is_some() && event.event_type.as_deref() == Some("event:klaviyo.sent_sms"));
 
-    // A time that is no time of the header's form.
+    // This timestamp is not in the format that the header requires.
     let date = "Fri, 09 Oct 2025 08:53:20 GMT";
     let signature = hex(&format!("{body}{date}"));
     refused(
@@ -180,7 +182,7 @@ fn every_header_that_may_hold_the_signature_is_read() {
         let event = event("aftership", &[(header, &signature)], body);
         assert_eq!(event.id.as_deref(), Some("e1"), "{header}");
     }
-    // While a secret is rotated, either may fit.
+    // During secret rotation, either header may contain the matching signature.
     let other = base64("another secret's");
     let names = ["x-hookdeck-signature", "x-hookdeck-signature-2"];
     for [first, second] in [[&signature, &other], [&other, &signature]] {
@@ -203,7 +205,7 @@ fn any_set_of_a_list_of_sets_may_fit() {
         let event = event("persona", &[("Persona-Signature", &header)], body);
         assert_eq!(event.id.as_deref(), Some("evt_1"), "{header}");
     }
-    // A set's signature counts with its own time alone.
+    // A signature is valid only with the timestamp from its own set.
     let mixed = format!(
         "t=1760000001,v1={} {old}",
         hex(&format!("1760000000.{body}"))
@@ -298,7 +300,7 @@ fn mail_with_an_attachment_has_its_signature_in_a_form_with_files() {
     let event = event("mailgun", &headers, &good);
     assert_eq!(event.ordering_key.as_deref(), Some("<m@example.test>"));
     refused("mailgun", &headers, fields(&hex("other")) + "--x1--\r\n");
-    // Two of one name, a form that ends early, and one of another boundary.
+    // Reject a duplicated field name, a truncated form, and a form with a different boundary.
     refused("mailgun", &headers, part("\"token\"", "other") + &good);
     refused("mailgun", &headers, fields(&signature));
     let other = [("Content-Type", "multipart/form-data; boundary=y")];
@@ -372,7 +374,8 @@ fn ids_are_where_providers_put_them() {
     assert_eq!(id.as_deref(), Some("w1"));
 }
 
-/// Checks that where retries carry the first attempt's time, signatures are taken for as long as they come.
+/// Some providers sign retries with the timestamp of the first attempt. For those, the default maximum signature age
+/// must cover the whole retry window.
 #[test]
 fn no_retry_of_a_signed_event_is_too_old_by_default() {
     let mut tried = 0;
@@ -434,7 +437,7 @@ fn a_bomb_is_its_senders_fault_where_what_it_stands_for_is_signed() {
     let delivery = || Arc::new(delivery(Method::POST, "/in/acme/orders", &headers, &bomb));
     let plugin = shipped("nylas");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
-    // Its bytes as sent are not larger than any others.
+    // If the compressed bytes are signed, the body is small and is rejected like any other with a wrong signature.
     let wire = plugin.handle(&delivery(), &setup(plugin)).unwrap();
     assert!(matches!(wire.verdict, Verdict::Reject(_)));
     source.signed_body = SignedBody::Decoded;
@@ -462,7 +465,7 @@ fn a_body_of_contradictory_or_unknown_codings_is_refused_where_it_would_be_decod
 
 #[test]
 fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
-    // Four blocks with fixed codes and no content (RFC 1951, 3.2.6), between the header and the end of an empty member.
+    // Repeat four empty fixed-Huffman blocks (RFC 1951, 3.2.6) between the header and the end of an empty gzip member.
     let (blocks, empty) = ([0x02, 0x08, 0x20, 0x80, 0x00].repeat(200_000), gzip(b""));
     let body = [&empty[..10], &blocks, &empty[10..]].concat();
     let (plugin, signature) = (shipped("scrapfly"), hex(""));
@@ -473,7 +476,7 @@ fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
     let post = Arc::new(delivery(Method::POST, "/", &headers, &body));
     let begun = std::time::Instant::now();
     let handled = plugin.handle(&post, &setup(plugin)).unwrap();
-    // It takes some 50 ms; a decoder that builds tables for each block takes a minute in this build.
+    // This takes about 50 ms. A decoder that rebuilds its tables for each block takes a minute in this build.
     assert!(begun.elapsed().as_secs() < 10, "{:?}", begun.elapsed());
     assert!(handled.fuel > 16_000_000, "{}", handled.fuel);
     accepted(handled.verdict);

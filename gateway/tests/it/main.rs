@@ -1,10 +1,16 @@
-//! The gateway's integration tests: one binary, so that everything is linked once.
+//! The gateway's integration tests. They form a single binary so that everything is linked only once.
 //!
-//! The delivery protocol's examples, each a test named after its outcome: the lease's clock in
-//! `src/clock.rs`; definite and ambiguous failures, and the flag of a possible duplicate, in
-//! `src/pipeline/tests.rs`; what settling meets, in `contract/store.rs`; lease and takeover for each
-//! provider, in `src/config/policy/tests.rs`; ids, in `src/delivery/identity/tests.rs`; a duplicate's answer,
-//! in `src/outcome/tests.rs`; copies through two instances, in `chaos/stories.rs`.
+//! The examples of the delivery protocol are tests named after their outcome, in these files:
+//!
+//! | topic | file |
+//! |---|---|
+//! | the lease clock | `src/clock.rs` |
+//! | definite and ambiguous failures, and the possible-duplicate flag | `src/pipeline/tests.rs` |
+//! | the records that a settle call can encounter | `contract/store.rs` |
+//! | the lease and takeover policy for each provider | `src/config/policy/tests.rs` |
+//! | event ids | `src/delivery/identity/tests.rs` |
+//! | the response to a duplicate | `src/outcome/tests.rs` |
+//! | copies of an event sent to two instances | `chaos/stories.rs` |
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 

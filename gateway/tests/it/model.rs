@@ -1,11 +1,12 @@
-//! The claim store and the queue against a model small enough to be read: any sequence of claims, takeovers,
-//! sends, settlements, releases and crashes of several owners on several instances, time passing, clocks off. Some
-//! deliveries have a known id and another content: whatever became of the record, that is another event's.
+//! Model-based tests that compare the claim store and the queue with a small, readable model. Several owners on several
+//! instances perform random sequences of claims, takeovers, sends, settles, releases and crashes, while time passes and
+//! clocks drift. Some deliveries reuse a known id with different content, and must be treated as a different event
+//! whatever the state of the record.
 //!
-//! After every step the record is what the model says, a stale owner has changed nothing, an acknowledged
-//! event is in the queue, and a second copy is there only after the window and with its flag.
+//! After every step, the record must match the model, a stale owner must have changed nothing, and every acknowledged
+//! event must be in the queue. A second copy may appear only after the deduplication window, and must be flagged.
 //!
-//! `MODEL_CASES` says how many sequences.
+//! `MODEL_CASES` sets the number of sequences.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,9 +25,9 @@ use crate::contract::{
 
 const ENQUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 const DAY: Duration = Duration::from_secs(86_400);
-/// An event, and one that an operator forgot.
+/// The claim keys of a new event and of an event that an operator reopened with `forget`.
 const KEYS: [&str; 2] = ["t.s.new", "t.s.forgotten"];
-/// What deliveries under one key may hold.
+/// The different contents that deliveries with the same key can have.
 const CONTENTS: [&str; 2] = ["00", "11"];
 const OWNERS: usize = 4;
 const INSTANCES: usize = 3;
@@ -41,7 +42,8 @@ enum Course {
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    /// Claims, or claims again with the same token; `forced`: from the owner last seen.
+    /// Claims a key, or retries the claim with the same token. With `forced`, takes the claim over from the last owner
+    /// seen.
     Claim {
         owner: usize,
         key: usize,
@@ -53,7 +55,7 @@ enum Step {
     Release(usize),
     Crash(usize),
     Pass(u64),
-    /// An instance's wall clock is off by this many ms.
+    /// Offsets an instance's wall clock by this many milliseconds.
     Skew(usize, i64),
 }
 
@@ -72,12 +74,13 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..OWNERS).prop_map(Step::Release),
         1 => (0..OWNERS).prop_map(Step::Crash),
         4 => prop::sample::select(times.to_vec()).prop_map(Step::Pass),
-        // Behind by no more than the flag's allowance; ahead as a machine that slept is.
+        // A clock lags by no more than the tolerance of the possible-duplicate flag, but may jump far ahead, as after a
+        // machine has slept.
         1 => (0..INSTANCES, -50..10_000i64).prop_map(|(instance, off)| Step::Skew(instance, off)),
     ]
 }
 
-/// What the model knows of an event.
+/// The state of an event in the model.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Known {
     Processing {
@@ -92,14 +95,14 @@ enum Known {
     },
 }
 
-/// An owner as the protocol wants it.
+/// The owner of a claim, which follows the protocol.
 struct Owner {
     request: ClaimRequest,
     grant: Grant,
     span: Span,
-    /// The pair's time at its claim, which no instance's clock can bend.
+    /// The time of the claim on the backend's clock, which is unaffected by any instance's clock skew.
     claimed_at: u64,
-    /// Whether each of its attempts was certainly without effect.
+    /// Whether all of this owner's send attempts are known to have had no effect.
     definite: bool,
     confirmed: bool,
 }
@@ -113,7 +116,7 @@ struct Run<B> {
     /// The digest of each record's content.
     contents: HashMap<usize, String>,
     acknowledged: Vec<String>,
-    /// When each copy came, and whether it was flagged, by deduplication id.
+    /// For each deduplication id, the arrival time of each copy and whether the copy was flagged.
     copies: HashMap<String, Vec<(u64, bool)>>,
 }
 
@@ -134,7 +137,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
             token,
             lease_until: 0,
             first_at: now,
-            // The second event was forgotten by an operator: its generation 1 waits for an owner.
+            // An operator reopened the second event with `forget`, so its generation 1 is waiting for an owner.
             generation: 1,
         };
         Self {
@@ -181,7 +184,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
         self.holds().await;
     }
 
-    /// Returns an owner's clock, which is its instance's.
+    /// Returns the clock of the instance on which an owner runs.
     fn clock(&self, owner: usize) -> SharedClock {
         Arc::<ManualClock>::clone(&self.instances[owner % INSTANCES])
     }
@@ -337,7 +340,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let generation = owner.grant.generation;
         let keeps = match self.model.get(&key) {
             Some(Known::Accepted { .. }) => true,
-            // A later generation is another event's.
+            // A record with a later generation belongs to a different event and must be kept.
             Some(Known::Processing {
                 generation: found, ..
             }) => *found > generation,

@@ -1,9 +1,9 @@
-//! The crate's documentation says which module may take from which; here it is held to that.
+//! Enforces the module layering that the gateway's crate documentation describes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Returns each module's layer by the documentation: the lower, the deeper.
+/// Returns each module's layer according to the crate documentation. Lower numbers are more fundamental layers.
 fn layers() -> BTreeMap<String, usize> {
     let documentation = include_str!("../../src/lib.rs");
     let drawn = documentation.split("```text\n").last().unwrap();
@@ -16,7 +16,7 @@ fn layers() -> BTreeMap<String, usize> {
     modules.collect()
 }
 
-/// Calls with each file of a module but those of tests.
+/// Calls `call` with the path and code of each source file under `at`, excluding tests.
 fn each_file(at: &Path, call: &mut impl FnMut(&Path, &str)) {
     for entry in std::fs::read_dir(at).unwrap() {
         let path = entry.unwrap().path();
@@ -29,7 +29,7 @@ fn each_file(at: &Path, call: &mut impl FnMut(&Path, &str)) {
         } else if path.extension().is_some_and(|of| of == "rs") {
             let text = std::fs::read_to_string(&path).unwrap();
             let served = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap();
-            // A comment may point upwards.
+            // Ignore comments, which may refer to higher layers.
             let code = served
                 .lines()
                 .filter(|line| !line.trim_start().starts_with("//"));
@@ -38,10 +38,10 @@ fn each_file(at: &Path, call: &mut impl FnMut(&Path, &str)) {
     }
 }
 
-/// Returns the paths that a module's code begins with `crate::` or `super::`, from the crate's root.
+/// Returns the `crate::` and `super::` paths in a module's code, resolved from the crate root.
 fn paths(module: &str, code: &str) -> Vec<String> {
     let parent = module.trim_end_matches(|c| c != ':');
-    // Within an inline module, `super` is the file's own module.
+    // Inside an inline module, `super` refers to the file's own module.
     let is_inline = |line: &str| line.contains("mod ") && line.ends_with(" {");
     let inline = code
         .lines()
@@ -60,7 +60,7 @@ fn paths(module: &str, code: &str) -> Vec<String> {
     paths
 }
 
-/// Returns each pair of modules with one parent of which the first, or a part of it, takes from the second.
+/// Returns each pair of sibling modules in which the first, or one of its submodules, imports from the second.
 fn imports() -> BTreeSet<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let (mut modules, mut imports) = (BTreeSet::new(), BTreeSet::new());
@@ -75,7 +75,7 @@ fn imports() -> BTreeSet<(String, String)> {
             }
         }
     });
-    // A part may take its parent's items; the crate's root has none to give.
+    // A submodule may import items from its parent. The crate root defines no items to import.
     imports.retain(|(_, to)| modules.contains(to) || !(to.is_empty() || to.contains("::")));
     assert!(imports.contains(&("cli".into(), "service".into())));
     imports
@@ -106,7 +106,7 @@ fn modules_take_only_from_those_below_them() {
 #[test]
 fn no_modules_take_from_one_another_in_a_circle() {
     let mut left = imports();
-    // An import is in no circle if none leads to it, or none leads on from it.
+    // Repeatedly remove the imports that have no predecessor or no successor. Any that remain are part of a cycle.
     for _ in 0..left.len() {
         let (takers, givers): (BTreeSet<_>, BTreeSet<_>) = left.iter().cloned().unzip();
         left.retain(|(from, to)| givers.contains(from) && takers.contains(to));

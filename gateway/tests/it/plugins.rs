@@ -1,7 +1,8 @@
-//! The project's own plugins, as they are shipped: real WebAssembly in the real host.
+//! Tests the shipped plugins as real WebAssembly components in the real plugin host.
 //!
-//! Expects the components in `target/plugins`, where `make plugins` puts them; without them every test here
-//! fails and says so. Signatures are published ones, or made here with `ring`, never by the code under test.
+//! The components must be in `target/plugins`, where `make plugins` writes them. Otherwise every test here fails with a
+//! message that says so. Signatures are either published examples or computed here with `ring`, never by the code under
+//! test.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,10 +29,10 @@ pub(crate) fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Returns the directory of the built plugins, beside the build that this test is of.
+/// Returns the directory of the built plugins in the target directory that contains this test binary.
 pub(crate) fn built() -> PathBuf {
     let program = std::env::current_exe().unwrap();
-    // target/debug/deps/it-0123
+    // The test binary's path looks like target/debug/deps/it-0123.
     program.ancestors().nth(3).unwrap().join("plugins")
 }
 
@@ -48,7 +49,7 @@ pub(crate) fn load(sandbox: &Sandbox, name: &str) -> WasmPlugin {
     loaded.unwrap_or_else(|error| panic!("{file}: {error}\nhint: run `make plugins` again"))
 }
 
-/// Returns every directory of `plugins/` that has vectors.
+/// Returns every directory in `plugins/` that has test vectors.
 pub(crate) fn plugins_with_vectors() -> Vec<PathBuf> {
     let directories = std::fs::read_dir(workspace().join("plugins")).unwrap();
     let directories = directories.map(|entry| entry.unwrap().path());
@@ -140,7 +141,8 @@ pub(crate) fn accepted(verdict: Verdict) -> Event {
 
 const STRIPE_BODY: &[u8] = br#"{"id":"evt_1","created":1760000000,"type":"invoice.paid"}"#;
 
-/// Returns what may stand beside a good signature: others that do not fit, other versions, junk.
+/// Generates an element that may accompany a valid signature in a header: a wrong signature, another scheme version, or
+/// junk.
 fn other_element() -> impl Strategy<Value = String> {
     prop_oneof![
         "v1=[0-9a-f]{64}",
@@ -153,7 +155,7 @@ fn other_element() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Returns the elements in an order in which the good ones stand anywhere, with any spacing between.
+/// Generates a header in which the `good` elements appear in any position among others, with arbitrary spacing.
 fn header_with(good: Vec<String>) -> impl Strategy<Value = String> {
     let others = prop::collection::vec(other_element(), 0..6);
     let elements = others.prop_map(move |others| [others, good.clone()].concat());
@@ -208,7 +210,7 @@ proptest! {
     }
 }
 
-/// Four spellings that mean much the same to a parser, and are four messages to a signature.
+/// Four JSON texts that are nearly equivalent to a parser but have four different signatures.
 const SPELLINGS: [&str; 4] = [
     r#"{"a":1}"#,
     r#"{ "a": 1 }"#,
@@ -237,7 +239,7 @@ fn a_verifier_that_writes_the_body_anew_fails_on_three_of_four_spellings() {
     assert_eq!(taken, [r#"{"a":1}"#]);
 }
 
-/// Returns a delivery of Stripe's, signed at [`NOW_MS`], that arrives `later_s` seconds later.
+/// Returns a Stripe delivery that was signed at [`NOW_MS`] and arrives `later_s` seconds later.
 fn replayed(later_s: u64) -> Vector {
     let signature = hmac_sha256_hex(&[b"1760000000.", STRIPE_BODY].concat());
     let header = format!("t=1760000000,v1={signature}");

@@ -1,5 +1,5 @@
-//! Every preset: its own sample is accepted with its id, a changed one is refused, and where
-//! signatures of the provider are published, they verify with the preset's options alone.
+//! Tests every preset. Its sample delivery must be accepted with its id, and a modified sample must be rejected. If the
+//! provider has published example signatures, they must verify with only the preset's options.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -19,10 +19,10 @@ use http::{HeaderName, HeaderValue};
 use crate::plugins::{built, workspace};
 
 const NOW_MS: u64 = 1_760_000_000_000;
-/// Reads as raw, hexadecimal and base64 alike.
+/// A secret that is valid as raw text, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-/// The plugins as they are shipped, with their presets beside them.
+/// The registry of shipped plugins and their presets.
 pub(crate) static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     let sandbox = Box::leak(Box::new(Sandbox::new(Limits::default()).unwrap()));
     let registry = Registry::open(sandbox, &built()).unwrap();
@@ -31,7 +31,7 @@ pub(crate) static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     registry
 });
 
-/// Returns the directories of plugins that bring presets.
+/// Returns the directories of the plugins that have presets.
 fn with_presets() -> Vec<PathBuf> {
     let directories = std::fs::read_dir(workspace().join("plugins")).unwrap();
     let directories = directories.map(|entry| entry.unwrap().path());
@@ -40,7 +40,7 @@ fn with_presets() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Returns the names of the presets in the tree, each of which must be shipped, with the plugin that each is for.
+/// Maps the name of each preset in the source tree to its plugin. Every one of these presets must be shipped.
 fn presets() -> BTreeMap<String, String> {
     let files = with_presets()
         .into_iter()
@@ -83,7 +83,7 @@ fn the_binary_holds_every_provider_of_the_tree_and_knows_its_manifest_uncompiled
     }
 }
 
-/// Returns a source of this provider that says nothing but its secret.
+/// Returns the settings of a source for this provider that configures only its secret.
 pub(crate) fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
@@ -136,7 +136,7 @@ pub(crate) fn delivery(request: Request) -> Delivery {
     }
 }
 
-/// Returns whether the scheme covers the body, so that a changed one is refused. Tokens cover nothing.
+/// Returns whether the scheme signs the body, so that a modified body is rejected. Token schemes sign nothing.
 fn covers_body(of: &str, setup: &Setup) -> bool {
     let signed = setup.options.get("signed").map_or("{body}", String::as_str);
     !["token", "jwt", "microsoft-graph"].contains(&of) && signed.contains("{body")
@@ -150,14 +150,15 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
         let setup = setup(plugin);
         let request = match signed(plugin, &setup) {
             Ok(request) => request,
-            // Its certificates are the provider's; those of the tests' own are in the plugin's vectors and `jose`.
+            // Only the provider has these certificates. The plugin's vectors and the `jose` tests use test certificates
+            // instead.
             Err(SampleError::PublicKey(key, _)) if key == "x5c" => continue,
-            // Only the provider can sign it: published or self-made signatures show it, see below.
+            // Only the provider can sign this sample. It is tested below with published or self-made signatures.
             Err(SampleError::PublicKey(..) | SampleError::Token(_) | SampleError::NoSecret(_)) => {
                 unsigned.insert(name);
                 continue;
             }
-            // Its keys are fetched, and only the provider has those that sign.
+            // The public keys are fetched, and only the provider has the signing keys.
             Err(_) if !plugin.manifest().key_hosts.is_empty() => continue,
             Err(error) => panic!("{name}: {error}"),
         };
@@ -174,7 +175,7 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
             let refused = verdict(plugin, &setup, changed);
             assert!(matches!(refused, Verdict::Reject(_)), "{name}: {refused:?}");
         } else {
-            // Then another secret is.
+            // The body is not signed, so check that the request is rejected by a source without this secret instead.
             let mut other = Arc::into_inner(self::setup(plugin)).unwrap();
             other.keys = plugin.manifest().keyring();
             let refused = verdict(plugin, &Arc::new(other), changed);
@@ -199,7 +200,7 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
     }
 }
 
-/// Returns what becomes of the header that carries a signature on its way through careless hands.
+/// Returns variants of the request in which the signature header is damaged in ways that can happen in transit.
 fn mistreated(request: &Request, header: &HeaderName) -> Vec<(&'static str, Request)> {
     let good = request.headers[header].clone();
     let with = |values: &[&[u8]]| {
@@ -237,7 +238,7 @@ fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed
         };
         let header = plugin.manifest().signature_header(&setup.options);
         let header = header.and_then(|header| HeaderName::try_from(header).ok());
-        // Some carry it in the body.
+        // Some providers put the signature in the body instead of a header.
         let Some(header) = header.filter(|header| request.headers.contains_key(header)) else {
             continue;
         };
@@ -246,11 +247,12 @@ fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed
                 Verdict::Reject(refused) => {
                     assert!(!refused.reason.is_empty(), "{name}, {what}: no reason");
                 }
-                // What has none at all may be a handshake, which is no event.
+                // A request without any signature may be a handshake, which is fine because it creates no event.
                 Verdict::Respond(_)
                     if ["missing", "empty"].contains(&what)
                         && plugin.manifest().handshake.is_some() => {}
-                // Of several lists any may fit, on one line or on two.
+                // If the scheme allows several signature lists, one match is enough, whether the lists are in one
+                // header line or two.
                 Verdict::Accept(_)
                     if what.contains("good") && setup.options.contains_key("list_separator") => {}
                 other => panic!("{name} takes a signature that is {what}: {other:?}"),
@@ -261,7 +263,7 @@ fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed
     assert!(tried >= 110, "{tried}");
 }
 
-/// Signed for the body at hand: what is refused is refused for what it says, and nothing traps.
+/// Each body is signed correctly, so any rejection is due to its content. No plugin may trap.
 #[test]
 fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
     let deep = [b"[".repeat(50_000), b"]".repeat(50_000)].concat();
@@ -279,9 +281,9 @@ fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
     }
 }
 
-/// Returns the vectors of plugins with presets, by the names of the presets that they are for.
+/// Returns the test vectors of the plugins that have presets, grouped by preset name.
 pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
-    // The vectors' names for some providers.
+    // The vectors use different names for some providers.
     let known_as = |name: &str| match name {
         "bitbucket-server" | "atlassian-jira-bitbucket" => "bitbucket".to_owned(),
         "adyen" => "adyen-platform".to_owned(),
@@ -306,8 +308,8 @@ pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
 fn published_signatures_verify_by_the_presets_options_alone() {
     let mut verified = BTreeSet::new();
     let published = published_sources();
-    // One of Paddle's is invalid only by the tolerance of its libraries, which the preset does not share. TikTok Shop
-    // signs each source's own app key.
+    // One Paddle vector is invalid only under the age limit of Paddle's libraries, which is stricter than the preset's.
+    // TikTok Shop includes each source's own app key in the signed content.
     let strict = r#"{"paddle-billing":{"options":{"max_age":"5"}},
                      "hmac-sha256-hex/tiktok-shop":{"options":{"constant":"abcdef"}}}"#;
     let strict: Presets = serde_json::from_str(strict).unwrap();
@@ -339,7 +341,7 @@ fn published_signatures_verify_by_the_presets_options_alone() {
     }
 }
 
-/// Returns the providers of whose signatures at least one was published by somebody else.
+/// Returns the providers for which at least one signature was published by a third party.
 fn published_sources() -> BTreeSet<String> {
     let read = |directory: PathBuf| -> Vec<serde_json::Value> {
         serde_json::from_slice(&std::fs::read(directory.join("vectors.json")).unwrap()).unwrap()
@@ -351,7 +353,7 @@ fn published_sources() -> BTreeSet<String> {
         .collect()
 }
 
-/// The README's table of names, which `UPDATE=1` writes anew.
+/// Checks the table of providers in the README. Set `UPDATE=1` to regenerate it.
 #[test]
 fn the_readme_names_every_provider() {
     let kinds = [
@@ -393,7 +395,7 @@ fn the_readme_names_every_provider() {
     }
 }
 
-/// The rows of `docs/reference/providers.md`, which `UPDATE=1` writes anew.
+/// Checks the rows of `docs/reference/providers.md`. Set `UPDATE=1` to regenerate them.
 #[test]
 fn the_list_of_providers_is_made_of_the_manifests() {
     let path = workspace().join("docs/reference/providers.md");
@@ -423,7 +425,7 @@ fn the_list_of_providers_is_made_of_the_manifests() {
             .collect::<Vec<_>>()
             .join(", ");
         let documentation = &manifest.documentation;
-        // A bar would end the table's cell.
+        // An unescaped `|` would end the table cell.
         let scheme = manifest.scheme().replace('|', "\\|");
         let schemes = scheme + if manifest.batch { " (batch)" } else { "" };
         let retries = manifest.retries().unwrap_or_else(|| "unknown".into());
@@ -446,7 +448,8 @@ fn the_list_of_providers_is_made_of_the_manifests() {
     );
 }
 
-/// Requires a day of whatever claims evidence: what was never held against a source is nobody's word at all.
+/// A manifest that claims evidence must give the date on which it was checked. A claim that was never checked against a
+/// source is not evidence.
 #[test]
 fn whatever_is_known_by_evidence_says_when_that_was_checked() {
     for name in SHIPPED.names() {
@@ -458,7 +461,7 @@ fn whatever_is_known_by_evidence_says_when_that_was_checked() {
     }
 }
 
-/// Without a grammar, a slip of the pen in an option is found by the first genuine delivery.
+/// Without a grammar, a typo in an option would not be noticed until the first real delivery.
 #[test]
 fn every_shipped_option_has_a_grammar_and_every_default_fits_it() {
     let mut options = 0;
@@ -487,7 +490,8 @@ fn every_shipped_option_has_a_grammar_and_every_default_fits_it() {
     }
 }
 
-/// Each value is one that a plugin takes for nonsense: that the host knows it first is what spares deliveries.
+/// The plugin rejects each of these values as bad configuration. The host must detect them first, so that no delivery
+/// fails because of them.
 #[test]
 fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
     let bad = [
@@ -548,14 +552,14 @@ fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
             TriedOut::Misconfigured(what) => {
                 assert!(what.starts_with(option), "{name}: {option}: {what}");
             }
-            // It reads this one once there is a token.
+            // The `token` plugin reads this option only when a request contains a token.
             TriedOut::Unknown if name == "token" && option == "encoding" => {}
             other => panic!("{name}: {option} = {value:?}: {other:?}"),
         }
     }
 }
 
-/// Returns public keys of Ed25519, ECDSA P-256 and RSA.
+/// Returns Ed25519, ECDSA P-256 and RSA public keys.
 fn public_keys() -> Vec<PublicKey> {
     let all = include_str!("../../src/crypto/signatures.json");
     let all: Vec<serde_json::Value> = serde_json::from_str(all).unwrap();
@@ -566,7 +570,7 @@ fn public_keys() -> Vec<PublicKey> {
     keys.collect()
 }
 
-/// A source that says nothing but its secrets is never told to be wrong for that.
+/// A source that configures only its secrets must never be reported as misconfigured.
 #[test]
 fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
     let (mut fits, mut unknown) = (0, Vec::new());

@@ -1,7 +1,7 @@
-//! What single providers' plugins make of deliveries: ids, types, order, answers.
+//! Tests the ids, types, ordering keys and responses that individual provider plugins derive from deliveries.
 //!
-//! Whether signatures fit is the vectors' business; here every delivery is authentic, signed by the sample's
-//! way, and what is looked at is the event that comes out.
+//! Signature verification is covered by the test vectors. Here every delivery is authentic and is signed like the
+//! plugin's sample, and the tests inspect the resulting event.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -32,7 +32,7 @@ fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     })
 }
 
-/// Returns the plugin's sample with this body and these headers, signed.
+/// Returns the plugin's sample delivery with this body and these headers, correctly signed.
 fn delivery(plugin: &WasmPlugin, headers: &[(&str, &str)], body: &str) -> Delivery {
     let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     let draft = Draft {
@@ -60,7 +60,7 @@ fn event(name: &str, headers: &[(&str, &str)], body: &str) -> Event {
     accepted(verdict(&plugin, delivery, &setup(&plugin)))
 }
 
-/// Returns type and ordering key.
+/// Returns the event's type and ordering key.
 fn shown(event: &Event) -> (Option<&str>, Option<&str>) {
     (event.event_type.as_deref(), event.ordering_key.as_deref())
 }
@@ -186,7 +186,8 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
     assert!(matches!(other, hookgate::delivery::Verdict::Reject(_)));
 }
 
-/// Returns what may stand beside a good signature: others that do not fit, other versions, junk.
+/// Generates an element that may accompany a valid signature in a header: a wrong signature, another scheme version, or
+/// junk.
 fn other_element() -> impl Strategy<Value = String> {
     prop_oneof![
         "v1,[0-9A-Za-z+/]{43}=",
@@ -218,8 +219,8 @@ proptest! {
     }
 }
 
-/// Checks that what merely labels an authentic event never refuses it: a list, a key that is there twice, half a character, or a
-/// body that is none of the provider's.
+/// Checks that an authentic event is never rejected because its id, type or ordering key cannot be extracted. The cases
+/// are a list, a duplicate key, an incomplete character, and a body in a format that the provider does not use.
 #[test]
 fn an_authentic_event_is_not_refused_because_of_its_labels() {
     let bodies = [
@@ -250,7 +251,8 @@ fn an_authentic_event_is_not_refused_because_of_its_labels() {
         let plugin = plugin(name);
         let setup = setup(&plugin);
         for body in bodies {
-            // Only their providers can sign for some; those are read by the same code.
+            // Some samples can be signed only by their provider. Their labels are extracted by the same code as the
+            // others.
             let draft = Draft {
                 path: "/in/acme/x".into(),
                 id: "the-id".into(),
@@ -287,11 +289,11 @@ fn an_unsent_message_is_another_event_than_the_message() {
     assert_eq!(id(r#","is_deleted":true"#).as_deref(), Some("m_1/deleted"));
 }
 
-/// A batch's id costs a look at every item: the largest batches must not cost the delivery.
+/// Computing a batch's id requires reading every item. That cost must not cause even the largest batch to be rejected.
 #[test]
 fn a_batch_as_large_as_a_body_may_be_is_accepted() {
-    // The time of this thread is bounded below, as a gateway's wall clock bounds a delivery of 6 MiB: that clock would
-    // also count what else a busy machine does.
+    // The test limits this thread's CPU time below, to the time that a gateway allows for a 6 MiB delivery. The
+    // wall-clock limit is raised because it would also count other work on a busy machine.
     let limits = Limits {
         wall_clock: Duration::from_mins(10),
         ..Limits::default()

@@ -1,5 +1,5 @@
-//! The Redis claim store beyond the contract: what it asks of a server at the start, what each failure is
-//! taken for, and how it finds the right server.
+//! Tests Redis claim store behaviour that the contract suite does not cover: the startup checks, how each failure is
+//! classified, and how the store finds the right server.
 
 pub mod bench;
 mod chaos;
@@ -17,7 +17,7 @@ use hookgate::clock::skew::Skew;
 use hookgate::store::redis::{RedisSettings, RedisStore, RedisTimeouts};
 use hookgate_backends::redis::Redis;
 
-/// Short, so that what is never answered costs little.
+/// A short call timeout, so that tests with an unresponsive server finish quickly.
 const CALL: Duration = Duration::from_millis(300);
 
 fn skew() -> Arc<Skew> {
@@ -36,7 +36,7 @@ fn settings(url: String) -> RedisSettings {
     }
 }
 
-/// Returns the same, with little patience.
+/// Returns the test settings with the short call timeout.
 fn hasty(url: String) -> RedisSettings {
     let mut settings = settings(url);
     settings.timeouts.call = CALL;
@@ -47,12 +47,12 @@ fn store(settings: RedisSettings) -> RedisStore {
     RedisStore::connect(settings, skew()).unwrap()
 }
 
-/// Returns a server of one's own.
+/// Starts a Redis server that belongs to one test.
 fn server(options: &[&str]) -> Redis {
     Redis::start(options).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Returns the key of a record, as the server sees it.
+/// Returns the Redis key under which a record is stored.
 fn server_key(key: &str) -> String {
     format!("hookgate:{key}")
 }

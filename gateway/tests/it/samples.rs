@@ -1,7 +1,8 @@
-//! The sample of every plugin, signed by what the plugin asks the host to verify: what `hookgate send` sends.
+//! Tests every plugin's sample delivery, which is what `hookgate send` sends. A sample is signed by observing what the
+//! plugin asks the host to verify.
 //!
-//! Knows no scheme. A plugin whose manifest has a MAC and whose sample cannot be signed and accepted fails
-//! here, whoever adds it.
+//! The tests do not depend on any signature scheme. They fail for any plugin, including a new one, whose manifest
+//! declares a MAC but whose sample cannot be signed and accepted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::plugins::{plugin, plugins_with_vectors};
 use crate::presets::{self, SHIPPED};
 
 const NOW_MS: u64 = 1_760_000_000_000;
-/// Reads as raw, hexadecimal and base64 alike.
+/// A secret that is valid as raw text, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
 fn draft() -> Draft {
@@ -29,7 +30,7 @@ fn draft() -> Draft {
     }
 }
 
-/// Returns a source with a value for each of the plugin's MACs.
+/// Returns source settings with a value for each of the plugin's secrets, except public keys.
 fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> Setup {
     let manifest = plugin.manifest();
     let mut keys = manifest.keyring();
@@ -50,7 +51,7 @@ fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> Setup {
     }
 }
 
-/// Returns what plugins need beside their secrets before anything is accepted.
+/// Returns the options that a plugin needs, in addition to its secrets, before it accepts any delivery.
 fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
     match name {
         "hmac" => &[("header", "X-Acme"), ("prefix", "v9="), ("id", "json:/id")],
@@ -61,7 +62,7 @@ fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// Plugins whose sample nobody but the provider can sign, and why.
+/// The plugins whose sample only the provider can sign, each with the reason.
 const UNSIGNED: [(&str, &str); 11] = [
     ("aws-sns", "a certificate of Amazon's"),
     ("discord", "a public key"),

@@ -1,5 +1,5 @@
-//! The JSON Schemas of presets and manifests, which editors read: they know every key that those of the project have, and
-//! name none that the gateway would warn of.
+//! Tests the JSON Schemas for presets and manifests, which editors use. The schemas must describe every key that the
+//! project's presets and manifests use, and no key that the gateway would warn about as unknown.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ fn keys(of: &Value) -> BTreeSet<String> {
     object.into_iter().map(|(key, _)| key).collect()
 }
 
-/// Lists the keys of each object of a preset that are not in the part of the schema that describes it.
+/// Lists the keys in a preset's objects that the corresponding part of the schema does not describe.
 fn foreign(preset: &Value, schema: &Value) -> Vec<String> {
     let parts = &schema["$defs"];
     let secrets = preset["secrets"].as_array().into_iter().flatten();
@@ -87,7 +87,7 @@ fn the_gateway_knows_every_key_of_the_schema() {
     let of_presets = ["of", "required", "guards", "options"];
     let names = keys(&schema["properties"]).into_iter();
     let names = names.filter(|name| !of_presets.contains(&name.as_str()));
-    // Values of the right kinds do not matter: each key alone is looked at.
+    // Test each key separately. Its value does not need to have the right type.
     for name in names {
         let mut json = Map::new();
         json.insert("v".into(), 1.into());
@@ -95,7 +95,7 @@ fn the_gateway_knows_every_key_of_the_schema() {
         json.insert("version".into(), "1".into());
         json.entry(&*name).or_insert(Value::Null);
         let text = Value::Object(json).to_string();
-        // A key that is known has a type, which null is mostly none of.
+        // A known key usually fails to parse as null. Only an unknown key is listed in `unknown`.
         let unknown = Manifest::parse(&text).map(|manifest| manifest.unknown);
         assert!(unknown.is_err() || unknown.unwrap().is_empty(), "{name}");
     }

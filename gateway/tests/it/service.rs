@@ -1,4 +1,4 @@
-//! The service as another program uses it, without the command line.
+//! Tests the gateway service as a library, without the command line.
 
 use hookgate::service::{self, Reach};
 

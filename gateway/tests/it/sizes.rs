@@ -1,4 +1,5 @@
-//! Bodies up to the size limit through every shipped plugin: none uses up its limits, whoever wrote them.
+//! Tests that no body within the size limit, whether genuine or hostile, makes a shipped plugin exceed its resource
+//! limits.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -18,11 +19,11 @@ const NOW_MS: u64 = 1_760_000_000_000;
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 const MIB: usize = 1 << 20;
 
-/// The plugins as they are shipped, under the limits of a gateway that takes 10 MiB.
+/// The shipped plugins, with the limits of a gateway that accepts bodies of up to 10 MiB.
 static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     let limits = Limits {
         max_body: 10 * MIB,
-        // Fuel is what is tried here, and machines differ.
+        // These tests check the fuel limit. Wall-clock time varies between machines, so its limit is raised.
         wall_clock: Duration::from_secs(600),
         ..Limits::default()
     };
@@ -30,7 +31,7 @@ static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     Registry::open(sandbox, &built()).unwrap()
 });
 
-/// Returns the plugins with their names. Presets are their plugin once more.
+/// Returns the plugins with their names. Presets are skipped because they run the same code as their plugin.
 fn plugins() -> Vec<(&'static str, &'static WasmPlugin)> {
     let sources = workspace().join("plugins");
     let names = SHIPPED.names().filter(|name| sources.join(name).is_dir());
@@ -61,7 +62,7 @@ fn setup(plugin: &WasmPlugin) -> Arc<Setup> {
     })
 }
 
-/// Returns the sample's body grown to a size, and still what the provider sends.
+/// Pads a sample body to `size` bytes while keeping it in the provider's format.
 fn grown(sample: &str, size: usize) -> String {
     let body = sample
         .replace("{id}", "evt_1")
@@ -93,7 +94,7 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
         let Some(sample) = &plugin.manifest().sample else {
             return 0;
         };
-        // A signature in the body covers what the sample says, and not what is added to it.
+        // Skip samples that carry their signature in the body, because that signature would not cover the padding.
         if sample.body.contains("{signature") || sample.body.contains("{option") {
             return 0;
         }
@@ -111,10 +112,11 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
     assert!(accepted >= 3 * 15, "{accepted}");
 }
 
-/// Returns what no provider sends, and anybody can.
+/// Returns pathological bodies that no provider sends but an attacker could.
 fn hostile(size: usize) -> Vec<(&'static str, String)> {
     let times = |piece: &str| piece.repeat(size / piece.len());
-    // As many different names as a form may have, or as fit. The factor has no divisor in common with their number.
+    // Generate as many distinct field names as a form may have or as fit in `size`. `factor` is coprime to that count,
+    // so it only permutes the names.
     let names = |factor: usize| -> String {
         let count = (size / 6).min(50_000);
         let name = |n: usize| format!("{:04x}=&", n * factor % count);
@@ -140,7 +142,7 @@ fn hostile(size: usize) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Returns what uses up a plugin's limits, if anything of what anybody can send does.
+/// Returns a description of each body that makes the plugin exceed its limits.
 fn exhausting(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<String> {
     let setup = setup(plugin);
     let mut found = Vec::new();
@@ -149,7 +151,7 @@ fn exhausting(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<Str
             let mut draft = draft(body.clone());
             draft.headers = vec![("Content-Type".into(), media.into())];
             match sample::sign(plugin, &setup, &draft) {
-                // More pairs than a form may have.
+                // The form has more fields than are allowed, so this rejection is expected.
                 Err(SampleError::Fault(Fault::TooCostly { .. })) => {}
                 Err(SampleError::Fault(fault)) => found.push(format!("{what} as {media}: {fault}")),
                 Ok(_) | Err(_) => {}

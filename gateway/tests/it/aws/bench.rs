@@ -1,4 +1,5 @@
-//! The benches of DynamoDB (in this process, a database a test) and of SQS (one process, an account a test).
+//! Test fixtures for DynamoDB (an in-process emulator with one database per test) and SQS (one shared emulator process
+//! with one account per test).
 
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -19,14 +20,14 @@ use tokio::sync::oneshot;
 
 use crate::contract::{QueueBench, StoreBench, Time};
 
-/// Generous: a busy machine must not fail a test.
+/// The timeout for one call. It is generous so that a busy machine does not fail a test.
 const CALL: Duration = Duration::from_secs(10);
 
 pub fn compared() -> Compared {
     (Arc::new(Skew::of("aws")), Arc::new(SystemClock))
 }
 
-/// Makes a client like a gateway's, with the credentials of this account.
+/// Builds the same SDK configuration as a gateway does, with the credentials of `account`.
 pub async fn shared(endpoint: &str, account: &str) -> SdkConfig {
     let credentials = Credentials::new(account, "secret", None, None, "test");
     let shared = aws::configuration(&at(endpoint), CALL).await;
@@ -43,7 +44,7 @@ pub fn at(endpoint: &str) -> AwsSettings {
     }
 }
 
-/// A DynamoDB of one's own.
+/// A DynamoDB emulator that belongs to one test.
 pub struct Dynamo {
     pub store: DynamoStore,
     pub endpoint: String,
@@ -51,7 +52,7 @@ pub struct Dynamo {
 }
 
 impl Dynamo {
-    /// Without a table yet.
+    /// Starts the emulator without creating a table.
     pub async fn empty() -> Self {
         let database = dynoxide::Database::memory().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -86,7 +87,7 @@ pub async fn dynamodb() -> Dynamo {
     dynamo
 }
 
-/// Real time, as every remote backend has it.
+/// Implements `Time` with the real clock, which all remote backends use.
 macro_rules! real_time {
     ($($bench:ty),*) => {$(
         impl Time for $bench {
@@ -111,16 +112,16 @@ impl StoreBench for Dynamo {
     }
 }
 
-/// A FIFO queue of one's own, in an account of one's own.
+/// A FIFO queue in an emulator account that belongs to one test.
 pub struct Fifo {
     pub queue: SqsQueue,
     pub client: aws_sdk_sqs::Client,
     pub url: String,
-    /// What was taken out of it.
+    /// The messages that have been received from the queue so far.
     taken: Mutex<Vec<Message>>,
 }
 
-/// Returns the stand-in that all tests share.
+/// Returns the AWS emulator that all tests share.
 pub fn stand_in() -> &'static Aws {
     static AWS: OnceLock<Aws> = OnceLock::new();
     AWS.get_or_init(|| Aws::start().unwrap_or_else(|error| panic!("{error}")))
@@ -137,14 +138,14 @@ pub fn settings(endpoint: &str, url: &str) -> SqsSettings {
     }
 }
 
-/// The attributes of a queue that events may be sent to.
+/// The attributes that the gateway requires of its queue.
 pub const FIFO: [(QueueAttributeName, &str); 3] = [
     (QueueAttributeName::FifoQueue, "true"),
     (QueueAttributeName::DeduplicationScope, "messageGroup"),
     (QueueAttributeName::FifoThroughputLimit, "perMessageGroupId"),
 ];
 
-/// Returns a queue of that name and those attributes; its sender goes to `through`.
+/// Creates a queue with the given name and attributes. Messages are sent to it through the endpoint `through`.
 pub async fn queue(name: &str, attributes: &[(QueueAttributeName, &str)], through: &str) -> Fifo {
     let shared = shared(&stand_in().endpoint(), &Aws::account()).await;
     let client = aws_sdk_sqs::Client::new(&shared);
@@ -193,7 +194,7 @@ impl QueueBench for Fifo {
 }
 
 impl Fifo {
-    /// Takes every message out of the queue, in its order.
+    /// Removes all messages from the queue and returns them in order.
     pub async fn receive_all(&self) -> Vec<Message> {
         let mut all = Vec::new();
         loop {
@@ -238,7 +239,7 @@ fn read(message: &aws_sdk_sqs::types::Message) -> Message {
     }
 }
 
-/// Both, as a pair.
+/// A DynamoDB claim store and an SQS queue, used together.
 pub struct Both {
     dynamo: Dynamo,
     fifo: Fifo,

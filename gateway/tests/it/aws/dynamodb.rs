@@ -1,4 +1,4 @@
-//! What the table has to be, and what each failure of a call is taken for.
+//! Tests the requirements on the DynamoDB table, and how each failed call is classified.
 
 use std::net::SocketAddr;
 
@@ -21,7 +21,7 @@ pub fn told(findings: &[Finding]) -> String {
     lines.join("\n")
 }
 
-/// A store behind a proxy that breaks this.
+/// A claim store that reaches DynamoDB through a fault-injecting proxy.
 struct Broken {
     dynamo: Dynamo,
     proxy: FaultProxy,
@@ -261,7 +261,8 @@ async fn what_is_not_a_claim_is_an_outage_and_never_absent() {
     }
 }
 
-/// 4 KiB of answer and the longest names: DynamoDB takes items of up to 400 KiB.
+/// The largest claim has a 4 KiB stored response and the longest allowed names. DynamoDB accepts items of up to 400
+/// KiB.
 #[tokio::test]
 async fn the_largest_claim_is_far_below_the_largest_item() {
     let dynamo = dynamodb().await;

@@ -1,4 +1,4 @@
-//! What the queue has to be, how messages share batches, and what each failure is taken for.
+//! Tests the requirements on the SQS queue, the batching of messages, and how each failure is classified.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::contract::{QueueBench as _, fresh, message};
 
 const LEASE: Duration = Duration::from_secs(20);
 
-/// Returns a queue behind a proxy that breaks this.
+/// Creates a queue that is reached through a proxy, which injects the faults of `plan`.
 async fn broken(plan: Plan) -> (FaultProxy, Fifo) {
     let at = SocketAddr::from((Ipv4Addr::LOCALHOST, stand_in().port()));
     let proxy = FaultProxy::start(at, Protocol::Http, plan).await.unwrap();
@@ -34,7 +34,7 @@ async fn send(fifo: &Fifo, message: &Message) -> Result<Sent, QueueError> {
     fifo.queue.send(message, &lease()).await
 }
 
-/// Sends all at once.
+/// Sends all messages concurrently.
 async fn send_all(fifo: &Fifo, messages: &[Message]) -> Vec<Result<Sent, QueueError>> {
     let leases: Vec<_> = messages.iter().map(|_| lease()).collect();
     let sends = messages.iter().zip(&leases);
@@ -151,7 +151,7 @@ async fn messages_that_come_together_share_batches_of_ten() {
     let messages = messages(100, 100);
     let sent = send_all(&fifo, &messages).await;
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
-    // The first goes alone, at once; the others fill what follows.
+    // The first message is sent immediately, in a batch by itself. The others fill the following batches.
     let requests = proxy.requests();
     assert!((10..=14).contains(&requests), "{requests}");
     assert_eq!(fifo.receive_all().await.len(), 100);
@@ -175,7 +175,7 @@ async fn a_batch_holds_no_more_than_a_mebibyte() {
 async fn one_bad_message_of_a_batch_fails_alone() {
     let fifo = sqs().await;
     let mut messages = messages(6, 10);
-    // What the gateway itself never lets through.
+    // SQS rejects this character. The gateway itself would never send it.
     messages[3].body = "\u{1}".into();
     let sent = send_all(&fifo, &messages).await;
     for (n, sent) in sent.iter().enumerate() {
@@ -286,7 +286,7 @@ async fn attributes_and_text_come_out_as_they_went_in() {
     message
         .attributes
         .push(("ce-type".into(), "github.push".into()));
-    // Digests of body and attributes are compared with what SQS understood.
+    // The send succeeds only if the digests of the body and the attributes match those that SQS computed.
     send(&fifo, &message).await.unwrap();
     message.attributes.sort();
     assert_eq!(fifo.held(&[&id]).await, [message]);

@@ -1,5 +1,6 @@
-//! Events that are alike: one id with several contents, one content under several ids, and pings that say no more than
-//! that something changed. Whatever fails, each that was acknowledged has its message: none is taken for another.
+//! Chaos tests for events that resemble each other: one id with different contents, one content with different ids, and
+//! pings that only report that something changed. Whatever fails, every acknowledged event must have its own message
+//! and must not be mistaken for a duplicate of another.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -15,21 +16,21 @@ use tokio::time::{Instant, sleep, timeout};
 use super::setting;
 use super::world::{Instance, WINDOW, World};
 
-/// Schedules in the everyday suite.
+/// The default number of schedules.
 const SEEDS: u64 = 200;
-/// Events of each kind in a schedule.
+/// The number of events of each kind in a schedule.
 const EACH: usize = 4;
-/// More than any schedule needs once its faults have ended.
+/// A limit on retries, higher than any schedule needs once its faults have stopped.
 const MOST_ATTEMPTS: u64 = 5_000;
 
-/// How an event is like others.
+/// The way in which a set of events resemble each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// All have one id; the contents differ.
+    /// The events share an id but differ in content.
     SameId,
-    /// All have one content; the ids differ.
+    /// The events share their content but have different ids.
     SameContent,
-    /// All have one content and no id.
+    /// The events share their content and have no id.
     Ping,
 }
 
@@ -73,7 +74,8 @@ impl Alike {
         })
     }
 
-    /// Returns whether a message is this event's. A ping's is one that was sent since it began.
+    /// Returns whether a message belongs to this event. For a ping, any message sent since the ping's first attempt
+    /// counts.
     fn is_in(&self, held: &Held) -> bool {
         let context = held.message.attribute("hookgate").unwrap();
         let of = held.message.attribute("ce-source").unwrap();
@@ -88,7 +90,7 @@ impl Alike {
         }
     }
 
-    /// Delivers until it is acknowledged, and then finds its message.
+    /// Delivers the event until it is acknowledged, and then checks that its message is in the queue.
     async fn told(self, world: Arc<World>) -> Self {
         for _ in 0..MOST_ATTEMPTS {
             let outcome = self.attempt(&world).await;
@@ -98,7 +100,7 @@ impl Alike {
                     held.iter().any(|held| self.is_in(held)),
                     "swallowed: {self:?}\n{held:#?}"
                 );
-                // Its answer may be lost on the way, too.
+                // The response may also be lost, in which case the provider retries.
                 if !world.dice.is_trouble(20) {
                     return self;
                 }
@@ -129,7 +131,8 @@ impl Alike {
     }
 }
 
-/// Events of a kind: all at once, but for pings, of which one begins when the last one was acknowledged.
+/// Delivers the events of one kind concurrently. Pings are the exception: each starts after the previous one was
+/// acknowledged.
 async fn tell(world: Arc<World>, kind: Kind) {
     let mut all = tokio::task::JoinSet::new();
     for n in 0..EACH {
@@ -169,8 +172,8 @@ fn schedule(seed: u64) {
     check(seed, &world.held());
 }
 
-/// Checks that what may be a copy says so: of equal contents one message at most is without a flag. And the exact retry of an
-/// event that has an id adds no message inside the window.
+/// Checks that possible duplicates are flagged: among messages with equal content, at most one has no flag. Also checks
+/// that an exact retry of an event with an id adds no message within the deduplication window.
 fn check(seed: u64, held: &[Held]) {
     let mut plain = HashSet::new();
     let mut copies: HashMap<String, u64> = HashMap::new();

@@ -1,7 +1,8 @@
-//! The pair in memory behind a bad network, as one instance of the gateway sees it.
+//! Simulates an unreliable network between one gateway instance and the in-memory claim store and queue.
 //!
-//! A request that is on its way arrives although its sender stopped waiting, or died. A send's time on its
-//! way is bounded by the enqueue timeout, as TCP_USER_TIMEOUT bounds it. Dead instances never go on.
+//! A request that is in transit still arrives if its sender has stopped waiting or was killed. The transit time of a
+//! send is limited by the enqueue timeout, as `TCP_USER_TIMEOUT` limits it in production. A killed instance never
+//! resumes.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -29,7 +30,7 @@ enum State {
     Dead,
 }
 
-/// Whether an instance runs.
+/// The run state of a simulated instance: running, suspended or killed.
 pub struct Life(watch::Sender<State>);
 
 impl Life {
@@ -41,12 +42,12 @@ impl Life {
         *self.0.borrow() == State::Dead
     }
 
-    /// Ends it as `kill -9` does.
+    /// Kills the instance, like `kill -9`.
     pub fn end(&self) {
         self.0.send_replace(State::Dead);
     }
 
-    /// Stops it as SIGSTOP does, and SIGCONT after some time.
+    /// Suspends the instance for `time`, like SIGSTOP followed by SIGCONT.
     pub fn stop_for(self: &Arc<Self>, time: Duration) {
         self.change(State::Running, State::Stopped);
         let life = Arc::clone(self);
@@ -74,7 +75,7 @@ impl Life {
             .await;
     }
 
-    /// Goes on only in an instance that runs.
+    /// Waits until the instance is running. Never returns if the instance was killed.
     async fn running(&self) {
         let mut state = self.0.subscribe();
         if state
@@ -87,7 +88,7 @@ impl Life {
     }
 }
 
-/// What becomes of a call.
+/// The simulated outcome of a backend call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Fine,
@@ -98,16 +99,16 @@ pub enum Fate {
     Hangs,
 }
 
-/// A call's course.
+/// The outcome, delays and process faults that were chosen for one backend call.
 pub struct Course {
     pub fate: Fate,
     pub there: Duration,
     pub back: Duration,
-    /// The instance is killed with the request unsent.
+    /// The instance is killed before it sends the request.
     pub dies_before: bool,
-    /// The instance is stopped just before it signs the request, for so long.
+    /// The instance is suspended for this long just before it signs the request.
     pub stops: Option<Duration>,
-    /// The instance is killed with the request on its way.
+    /// The instance is killed while the request is in transit.
     pub dies_behind: bool,
 }
 
@@ -139,10 +140,10 @@ impl From<Failure> for QueueError {
     }
 }
 
-/// One instance's way to the pair.
+/// One instance's unreliable connection to the shared claim store and queue.
 pub struct Faulty {
     pub pair: Arc<MemoryPair>,
-    /// The pair's claims, judged by the pair's clock or by the instance's.
+    /// The shared claim store, which checks expiry with either its own clock or this instance's clock.
     pub store: Arc<MemoryStore>,
     pub life: Arc<Life>,
     pub dice: Arc<Dice>,
@@ -184,9 +185,9 @@ impl Faulty {
         }
         let (life, lease, there) = (Arc::clone(&self.life), lease.cloned(), course.there);
         let on_its_way = tokio::spawn(async move {
-            // A stopped process goes on with this before it finds out that it has waited too long.
+            // A suspended process resumes here before it notices that its timeout has passed.
             life.running().await;
-            // Signed here, and sent at once.
+            // This is the point where the request is signed and immediately sent, so the lease is checked here.
             if lease.is_some_and(|lease| !lease.is_running()) {
                 return Err(Failure::LeaseEnded);
             }
@@ -214,10 +215,10 @@ impl Faulty {
     }
 }
 
-/// How long a request to the store may be on its way: longer than anybody waits.
+/// The maximum transit time of a request to the claim store. It exceeds the caller's timeout.
 const STORE_WAY: Duration = CALL_TIMEOUT.saturating_mul(3);
 
-// Not `async fn`: a call counts once it is made, polled or not.
+// These methods are not `async fn`, because a call must be counted when it is made, even if its future is never polled.
 #[allow(
     clippy::manual_async_fn,
     reason = "calls are counted when they are made"
@@ -291,7 +292,8 @@ impl EventQueue for Faulty {
     ) -> impl Future<Output = Result<Sent, QueueError>> + Send {
         self.count();
         let (pair, message, lease) = (Arc::clone(&self.pair), message.clone(), lease.clone());
-        // The queue knows no leases: what was signed in time may arrive after it.
+        // A real queue does not know about leases. A request that was signed in time may arrive after the lease has
+        // expired.
         let always = Span::start(&self.clock, Duration::from_secs(3600));
         async move {
             let send = async move { pair.queue.send(&message, &always).await };

@@ -1,6 +1,6 @@
-//! A provider: delivers its event until it has seen a 2xx, and hangs up when it has waited too long.
+//! A simulated provider that delivers an event until it receives a 2xx, and disconnects when a response takes too long.
 //!
-//! It comes again at once, inside the lease, inside the window, or after it.
+//! A retry comes immediately, within the lease, within the deduplication window, or after the window.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::world::{Instance, World};
 
-/// More than any schedule needs once its faults have ended.
+/// A limit on retries, higher than any schedule needs once its faults have stopped.
 const MOST_ATTEMPTS: u64 = 5_000;
 
-/// What a provider saw of its event.
+/// The history of one event from the provider's point of view.
 #[derive(Debug)]
 pub struct Story {
     pub id: String,
-    /// When its first request was sent.
+    /// The time at which the first request was sent.
     pub began: Instant,
-    /// When it saw its first 2xx.
+    /// The time at which the provider received the first 2xx.
     pub acknowledged: Instant,
 }
 
@@ -30,7 +30,7 @@ pub async fn delivers(world: Arc<World>, n: usize) -> Story {
     let (id, key) = (format!("e{n}"), ["a", "b"][n % 2]);
     let began = Instant::now();
     for _ in 0..MOST_ATTEMPTS {
-        // Another version, or another configuration, may order the same event otherwise.
+        // A different gateway version or configuration may derive a different ordering key for the same event.
         let key = if world.dice.one_in(8) { "other" } else { key };
         world.dice.tally.lock().unwrap().attempts += 1;
         let outcome = attempt(&world, &id, key).await;
@@ -41,7 +41,7 @@ pub async fn delivers(world: Arc<World>, n: usize) -> Story {
                     .any(|held| held.message.attribute("ce-id") == Some(id))
             };
             assert!(is_held(&id), "{id} was acknowledged and is in no queue");
-            // Its answer may be lost on the way, too.
+            // The response may also be lost, in which case the provider retries.
             if !world.dice.is_trouble(20) {
                 let acknowledged = Instant::now();
                 return Story {
@@ -61,7 +61,7 @@ pub async fn delivers(world: Arc<World>, n: usize) -> Story {
     panic!("{id} was never acknowledged");
 }
 
-/// Makes one request; `None` where no answer came.
+/// Sends one request. Returns `None` if no response arrived.
 async fn attempt(world: &World, id: &str, key: &str) -> Option<Outcome> {
     let Instance {
         gateway,

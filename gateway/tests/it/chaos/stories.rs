@@ -1,5 +1,5 @@
-//! Two stories in which nothing fails, which webhooks are known for: many copies at once, and a receiver that
-//! works longer than the provider waits.
+//! Tests two classic webhook problems without injected faults: many concurrent copies of one event, and a receiver that
+//! takes longer than the provider's timeout.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -42,7 +42,7 @@ async fn of_32_copies_through_two_instances_one_is_accepted_and_the_rest_are_dup
     assert_eq!((accepted, others, world.held().len()), (1, 31, 1));
 }
 
-/// Delivers as a provider that waits 100 ms for a 2xx and retries three times; returns how many attempts it made.
+/// Acts as a provider that waits 100 ms for a 2xx and retries three times. Returns the number of attempts.
 async fn provider<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
     for attempt in 1..=1 + RETRIES {
         if timeout(PATIENCE, handle()).await.is_ok() {

@@ -1,7 +1,8 @@
-//! A schedule's world: the pair, the instances on it, paused time, and the dice that everything is rolled with.
+//! The simulated environment of one chaos schedule: the claim store and queue, the gateway instances, the paused clock
+//! and the random number generator.
 //!
-//! Leases of 200 ms and a window of 2 s, so that retries come inside and after both. Faults end at a moment;
-//! what remains must then come right by the provider's retries alone.
+//! Leases last 200 ms and the deduplication window is 2 s, so that retries arrive both within and after each of them.
+//! Faults stop at a fixed time. After that, the provider's retries alone must bring the system to a correct state.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,12 +25,12 @@ use super::faulty::{Course, Fate, Faulty, Life};
 pub const LEASE: Duration = Duration::from_millis(200);
 pub const WINDOW: Duration = Duration::from_secs(2);
 pub const CALL_TIMEOUT: Duration = Duration::from_millis(50);
-/// How far an instance's clock may be ahead.
+/// The maximum amount by which an instance's clock runs ahead.
 const SKEW_MS: u64 = 30;
 const NOON: u64 = 1_700_000_000_000;
 const FAULTS_END: Duration = Duration::from_secs(15);
 
-/// tokio's time as the gateway's clocks, the wall clock some way ahead.
+/// A gateway clock that is driven by tokio's paused time. Its wall clock runs `ahead_ms` ahead.
 struct Paused {
     start: Instant,
     ahead_ms: u64,
@@ -46,7 +47,7 @@ impl Clock for Paused {
     }
 }
 
-/// What happened, over all schedules.
+/// Counters for calls and injected faults, summed over all schedules.
 #[derive(Debug, Default, Clone)]
 pub struct Tally {
     pub calls: u64,
@@ -84,16 +85,16 @@ impl Tally {
         }
     }
 
-    /// A suite that never met a fault shows nothing.
+    /// Asserts that every counter is nonzero. A run that never injected a fault would prove nothing.
     pub fn has_seen_everything(&mut self) {
         assert!(self.numbers().iter().all(|number| **number > 0), "{self:?}");
     }
 }
 
-/// Where all chance comes from.
+/// The source of all random decisions in a schedule.
 pub struct Dice {
     random: Mutex<fastrand::Rng>,
-    /// Of 100 calls, how many fail.
+    /// The percentage of calls that fail.
     trouble: u64,
     start: Instant,
     pub tally: Mutex<Tally>,
@@ -129,7 +130,7 @@ impl Dice {
         self.start.elapsed() < FAULTS_END && self.roll(100) < of_100
     }
 
-    /// Returns what becomes of a call that may be on its way for so long.
+    /// Chooses the outcome and delays of a call whose transit time is at most `longest`.
     pub fn course(&self, longest: Duration) -> Course {
         let mut course = Course {
             fate: Fate::Fine,
@@ -172,17 +173,17 @@ impl Dice {
     }
 }
 
-/// One gateway process.
+/// One simulated gateway process.
 #[derive(Clone)]
 pub struct Instance {
     pub gateway: Arc<Gateway<Faulty>>,
     pub source: Arc<Source>,
-    /// Each of its deliveries is an event.
+    /// A source that treats every delivery as a new event.
     pub thin: Arc<Source>,
     pub life: Arc<Life>,
 }
 
-/// Everything of one schedule.
+/// All the state of one schedule.
 pub struct World {
     pub pair: Arc<MemoryPair>,
     pub dice: Arc<Dice>,
@@ -194,12 +195,12 @@ pub struct World {
     calls: Arc<AtomicU64>,
 }
 
-/// Whose clock leases and expiry are judged by.
+/// The clock that decides when leases and records expire.
 #[derive(Clone, Copy)]
 enum Judge {
-    /// The store's own, as Redis has one.
+    /// The store's own clock, as with Redis.
     Store,
-    /// Each gateway's, as DynamoDB needs it.
+    /// Each gateway's clock, as with DynamoDB.
     Gateways,
 }
 
@@ -209,7 +210,7 @@ impl World {
         Self::with(seed, trouble)
     }
 
-    /// Returns a world in which nothing fails.
+    /// Creates an environment without faults.
     pub fn calm() -> Arc<Self> {
         Self::with(0, 0)
     }
@@ -271,7 +272,7 @@ impl World {
         }
     }
 
-    /// Returns either instance; a dead one has been started anew.
+    /// Returns a random instance, restarting it first if it was killed.
     pub fn any(&self) -> Instance {
         let mut instances = self.instances.lock().unwrap();
         let place = usize::try_from(self.dice.roll(instances.len() as u64)).unwrap();
@@ -281,7 +282,7 @@ impl World {
         instances[place].clone()
     }
 
-    /// Stops and kills instances at any moment, while faults last.
+    /// Suspends and kills instances at random times until the fault period ends.
     pub async fn monkey(world: Arc<Self>) {
         while world.start.elapsed() < FAULTS_END {
             sleep(Duration::from_millis(20) + world.dice.upto(Duration::from_secs(1))).await;
@@ -301,7 +302,7 @@ impl World {
         }
     }
 
-    /// Returns the time of the pair, in ms since 1970.
+    /// Returns the time on the backends' clock, in milliseconds since the Unix epoch.
     pub fn now(&self) -> u64 {
         self.clock.wall_ms()
     }
@@ -353,7 +354,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
     })
 }
 
-/// A plugin that takes event id and ordering key from headers.
+/// A test plugin that reads the event id and the ordering key from headers.
 struct ByHeaders(Manifest);
 
 impl Plugin for ByHeaders {

@@ -1,4 +1,5 @@
-//! The benches: memory, embedded on a directory of its own, and real servers, where time really passes.
+//! The fixtures for the contract tests: the in-memory backend, the embedded backend in a temporary directory, and real
+//! servers, which use real time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub async fn redis_cluster() -> impl StoreBench {
 
 const NOON: u64 = 1_700_000_000_000;
 
-/// The reference pair, or one whose time stands still until it is moved.
+/// A backend with a manual clock, such as the in-memory reference implementation.
 pub struct Bench<B> {
     clock: Arc<ManualClock>,
     pub backend: B,

@@ -1,7 +1,7 @@
-//! The pair's contract: what store and queue promise together, split, and as one transaction where a pair
-//! offers that.
+//! Contract tests for the guarantees that a claim store and a queue give together, both through separate calls and,
+//! where the backend supports it, through a single transaction.
 //!
-//! The fused cases mix acceptances with the split calls: a database may have been used either way before.
+//! The single-transaction cases also make separate calls, because a database may have been used in either way before.
 
 use hookgate::backend::{Accept, Acceptance, Accepted};
 use hookgate::queue::{EventQueue as _, Sent};
@@ -47,7 +47,7 @@ async fn a_taker_that_sends_inside_the_window_adds_nothing(bench: impl StoreBenc
     assert_eq!(bench.held(&[&grant.group, &taker.group]).await, [sent]);
 }
 
-/// A pair that accepts in one transaction.
+/// A backend under test that can claim and enqueue an event in one transaction.
 trait FusedBench: StoreBench + QueueBench {
     type Fused: Accept;
 
@@ -136,7 +136,7 @@ async fn a_claim_at_work_is_an_open_record_to_an_acceptance(bench: impl FusedBen
     assert!(matches!(found, Accepted::Open(claim) if claim.token == owner.token));
     taking.closes = Some(owner.token);
     assert_eq!(bench.accept(&taking).await, Accepted::New);
-    // The owner goes on and does no harm.
+    // The previous owner continues, but its send is deduplicated.
     let copy = message(&owner.key, &owner.key, "owner's");
     assert_eq!(
         bench.queue().send(&copy, &lease).await.unwrap(),

@@ -1,7 +1,8 @@
-//! The queue's contract: order within a group, one copy of an id inside the window, nothing sent after the
-//! lease.
+//! Contract tests for queues: messages keep their order within a group, a deduplication id is stored once within the
+//! window, and nothing is sent after the lease has expired.
 //!
-//! Bodies tell copies apart: the first one is kept. A later backend adds one line at the end of this file.
+//! Copies have different bodies, so the tests can check that the first copy is kept. To test a new backend, add one
+//! line at the end of this file.
 
 use std::time::Duration;
 
@@ -97,7 +98,7 @@ async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
         "{refused:?}"
     );
     assert!(bench.held(&[&id]).await.is_empty());
-    // Nothing remembers it either.
+    // The failed send did not record the deduplication id either.
     assert_eq!(send(&bench, &id, &id, "next").await, bench.says(Sent::New));
 }
 
@@ -128,7 +129,7 @@ macro_rules! event_queue {
 
 event_queue!(memory, embedded);
 
-// Its window is of five minutes, which no everyday test waits for.
+// SQS has a five-minute deduplication window, which is too long for the regular tests to wait for.
 contract!(sqs:
     messages_of_a_group_keep_their_order_and_all_they_carry,
     a_copy_inside_the_window_is_not_kept,

@@ -1,7 +1,8 @@
-//! The claim store's contract: claim, settle, release, look.
+//! Contract tests for claim stores: claiming, settling, releasing and reading records.
 //!
-//! Settling is protocol invariant 5 with all its examples; leases and lives end at their moment, not after
-//! it. A later backend adds one line at the end of this file.
+//! The settle cases cover protocol invariant 5 (see the crate documentation): settling records that the message is in
+//! the queue, and the first response wins. Leases and records must expire exactly on time. To test a new backend, add
+//! one line at the end of this file.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ async fn another_owner_is_in_flight_until_its_lease_has_lapsed(bench: impl Store
             bench.pass(LEASE * 3 / 4).await;
             bench.own(&second).await
         }
-        // The machine was busy for longer than the lease.
+        // On a busy machine, the lease may already have expired.
         Claimed::Owner(grant) if bench.now() >= granted.first_at + 200 => grant,
         other => panic!("{other:?}"),
     };
@@ -174,7 +175,7 @@ async fn of_concurrent_claims_one_owns(bench: impl StoreBench) {
     assert_eq!(owners, 1);
 }
 
-/// Polls all of them at once.
+/// Runs the futures concurrently and returns their outputs.
 async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
     let mut pending: Vec<_> = futures.map(|future| (Box::pin(future), None)).collect();
     std::future::poll_fn(|context| {
@@ -242,7 +243,7 @@ async fn a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted(bench: i
             .await;
         let found = bench.look(&other.key).await.unwrap();
         assert_eq!((found.state, found.token), (State::Accepted, mine));
-        // The other one had sent too, and finds a record that stays as it is.
+        // The other owner has also sent its message. Its settle call must leave the record unchanged.
         bench
             .settle(&other.key, &accepted(bench.now(), other.token, 0, "other"))
             .await;
@@ -389,7 +390,7 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
     );
     assert!(open.expires_at >= claim.expires_at);
     assert_ne!(open.token, first.token);
-    // The old owner's settlement, late, is not this generation's.
+    // A late settle call from the previous owner must not apply to the new generation.
     bench.settle(&first.key, &claim).await;
     let next = request(&first.key);
     let grant = bench.own(&next).await;

@@ -1,4 +1,4 @@
-//! How providers have to be answered, and for how long they come again.
+//! Tests the responses that providers require, and how long providers keep retrying.
 
 use hookgate::delivery::RejectKind;
 use hookgate::outcome::{Answer, Outcome};

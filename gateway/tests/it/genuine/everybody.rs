@@ -1,4 +1,4 @@
-//! What happens to one provider's deliveries on their way may happen to any other's.
+//! Applies the changes that can happen to a delivery in transit to the sample delivery of every provider.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::gzip;
 use crate::authentic::Signed;
 use crate::presets::{SHIPPED, delivery, draft, shipped};
 
-/// Returns the sample of every provider that can be signed here, with its event.
+/// Returns the sample delivery of every provider that can be signed here, together with its event.
 fn samples() -> Vec<(&'static str, Signed, Event)> {
     let all = SHIPPED.names().filter_map(|name| {
         let signed = Signed::sample(shipped(name))?;
@@ -32,7 +32,7 @@ fn event_of(name: &str, signed: &Signed, delivery: Delivery) -> Event {
 fn no_provider_has_less_tolerance_than_its_source() {
     for (name, signed, event) in samples() {
         let at = signed.delivery.received_at;
-        // A time in another unit than the sample's would be far from it.
+        // A timestamp parsed in the wrong unit would be far from the sample's signing time.
         assert!(event.signed_at.is_none_or(|signed| signed == at), "{name}");
         for received_at in [at - 300_000, at + 300_000] {
             let moved = Delivery {

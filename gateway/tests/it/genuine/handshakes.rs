@@ -1,4 +1,5 @@
-//! Checks of a URL are answered as their providers demand, and no event is taken for one.
+//! Tests that URL verification requests (handshakes) get the response that each provider requires, and that no event is
+//! mistaken for a handshake.
 
 use hookgate::delivery::{RejectKind, Response, Verdict};
 use http::Method;
@@ -13,7 +14,7 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     found.map(|(_, value)| value.as_str())
 }
 
-/// Returns what `hmac` with these options says of a signed POST.
+/// Sends a signed POST to the `hmac` plugin with these options and returns the verdict.
 fn signed(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
     let source = with("hmac", &[&[("header", "X-Sig")], options].concat());
     let signature = hex(body);
@@ -63,7 +64,7 @@ fn unsigned_pings_are_answered_and_unsigned_deliveries_are_not() {
         &[empty[0], ("x-vercel-signature", "00")],
         "[]",
     );
-    // A drain that comes unsigned is never answered as if it were queued.
+    // An unsigned log drain request must not get a response that suggests it was queued.
     let logs = r#"[{"id":"1"}]"#;
     refused("vercel-drains", &[("content-length", "12")], logs);
 }
@@ -145,7 +146,7 @@ fn an_event_of_ringcentral_with_a_validation_token_is_no_handshake() {
 
 #[test]
 fn a_condition_holds_only_of_what_is_read_for_sure() {
-    // A condition, a handshake by it, and events.
+    // Each case has a condition, a body that the condition treats as a handshake, and bodies that are events.
     let cases: [(&str, &str, &[&str]); 7] = [
         (
             "!json:/a",

@@ -1,4 +1,5 @@
-//! Names, keys and fields of single providers. A preset's own sample cannot show these: it repeats the preset's mistake.
+//! Tests provider-specific names, keys and fields. A preset's own sample cannot test these, because the sample would
+//! repeat any mistake in the preset.
 
 use data_encoding::BASE64URL_NOPAD;
 use hookgate::crypto::PublicKey;
@@ -136,7 +137,7 @@ fn the_head_of_circles_first_version_is_answered_by_sns() {
     assert_eq!(answered.status, Some(200));
 }
 
-/// Gives a source an Ed25519 key as a JSON Web Key, and returns it with the message's signature in base64.
+/// Adds an Ed25519 JSON Web Key to a source. Returns the source and the base64 signature of `message`.
 fn under_ed25519(source: Arc<Setup>, message: &str) -> (Arc<Setup>, String) {
     let pair = Ed25519KeyPair::from_seed_unchecked(SECRET.as_bytes()).unwrap();
     let x = BASE64URL_NOPAD.encode(pair.public_key().as_ref());
@@ -169,7 +170,7 @@ fn a_dynamic_webhook_of_gemini_verifies_under_a_key_of_its_set() {
 #[test]
 fn both_versions_of_fireblocks_have_a_type() {
     for body in [r#"{"type":"T"}"#, r#"{"eventType":"T"}"#] {
-        // Its own algorithm is shown by its vectors.
+        // Use Ed25519 for convenience. The provider's real algorithm is covered by its test vectors.
         let (source, signature) =
             under_ed25519(with("fireblocks", &[("algorithm", "ed25519")]), body);
         let post = delivery(

@@ -1,4 +1,4 @@
-//! Signatures that stand elsewhere than in one header: in the query, in a form, in a header that comes twice.
+//! Tests signatures that are not in a single header: in the query, in a form field, or in a repeated header.
 
 use hookgate::plugin::{TriedOut, sample};
 

@@ -1,5 +1,5 @@
-//! Presets that no published signature holds, by deliveries that are signed as their providers describe; and what the
-//! plugins of eBay and TrueLayer refuse.
+//! Tests the presets that have no published example signature, using deliveries signed as the providers describe. Also
+//! tests the deliveries that the eBay and TrueLayer plugins must reject.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ fn each_takes_what_its_documentation_describes_and_no_other_body() {
         );
         format!("t=1760000000, v0={}", HEXLOWER.encode(&mac))
     };
-    // By `openssl dgst -md5 -hmac`.
+    // Computed with `openssl dgst -md5 -hmac`.
     let md5: Sign = |_| "d3fd2296f8153de13ee346a554ae5bae".into();
     #[rustfmt::skip]
     let all = [
@@ -180,7 +180,7 @@ fn id_and_time_of_a_webhook_of_webex_stand_for_no_event() {
     assert!(crate::presets::shipped("webex").manifest().thin);
 }
 
-/// From a million on, a source's deliveries leave the threads that all tenants share.
+/// Once a delivery costs a million units of fuel, its source is moved off the threads that all tenants share.
 #[test]
 fn a_signature_of_p521_counts_as_the_long_work_that_it_is() {
     let signed = &crate::authentic::of_vectors()["truelayer"];

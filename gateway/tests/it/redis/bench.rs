@@ -1,5 +1,5 @@
-//! The benches on real servers: one server and one cluster for all tests of this binary, and time that really
-//! passes.
+//! Contract test fixtures for real Redis servers. All tests in this binary share one server and one cluster, and use
+//! real time.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub struct RedisBench {
     store: RedisStore,
 }
 
-/// Returns the server that tests share whose keys are their own.
+/// Returns the server that is shared by tests that use unique keys.
 pub fn shared() -> &'static Redis {
     static SERVER: OnceLock<Redis> = OnceLock::new();
     SERVER.get_or_init(|| server(&[]))

@@ -1,5 +1,6 @@
-//! Claims through a proxy that delays, cuts and refuses: whatever is lost, no two owners hold an event at once
-//! unless a lease lapsed or was taken over by force, and what was settled stays settled.
+//! Makes claims through a proxy that delays, cuts and refuses connections. Whatever is lost, two owners must never hold
+//! the same event at the same time, unless a lease expired or was taken over by force, and a settled record must stay
+//! settled.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,17 +20,17 @@ const KEYS: usize = 3;
 const OWNERS: u64 = 5;
 const TURNS: usize = 6;
 
-/// Servers count leases in whole ms, rounded down.
+/// The resolution of leases. Redis measures them in whole milliseconds, rounded down.
 const GRAIN: Duration = Duration::from_millis(1);
 
-/// Between two tries of a call that failed.
+/// The pause before a failed call is retried.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// When an owner knew that it held a claim: from its answer to the end of its lease, counted from before it was
-/// sent, or until it gave the claim up.
+/// A period during which an owner knew that it held a claim. It starts with the response to the claim. It ends when the
+/// owner gives up the claim or when the lease expires, counted from just before the request was sent.
 #[derive(Debug, Clone)]
 struct Held {
-    /// For the message.
+    /// The owner's number, which is used only in failure messages.
     #[allow(dead_code, reason = "shown where a test fails")]
     owner: u64,
     key: usize,
@@ -47,7 +48,7 @@ fn faults() -> [(f64, Fault); 5] {
     ]
 }
 
-/// One owner's turn at one event.
+/// A simulated owner that works on one event at a time.
 struct Owner {
     number: u64,
     store: RedisStore,
@@ -81,7 +82,8 @@ impl Owner {
         self
     }
 
-    /// Claims with retries of the same token, as the pipeline does; when the try that got it was sent.
+    /// Claims an event, retrying with the same token as the pipeline does. Returns the time at which the successful
+    /// attempt was sent.
     async fn own(&self, claim: &ClaimRequest) -> Option<Instant> {
         for _ in 0..60 {
             let sent = Instant::now();
@@ -130,7 +132,7 @@ async fn storm(seed: u64) {
     let proxy = FaultProxy::start(shared().address(), Protocol::Redis, plan);
     let proxy = proxy.await.unwrap();
     let keys: Arc<Vec<_>> = Arc::new((0..KEYS).map(|_| fresh("chaos")).collect());
-    // Each is an instance.
+    // Each owner has its own store client, like a separate gateway instance.
     let owners = (0..OWNERS).map(|number| Owner {
         number,
         store: store(hasty(format!("redis://{}", proxy.address()))),
@@ -169,7 +171,7 @@ fn assert_apart(held: &[Held], seed: u64) {
     }
 }
 
-/// The test above can see what it looks for.
+/// Verifies that the overlap check used by the test above can detect an overlap.
 #[tokio::test]
 #[should_panic(expected = "seed 0")]
 async fn owners_that_overlap_are_found() {

@@ -1,4 +1,5 @@
-//! What each failure is taken for: refused or busy only where it is certain that nothing was done.
+//! Tests how Redis failures are classified. A failure counts as rejected or busy only if it is certain that the command
+//! had no effect.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use super::bench::shared;
 use super::{CALL, hasty, server, server_key, settings, store};
 use crate::contract::{accepted, fresh, request};
 
-/// Returns a store whose calls go through a proxy, connected to a server that knows the scripts.
+/// Returns a store that connects through a fault-injecting proxy, with the Lua scripts already loaded on the server.
 async fn proxied(settings: impl Fn(String) -> RedisSettings) -> (FaultProxy, RedisStore) {
     let proxy = FaultProxy::start(shared().address(), Protocol::Redis, Plan::healthy());
     let proxy = proxy.await.unwrap();
@@ -31,7 +32,7 @@ fn settlement(owner: &ClaimRequest) -> Settlement {
     }
 }
 
-/// Returns a plan for scripts alone, not for what a connection begins with.
+/// Restricts a fault plan to script calls, so that connection setup is unaffected.
 fn scripts(plan: Plan) -> Plan {
     plan.on("EVALSHA").on("EVAL")
 }
@@ -61,7 +62,7 @@ async fn a_full_server_refuses_and_writes_nothing() {
 async fn a_full_server_keeps_an_expired_record_as_it_was() {
     let redis = server(&[]);
     let (store, mine) = (store(settings(redis.url())), request("t.s.expired"));
-    // Expired, and its key still there for the minute that housekeeping leaves it.
+    // Create a record that has expired but whose key still exists, because Redis deletes the key a minute later.
     let time = redis.tell(&["TIME"]).unwrap();
     let mut old = accepted(1_700_000_000_000, mine.token, 0, "old");
     old.expires_at = time.lines().next().unwrap().parse().unwrap();
@@ -136,7 +137,7 @@ async fn every_call_is_one_trip() {
     let (proxy, store) = proxied(settings).await;
     let mine = request(&fresh("trips"));
     let settlement = settlement(&mine);
-    // Once, so that the server knows every script.
+    // The first round only loads every script into the server.
     for warm in [true, false] {
         let before = proxy.requests();
         store.claim(&mine).await.unwrap();
@@ -257,7 +258,8 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
         .unwrap();
     assert_eq!(held, "accepted", "confirmed means there");
 
-    // What stands already is written to all the same: only a write of its own connection is waited for.
+    // Settling an already settled record still writes to it, because `WAIT` covers only writes made on the same
+    // connection.
     primary.tell(&["CONFIG", "RESETSTAT"]).unwrap();
     confirmed(&store, &settlement).await;
     let stats = primary.tell(&["INFO", "commandstats"]).unwrap();
@@ -277,13 +279,13 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
         .unwrap()
         .map(|claim| claim.state);
     assert_eq!(stands, Some(State::Accepted));
-    // The next ones do not wait for what is not there.
+    // Subsequent settle calls do not wait for the missing replica.
     let asked = Instant::now();
     for settlement in [&late, &settlement] {
         assert_eq!(store.settle(settlement).await.unwrap(), Kept::ByTooFew);
     }
     assert!(asked.elapsed() < CALL / 2, "{:?}", asked.elapsed());
-    // A second later one does, and nobody else's call waits behind it.
+    // After a second, one call waits for the replica again, without blocking other calls.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let (slow, asked) = (store.settle(&late), Instant::now());
     let (few, look) = tokio::join!(slow, async {
@@ -296,7 +298,7 @@ async fn a_settlement_waits_for_replicas_and_says_when_too_few_confirm() {
     confirmed(&store, &late).await;
 }
 
-/// Settles until replicas confirm.
+/// Repeats the settle call until the replicas confirm it.
 async fn confirmed(store: &RedisStore, settlement: &Settlement) {
     let repeat = async {
         while store.settle(settlement).await.ok() != Some(Kept::Safely) {

@@ -1,10 +1,10 @@
-//! The scripts at the very moment: with the server's time put in by hand, a lease and a life end at their end,
-//! not a millisecond later or earlier.
+//! Tests the Lua scripts at exact expiry boundaries by substituting a fixed server time. A lease or a record must
+//! expire exactly on time, not a millisecond earlier or later.
 
 use super::bench::shared;
 use crate::contract::fresh;
 
-/// The time that the scripts are told, in ms since 1970.
+/// The time that is substituted into the scripts, in milliseconds since the Unix epoch.
 const NOW: u64 = 1_900_000_000_500;
 
 const CLAIM: &str = include_str!("../../../src/store/redis/claim.lua");
@@ -12,7 +12,7 @@ const SETTLE: &str = include_str!("../../../src/store/redis/settle.lua");
 const FORGET: &str = include_str!("../../../src/store/redis/forget.lua");
 const LOOK: &str = include_str!("../../../src/store/redis/look.lua");
 
-/// Runs a script at that moment; its answer, line by line.
+/// Runs a script with the server time set to `now`, and returns the lines of its reply.
 fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {
     let time = format!("{{'{}', '{:06}'}}", now / 1000, now % 1000 * 1000);
     let script = script.replace("redis.call('TIME')", &time);
@@ -23,7 +23,7 @@ fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {
     answer.lines().map(str::to_owned).collect()
 }
 
-/// Claims for 200 ms, with a life of a minute.
+/// Claims a key with a 200 ms lease and a record lifetime of one minute.
 fn claim(now: u64, key: &str, token: &str) -> Vec<String> {
     let arguments = [
         token, "200", "60000", "g", "q", "sha", "", "1", "50000", "sha", "0",
@@ -35,7 +35,7 @@ fn outcome(answer: &[String]) -> &str {
     &answer[1]
 }
 
-/// A record that ends at the second 1 900 000 001.
+/// Writes a settled record that expires at Unix time 1,900,000,001.
 fn settled(key: &str) {
     let end = (NOW / 1000 + 1).to_string();
     let record = [

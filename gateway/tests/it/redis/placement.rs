@@ -1,4 +1,4 @@
-//! Finding the server that a key belongs to: slots on the move in a cluster, and a failover by sentinel.
+//! Tests that the store finds the right server for a key while cluster slots migrate and after a Sentinel failover.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn a_claim_follows_its_slot_while_it_moves_and_afterwards() {
     follows_a_moving_slot(&cluster).await;
 }
 
-/// Such servers redirect to `?:PORT`.
+/// A server that is set to announce a host name but has none redirects clients to `?:PORT`.
 #[tokio::test]
 async fn a_claim_finds_servers_that_should_have_names_and_have_none() {
     let by_name = [
@@ -40,7 +40,7 @@ async fn a_claim_finds_servers_that_should_have_names_and_have_none() {
     }
     follows_a_moving_slot(&cluster).await;
 
-    // One that met no other does not know its own address either.
+    // A node that has never met another node does not know its own address either.
     let alone = server(&["--cluster-enabled", "yes", "--cluster-port", FREE]);
     alone.tell(&by_name).unwrap();
     alone
@@ -96,7 +96,7 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
     assert!(matches!(moved, Ok(Claimed::InFlight { .. })), "{moved:?}");
 }
 
-/// Asks for the failover until the sentinel knows enough of the replica.
+/// Requests a failover, retrying until the sentinel knows enough about the replica to accept.
 async fn promote(sentinel: &Sentinel) {
     let ask = async {
         while sentinel
@@ -132,7 +132,7 @@ async fn a_failover_by_sentinel_is_followed() {
 
     promote(&sentinel).await;
     sentinel.server().says("+switch-master").unwrap();
-    // The sentinel does this some seconds later.
+    // Demote the old primary now. The sentinel would do this a few seconds later.
     let new = replica.address().port().to_string();
     primary.tell(&["REPLICAOF", "127.0.0.1", &new]).unwrap();
     let busy = store.claim(&request("t.s.readonly")).await;

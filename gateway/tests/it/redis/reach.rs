@@ -1,4 +1,4 @@
-//! Reaching the server where something on the way is slow or says nothing.
+//! Tests connecting to Redis when a server or the network is slow or unresponsive.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,12 +14,13 @@ use tokio::time::timeout;
 use super::{server, settings, store};
 use crate::contract::request;
 
-/// Longer than anything here takes on a busy machine, and shorter than the patience with one server.
+/// The test deadline. It is longer than any step takes on a busy machine, and shorter than [`PATIENCE`].
 const DEADLINE: Duration = Duration::from_secs(20);
-/// With one server. What waits for a silent one in turn is late.
+/// The timeout for one server. A client that waits for an unresponsive server before trying the next one misses
+/// [`DEADLINE`].
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Returns a server that takes connections and says nothing.
+/// Starts a server that accepts connections and never responds.
 async fn silent() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -32,7 +33,8 @@ async fn silent() -> SocketAddr {
     address
 }
 
-/// Returns a way to a server that begins to work so long after each connection; and how many connections there were.
+/// Starts a proxy to `to` that waits for `after` before it serves each new connection. Returns the proxy's address and
+/// a connection counter.
 async fn slow(to: SocketAddr, after: Duration) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -75,7 +77,7 @@ async fn a_silent_sentinel_holds_up_no_claim_beside_a_good_one() {
     let first = request("t.s.first");
     let claimed = timeout(DEADLINE, store.claim(&first)).await;
     assert!(is_owner(&claimed.expect("it waits for the silent one")));
-    // The connection is lost, and the server looked for again.
+    // Drop the connection, so that the store has to find the server again.
     primary.tell(&["CLIENT", "KILL", "TYPE", "normal"]).unwrap();
     let again = async {
         while !is_owner(&store.claim(&request("t.s.again")).await) {
@@ -93,7 +95,7 @@ async fn callers_that_give_up_do_not_have_the_next_connect_anew() {
     let claimed = async {
         for n in 0.. {
             let mine = request(&format!("t.s.{n}"));
-            // Far less than connecting takes.
+            // This timeout is much shorter than the time needed to connect.
             let claim = timeout(Duration::from_millis(100), store.claim(&mine)).await;
             if claim.is_ok_and(|claimed| is_owner(&claimed)) {
                 return;

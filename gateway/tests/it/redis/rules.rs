@@ -1,7 +1,8 @@
-//! The scripts against the rules: random sequences of calls on Redis and on the reference store give the same
-//! outcomes and the same records.
+//! Checks the Lua scripts against the reference store: random sequences of calls must produce the same results and
+//! records on both.
 //!
-//! Leases and lives are such that the moment does not matter: lapsed at once, running for long, impossible.
+//! Leases and record lifetimes are chosen so that timing does not matter. They are already expired, far in the future,
+//! or impossible.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::contract::{accepted, fresh, open, request};
 const SEQUENCES: u64 = 150;
 const STEPS: usize = 14;
 
-/// What does not depend on the moment.
+/// The parts of a call's result that do not depend on timing.
 #[derive(Debug, PartialEq)]
 enum Seen {
     Owner(u32, String, String, bool),
@@ -35,7 +36,7 @@ struct Run {
     now: u64,
 }
 
-/// A call, drawn once and made on both.
+/// A randomly chosen call, which is made on both stores.
 enum Call {
     Claim(Box<hookgate::store::ClaimRequest>),
     Settle(Box<Settlement>),
@@ -48,7 +49,7 @@ impl Run {
         self.tokens[self.random.usize(..self.tokens.len())]
     }
 
-    /// Returns a content, which is another one now and then.
+    /// Returns a content digest, which occasionally differs from the usual one.
     fn content(&mut self) -> String {
         ["00", "00", "00", "11"][self.random.usize(..4)].repeat(32)
     }
@@ -88,7 +89,7 @@ impl Run {
             _ => accepted(self.now, token, generation, &answer),
         };
         match self.random.u32(..4) {
-            // Expired from the start.
+            // This record is already expired when it is written.
             0 => claim.expires_at = self.now / 1000 - 1,
             _ => claim.lease_until = [0, self.now + 20_000][self.random.usize(..2)],
         }
@@ -101,7 +102,7 @@ impl Run {
     }
 }
 
-/// Returns what a call came to, and the record after it.
+/// Makes a call on one store. Returns the result and the record afterwards.
 async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Claim>) {
     let seen = match call {
         Call::Claim(request) => match on.claim(request).await.unwrap() {
@@ -126,10 +127,10 @@ async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Cla
     (seen, on.look(key).await.unwrap())
 }
 
-/// Returns the record with what two stores cannot have in common put right, where it is near enough: moments, and the
-/// tokens that `forget` draws.
+/// Returns `claim` with the fields that cannot be identical in two stores copied from `other`, provided that they are
+/// close enough. These fields are the timestamps and the random tokens that `forget` generates.
 fn near(claim: &Claim, other: &Claim, tokens: &[Token]) -> Claim {
-    // Leases end at once, or in 20 s.
+    // Leases expire either immediately or in 20 s, so a threshold of 5 s separates the two cases.
     let soon = SystemClock.wall_ms() + 5000;
     let mut near = claim.clone();
     let take = |mine: &mut u64, other: u64, most: u64| {

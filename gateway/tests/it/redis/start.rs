@@ -1,4 +1,4 @@
-//! What is asked of a server at the start, and what an operator is told.
+//! Tests the checks that the Redis store runs at startup, and the messages that the operator sees.
 
 use hookgate::inspect::{Finding, Gravity, Inspect as _};
 use hookgate::store::redis::{OpenError, Password, RedisSettings, RedisStore};
@@ -265,7 +265,7 @@ async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
 #[tokio::test]
 async fn every_answer_tells_the_servers_time() {
     let skew = skew();
-    // What was noted before is an hour off.
+    // Start with a recorded clock skew of one hour.
     skew.observe(0, 0, 3_600_000, std::time::Duration::ZERO);
     assert!(skew.apart().as_secs() > 0);
     let store = RedisStore::connect(settings(shared().url()), std::sync::Arc::clone(&skew));
