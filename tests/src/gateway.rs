@@ -1,4 +1,4 @@
-//! The real binary as a process on free ports, and a look at its queue through the admin listener.
+//! Runs the real gateway binary on free ports, and inspects its queue through the admin listener.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -14,48 +14,48 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Generous: a busy machine must not fail a test.
+/// The startup timeout. It is generous so that a busy machine does not fail a test.
 const START: Duration = Duration::from_mins(1);
 
-/// A running gateway. Killed when it is dropped.
+/// A running gateway process, which is killed when this value is dropped.
 pub struct Gateway {
     child: Child,
     stdout: BufReader<ChildStdout>,
-    /// Writes its log.
+    /// The task that copies the gateway's standard error to its log file.
     log: JoinHandle<()>,
-    /// Where deliveries go.
+    /// The address on which the gateway accepts webhooks.
     pub ingress: SocketAddr,
-    /// Where health checks and metrics are.
+    /// The address of the admin listener, which serves health checks and metrics.
     pub admin: SocketAddr,
-    /// Where consumers call, where it listens for them.
+    /// The address of the queue listener for consumers, if one is configured.
     pub queue: Option<SocketAddr>,
 }
 
-/// Why there is no gateway.
+/// The reason why a gateway did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The binary could not be run.
     #[error("cannot run {}: {source}; `make build` makes it", path.display())]
     Run {
-        /// The binary.
+        /// The path of the binary.
         path: PathBuf,
-        /// The system's word for it.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// It ended instead.
+    /// The gateway exited before it became ready.
     #[error("the gateway ended with {status}:\n{stderr}")]
     Ended {
-        /// How.
+        /// The exit status.
         status: ExitStatus,
-        /// What it said.
+        /// The gateway's standard error output.
         stderr: String,
     },
-    /// It did not say that it is ready.
+    /// The gateway did not report readiness in time.
     #[error("the gateway was not ready in time")]
     Late,
 }
 
-/// Returns a file of the development build, beside the program that asks.
+/// Returns the path of a file from the development build, searching the directories above the running executable.
 pub fn built(name: &str) -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let directories = program.ancestors().skip(1);
@@ -65,7 +65,7 @@ pub fn built(name: &str) -> PathBuf {
     found.unwrap_or_else(|| PathBuf::from("target/debug").join(name))
 }
 
-/// Returns the directory of the built plugins, which stands beside the build's profile.
+/// Returns the directory of the built plugins, which is next to the build profile's directory.
 pub fn plugins() -> PathBuf {
     built("hookgate")
         .parent()
@@ -74,7 +74,7 @@ pub fn plugins() -> PathBuf {
         .join("plugins")
 }
 
-/// Returns the command that runs the gateway in a directory that holds its `hookgate.toml`.
+/// Returns a command that runs the gateway in `directory`, which should contain `hookgate.toml`.
 pub fn command(directory: &Path) -> Command {
     let mut command = Command::new(built("hookgate"));
     command
@@ -85,14 +85,15 @@ pub fn command(directory: &Path) -> Command {
 }
 
 impl Gateway {
-    /// Starts the gateway and waits until it is ready. Its log goes to `log` in its directory.
+    /// Starts the gateway and waits until it is ready. Its log is written to the file `log` in `directory`.
     pub async fn start(directory: &Path, environment: &[(&str, &str)]) -> Result<Self, StartError> {
         let mut command = command(directory);
         command.arg("serve").envs(environment.iter().copied());
         Self::spawn(command, directory).await
     }
 
-    /// Runs a command that serves, and waits until it is ready. Its log goes to `log` in the directory.
+    /// Runs a command that starts a gateway and waits until the gateway is ready. Its log is written to the file `log`
+    /// in `directory`.
     pub async fn spawn(mut command: Command, directory: &Path) -> Result<Self, StartError> {
         let run = |source| StartError::Run {
             path: built("hookgate"),
@@ -119,7 +120,7 @@ impl Gateway {
                 stderr: said,
             });
         };
-        // Read on, or a full pipe would stop the gateway.
+        // Keep reading standard error, so that the gateway never blocks on a full pipe.
         let log = tokio::spawn(async move {
             let mut log = tokio::fs::File::from_std(log);
             let _ = tokio::io::copy(&mut stderr, &mut log).await;
@@ -134,33 +135,33 @@ impl Gateway {
         })
     }
 
-    /// Kills it as a power cut would: no destructor runs, no buffer is flushed.
+    /// Kills the gateway with SIGKILL, so that no destructor runs and no buffer is flushed.
     pub async fn kill(mut self) -> io::Result<ExitStatus> {
         self.child.start_kill()?;
         self.child.wait().await
     }
 
-    /// Waits until it ends by itself, as at a fail point.
+    /// Waits until the gateway exits by itself, for example at a fail point.
     pub async fn ended(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// Returns whether it has ended.
+    /// Returns whether the gateway has exited.
     pub fn has_ended(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
-    /// Returns the process as the kernel sees it: `/proc/PID`.
+    /// Returns the gateway's `/proc/PID` directory.
     fn process(&self) -> io::Result<PathBuf> {
         let id = self.child.id().ok_or(io::ErrorKind::NotFound)?;
         Ok(Path::new("/proc").join(id.to_string()))
     }
 
-    /// Returns whether every thread of it is stopped (SIGSTOP), so that nothing runs until it is continued.
+    /// Returns whether all of the gateway's threads are suspended by SIGSTOP.
     pub fn is_stopped(&self) -> io::Result<bool> {
         for thread in fs::read_dir(self.process()?.join("task"))? {
             let stat = fs::read_to_string(thread?.path().join("stat"))?;
-            // `PID (NAME) STATE …`; a name may hold anything.
+            // The format is `PID (NAME) STATE …`. The name may contain any character, so split from the right.
             let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
             if !state.is_some_and(|state| state.starts_with('T')) {
                 return Ok(false);
@@ -169,20 +170,22 @@ impl Gateway {
         Ok(true)
     }
 
-    /// Returns a file of what the kernel shows of it, such as `limits`, and who owns that.
+    /// Returns the content and the owner's user id of a file in the gateway's `/proc/PID` directory, such as `limits`.
     pub fn shown(&self, file: &str) -> io::Result<(String, u32)> {
         let file = self.process()?.join(file);
         let owner = std::os::unix::fs::MetadataExt::uid(&fs::metadata(&file)?);
         Ok((fs::read_to_string(file)?, owner))
     }
 
-    /// Returns its memory at this moment, in bytes: what it allocated. Pages of files are not its own doing: a backtrace that
-    /// names functions maps the whole program, which in a development build is more than all else.
+    /// Returns the gateway's current anonymous resident memory, in bytes.
+    ///
+    /// File-backed pages are excluded. Symbolizing a backtrace maps the whole executable, which in a development build
+    /// is larger than all other memory.
     pub fn memory(&self) -> io::Result<usize> {
         self.size("RssAnon:")
     }
 
-    /// Returns the most memory that it ever had, in bytes, pages of files included.
+    /// Returns the gateway's peak resident memory in bytes, including file-backed pages.
     pub fn peak_memory(&self) -> io::Result<usize> {
         self.size("VmHWM:")
     }
@@ -195,7 +198,7 @@ impl Gateway {
         Ok(kib.ok_or(io::ErrorKind::InvalidData)? * 1024)
     }
 
-    /// Returns the value of a metric, named with its labels.
+    /// Returns the value of a metric. `name` must include the labels.
     pub async fn metric(&self, name: &str) -> io::Result<i64> {
         let answer = hookgate::http::client::get(self.admin, "/metrics").await;
         let (_, text) = answer.map_err(io::Error::other)?;
@@ -206,7 +209,7 @@ impl Gateway {
         value.ok_or_else(|| io::Error::other(format!("no metric {name}")))
     }
 
-    /// Sends it a signal, unless it has ended.
+    /// Sends a signal to the gateway, unless it has already exited.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         match id.and_then(Pid::from_raw) {
@@ -215,7 +218,7 @@ impl Gateway {
         }
     }
 
-    /// Asks it to stop (SIGTERM) and waits. Its log is whole then.
+    /// Sends SIGTERM and waits until the gateway has exited and its log file is complete.
     pub async fn terminate(mut self) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         let mut rest = String::new();
@@ -252,15 +255,15 @@ fn open_log(directory: &Path) -> io::Result<File> {
     options.open(directory.join("log"))
 }
 
-/// Returns the addresses of `ready: deliveries http[s]://ADDRESS admin http://ADDRESS[ queue http[s]://ADDRESS]`.
+/// Parses the addresses from the line
+/// `ready: deliveries http[s]://ADDRESS admin http://ADDRESS[ queue http[s]://ADDRESS]`.
 fn addresses(line: &str) -> Option<(SocketAddr, SocketAddr, Option<SocketAddr>)> {
     let mut urls = line.split("://").skip(1);
     let mut next = || urls.next()?.split_whitespace().next()?.parse().ok();
     Some((next()?, next()?, next()))
 }
 
-/// Returns the provider's id of an event, as its message has it beside the event's own, by the message's attributes; the
-/// event's own where the provider gave none.
+/// Returns the provider's event id from a message's attributes, or the `ce-id` if the provider sent no id.
 pub fn provider_id(attributes: &Value) -> String {
     let context = attributes["hookgate"].as_str().unwrap_or_default();
     let context: Value = serde_json::from_str(context).unwrap_or_default();

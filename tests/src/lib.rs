@@ -1,7 +1,8 @@
-//! What the end-to-end tests, the demo and the story are made of: the real binary as a process that can be killed,
-//! a provider that signs, delivers and retries, and configurations made of published signatures.
+//! Shared support for the end-to-end tests and the `demo` and `story` programs: a handle for running and killing the
+//! real binary, a simulated provider that signs, delivers and retries, and configurations built from published example
+//! signatures.
 //!
-//! Knows the gateway from outside only: its command line, its configuration, HTTP.
+//! This crate uses only the gateway's external interfaces: its command line, its configuration and HTTP.
 
 pub mod gateway;
 pub mod provider;

@@ -1,4 +1,4 @@
-//! A provider: delivers over HTTP, keeps its connection, and retries as providers do.
+//! A simulated provider that delivers webhooks over HTTP, reuses its connection, and retries like a real one.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,21 +12,21 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
-/// A request, signed and ready to be sent any number of times.
+/// A signed request that can be sent any number of times.
 #[derive(Debug, Clone)]
 pub struct Signed {
-    /// The method.
+    /// The HTTP method.
     pub method: String,
-    /// Path and query.
+    /// The path and query.
     pub target: String,
-    /// Headers.
+    /// The names and values of the request headers.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request body.
     pub body: Bytes,
 }
 
 impl Signed {
-    /// Returns a POST to a source.
+    /// Builds a POST request to `source`, which is given as `tenant/source`.
     pub fn post(source: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Self {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         Self {
@@ -38,29 +38,29 @@ impl Signed {
     }
 }
 
-/// What a provider sees.
+/// The gateway's response to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// The status.
+    /// The HTTP status code.
     pub status: u16,
-    /// Whether it says that the event was known.
+    /// Whether the response marks the event as a duplicate.
     pub duplicate: bool,
-    /// The seconds of `Retry-After`.
+    /// The value of the `Retry-After` header, in seconds.
     pub retry_after: Option<u64>,
-    /// All headers.
+    /// All response headers.
     pub headers: HeaderMap,
-    /// The body.
+    /// The response body.
     pub body: Bytes,
 }
 
 impl Answer {
-    /// Returns whether the provider takes it as a promise.
+    /// Returns whether the status is 2xx, which tells the provider that it need not retry.
     pub fn is_promise(&self) -> bool {
         StatusCode::from_u16(self.status).is_ok_and(|status| status.is_success())
     }
 }
 
-/// A connection to a gateway, opened anew when it is gone.
+/// A connection to a gateway that is reopened after it closes.
 pub struct Connection {
     address: SocketAddr,
     open: Option<Open>,
@@ -70,7 +70,7 @@ pub struct Connection {
 type Open = (SendRequest<Full<Bytes>>, JoinHandle<hyper::Result<()>>);
 
 impl Connection {
-    /// Returns a connection that is opened when it is needed.
+    /// Creates a connection to `address` that is opened on first use.
     pub fn to(address: SocketAddr) -> Self {
         Self {
             address,
@@ -78,7 +78,7 @@ impl Connection {
         }
     }
 
-    /// Sends a delivery once and reads the whole answer: one that is cut is no answer.
+    /// Sends a delivery once and reads the complete response. A truncated response is an error.
     pub async fn deliver(&mut self, signed: &Signed) -> io::Result<Answer> {
         let answer = self.attempt(signed).await;
         if answer.is_err() {

@@ -1,7 +1,9 @@
-//! Published signatures (`plugins/*/vectors.json`) as sources of a real configuration and deliveries to them.
+//! Turns the published example signatures in `plugins/*/vectors.json` into gateway sources and deliveries to those
+//! sources.
 //!
-//! Their timestamps are years old, so their sources take any age, except where age is what is wrong with them.
-//! Many were published without the headers that carry ids: their sources know events by their content.
+//! The examples' timestamps are years old, so the sources accept any age, except for examples that are invalid because
+//! of their age. Many examples were published without the headers that carry event ids, so the sources identify events
+//! by content.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -13,38 +15,39 @@ use serde_json::Value;
 
 use crate::provider::{Answer, Signed};
 
-/// A published signature, and the source that its delivery goes to.
+/// A published example signature, with the source configuration and the delivery that test it.
 #[allow(
     clippy::struct_excessive_bools,
     reason = "each says something else of a delivery"
 )]
 pub struct Published {
-    /// The plugin.
+    /// The name of the plugin.
     pub plugin: String,
-    /// `scheme/provider`.
+    /// The example's title, as `scheme/provider`.
     pub title: String,
     /// Whether the delivery must be accepted.
     pub valid: bool,
-    /// Whether its source takes any age.
+    /// Whether the source accepts signatures of any age.
     pub any_age: bool,
-    /// Whether it is an event, not a handshake.
+    /// Whether the delivery is an event rather than a handshake.
     pub is_event: bool,
-    /// Whether its message would be larger than a queue takes.
+    /// Whether the resulting message would exceed the queue's size limit.
     pub too_large: bool,
-    /// The delivery.
+    /// The request to send.
     pub delivery: Signed,
     /// The source's part of the configuration.
     pub config: String,
 }
 
 impl Published {
-    /// Says whether the gateway answered as it must.
+    /// Returns whether `answer` is the expected response to this example.
     #[must_use]
     pub fn fits(&self, answer: &Answer) -> bool {
         match self.valid {
             true if self.too_large => answer.status == 413,
             true => answer.is_promise(),
-            // Its options make a digest that anybody can make: no delivery of the source is judged.
+            // This example's options describe a digest without a secret, which anyone could forge, so the source serves
+            // no deliveries.
             false if self.title.ends_with("/example-plain-without-secret") => answer.status == 503,
             false => [400, 401, 405, 415].contains(&answer.status),
         }
@@ -54,11 +57,11 @@ impl Published {
 /// The tenant that the sources belong to.
 const TENANT: &str = "published";
 
-/// Plugins whose vectors are run in the host alone: tokens that ended long ago by a clock that nobody can set here,
-/// and certificates that would have to be fetched from their providers.
+/// The plugins whose vectors are tested only in the plugin host. Their tokens expired long ago and the real binary's
+/// clock cannot be set, or their certificates would have to be fetched from the provider.
 const ELSEWHERE: [&str; 4] = ["aws-sns", "jwt", "messagebird", "paypal"];
 
-/// Returns the plugins that bring vectors, in the order of their names.
+/// Returns the names of the plugins that have test vectors, sorted.
 pub fn plugins(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -72,7 +75,8 @@ pub fn plugins(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns every vector of a plugin; its secrets are written into `secrets`, which stands beside the configuration.
+/// Loads all test vectors of a plugin and writes their secrets to the directory `secrets`, which must be next to the
+/// configuration file.
 pub fn load(plugins: &Path, plugin: &str, secrets: &Path) -> io::Result<Vec<Published>> {
     let read = |name: &str| -> io::Result<Value> {
         let text = fs::read(plugins.join(plugin).join(name))?;
@@ -93,7 +97,8 @@ pub fn load(plugins: &Path, plugin: &str, secrets: &Path) -> io::Result<Vec<Publ
     vectors.iter().enumerate().map(publish).collect()
 }
 
-/// Returns whether age is what is wrong with a vector: its notes say so, or it is good at another time.
+/// Returns whether a vector is invalid because of its age. Either its notes say so, or the same signature is valid at
+/// another time.
 fn is_old(vector: &Value, all: &[Value]) -> bool {
     if text(vector, "expect") == "valid" {
         return false;
@@ -110,7 +115,7 @@ fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value[key].as_str().unwrap_or_default()
 }
 
-/// Writes the values into files, and returns the configuration's lines that name them.
+/// Writes a vector's secrets to files, and returns the configuration lines that refer to them.
 fn write_secrets(
     manifest: &Value,
     vector: &Value,
@@ -129,7 +134,8 @@ fn write_secrets(
         let mut files = Vec::new();
         for (n, value) in values.into_iter().enumerate() {
             let file = format!("{source}-{name}-{n}");
-            // The gateway refuses empty keys; where one was published, the header is malformed anyway.
+            // The gateway rejects empty keys. The vectors with an empty key also have a malformed header, so any key
+            // gives the same result.
             let value = if value.is_empty() { "stand-in" } else { value };
             fs::write(directory.join(&file), value)?;
             files.push(format!("\"file:secrets/{file}\""));
@@ -138,7 +144,7 @@ fn write_secrets(
             let _ = writeln!(lines, "secrets.{name} = [{}]", files.join(", "));
         }
     }
-    // What the manifest demands beside it, and this delivery does not need.
+    // Add the other secrets that the manifest requires, even though this delivery does not use them.
     let own = [secret_name(manifest, false), secret_name(manifest, true)];
     for other in manifest["secrets"].as_array().into_iter().flatten() {
         let name = text(other, "name");
@@ -150,10 +156,11 @@ fn write_secrets(
     Ok(lines)
 }
 
-/// What no message can hold beside its attributes, in bytes.
+/// A body size, in bytes, that does not fit in a queue message together with the attributes.
 const TOO_LARGE: usize = 1 << 20;
 
-/// Returns the name of the first secret of that kind: `mac` and `token` are for what is secret.
+/// Returns the name of the manifest's first public key if `is_public` is set, and otherwise the name of its first `mac`
+/// or `token` secret.
 fn secret_name(manifest: &Value, is_public: bool) -> String {
     let all = manifest["secrets"].as_array().into_iter().flatten();
     let mut fitting = all.filter(|secret| (text(secret, "kind") == "public-key") == is_public);
@@ -175,18 +182,19 @@ fn published(
         .iter()
         .map(|key| &options[key.as_str()])
         .find(|entry| !entry.is_null());
-    // Signed at a time that has not come yet: good by its own clock, and refused by this machine's.
+    // A vector signed in the future is valid at its own timestamp, but is rejected by this machine's clock.
     let is_ahead = text(vector, "notes").contains("far in the future");
     let valid = text(vector, "expect") == "valid" && !is_ahead;
     let any_age = !is_old;
-    // Challenges of other bounds than the plugin's are answered by the provider's preset alone.
+    // If the provider's challenges have different limits than the plugin's defaults, only the provider's preset
+    // responds to them.
     let by_preset = entry.is_some_and(|entry| !entry["challenge"].is_null());
     let named = if by_preset { provider } else { plugin };
     let (url, query) = split_url(text(vector, "url"));
     let mut config = format!("[tenants.{TENANT}.sources.{source}]\nplugin = \"{named}\"\n");
     config.push_str(secrets);
     let _ = writeln!(config, "allow_weak_key = true\nno_event_id = \"hash\"");
-    // Where challenges are signed, what could be one is no delivery.
+    // Enable challenge signing only for handshake vectors, because it rejects any delivery that could be a challenge.
     if text(vector, "kind") == "handshake" {
         config.push_str("sign_challenges = true\n");
     }
@@ -212,7 +220,7 @@ fn published(
         .filter(|(name, _)| header.is_none() || *name != "header")
         .collect();
     for (name, value) in given.into_iter().chain(header.filter(|_| entry.is_some())) {
-        // A bound of the plugin's own is no less than a source's.
+        // The plugin's `max_age` option applies in addition to the source's limit, so raise it too.
         let value = if name == "max_age" && any_age {
             "3153600000"
         } else {

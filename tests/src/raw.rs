@@ -1,4 +1,4 @@
-//! Requests as bytes, one on a connection, for senders that write HTTP in their own way.
+//! Sends raw HTTP requests, one per connection, to test clients that format HTTP in unusual ways.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,22 +8,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Generous: only a gateway that never closes the connection meets it.
+/// A generous timeout that expires only if the gateway never closes the connection.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// An answer as it came, with all its headers.
+/// An HTTP response as it was received, with all its headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// The status.
+    /// The HTTP status code.
     pub status: u16,
-    /// The headers, their names in lower case.
+    /// The headers, with their names in lowercase.
     pub headers: Vec<(String, String)>,
-    /// What follows the head.
+    /// The bytes after the header section.
     pub body: Vec<u8>,
 }
 
 impl Answer {
-    /// Reads an answer's bytes; one without a whole head is none.
+    /// Parses a response. Fails if the header section is incomplete.
     pub fn parse(bytes: &[u8]) -> io::Result<Self> {
         let cut = || io::Error::other(format!("no answer: {:?}", String::from_utf8_lossy(bytes)));
         let end = bytes.windows(4).position(|four| four == b"\r\n\r\n");
@@ -42,14 +42,14 @@ impl Answer {
         })
     }
 
-    /// Returns the first header of that name, in lower case.
+    /// Returns the value of the first header called `name`, which must be in lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(found, _)| found == name);
         found.map(|(_, value)| value.as_str())
     }
 }
 
-/// Returns the bytes of a request that closes its connection and says how long its body is.
+/// Serializes a request with `Connection: close` and a `Content-Length` header.
 pub fn request(method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
     let mut bytes =
         format!("{method} {target} HTTP/1.1\r\nHost: hooks.example.test\r\n").into_bytes();
@@ -62,13 +62,13 @@ pub fn request(method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]
     bytes
 }
 
-/// Sends bytes as they are and reads to the end of the connection.
+/// Sends `bytes` unchanged and reads the response until the connection closes.
 pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> io::Result<Answer> {
     exchange_with_pause(to, bytes, b"").await
 }
 
-/// Sends the first part, waits until something is answered, and sends the second. An interim answer
-/// (`100 Continue`) is left out of what is returned.
+/// Sends `first`, waits for the server to send something, and then sends `second`. An interim `100 Continue` response
+/// is omitted from the result.
 pub async fn exchange_with_pause(
     to: SocketAddr,
     first: &[u8],

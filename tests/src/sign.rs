@@ -1,4 +1,4 @@
-//! Signatures as providers make them, independent of the gateway's own code.
+//! Computes signatures as providers do, without using the gateway's code.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,7 +7,7 @@ use ring::hmac;
 
 use crate::provider::Signed;
 
-/// Returns the seconds since 1970.
+/// Returns the current time in seconds since the Unix epoch.
 pub fn now() -> u64 {
     #[allow(
         clippy::disallowed_methods,
@@ -18,22 +18,22 @@ pub fn now() -> u64 {
         .map_or(0, |now| now.as_secs())
 }
 
-/// Computes an HMAC-SHA256 in hexadecimal.
+/// Returns the HMAC-SHA256 of the concatenated `pieces`, in hexadecimal.
 pub fn hmac_sha256_hex(secret: &str, pieces: &[&[u8]]) -> String {
     HEXLOWER.encode(&hmac_sha256(secret.as_bytes(), pieces))
 }
 
-/// HMAC-SHA256 in base64.
+/// Returns the HMAC-SHA256 of the concatenated `pieces`, in base64.
 pub fn hmac_sha256_base64(secret: &[u8], pieces: &[&[u8]]) -> String {
     BASE64.encode(&hmac_sha256(secret, pieces))
 }
 
-/// Computes an HMAC-SHA1 in base64, as Twilio signs.
+/// Returns the HMAC-SHA1 of the concatenated `pieces` in base64, as Twilio uses it.
 pub fn hmac_sha1_base64(secret: &[u8], pieces: &[&[u8]]) -> String {
     BASE64.encode(&mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret, pieces))
 }
 
-/// HMAC-SHA256.
+/// Returns the HMAC-SHA256 of the concatenated `pieces`.
 pub fn hmac_sha256(secret: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     mac(hmac::HMAC_SHA256, secret, pieces)
 }
@@ -46,7 +46,7 @@ fn mac(algorithm: hmac::Algorithm, secret: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     context.sign().as_ref().to_vec()
 }
 
-/// Returns a GitHub delivery of an issue event in a repository.
+/// Returns a signed GitHub delivery for an `issues` event.
 pub fn github(source: &str, secret: &str, id: &str, body: &str) -> Signed {
     let signature = format!("sha256={}", hmac_sha256_hex(secret, &[body.as_bytes()]));
     let headers = [
@@ -58,7 +58,7 @@ pub fn github(source: &str, secret: &str, id: &str, body: &str) -> Signed {
     Signed::post(source, &headers, body.to_owned())
 }
 
-/// Returns a Stripe delivery signed at a time, in seconds since 1970.
+/// Returns a Stripe delivery signed at time `at`, in seconds since the Unix epoch.
 pub fn stripe(source: &str, secret: &str, at: u64, body: &str) -> Signed {
     let at = at.to_string();
     let signature = hmac_sha256_hex(secret, &[at.as_bytes(), b".", body.as_bytes()]);

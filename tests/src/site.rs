@@ -1,4 +1,4 @@
-//! A gateway of a few sources: its configuration and files of secrets in a directory of its own.
+//! Builds a gateway's configuration and secret files in a temporary directory.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,17 +9,18 @@ use tempfile::TempDir;
 
 use crate::gateway::{self, Gateway, StartError};
 
-/// The tenant of the sources.
+/// The tenant that all sources of a [`Site`] belong to.
 pub const TENANT: &str = "acme";
 
-/// What a gateway is started with. Every source belongs to [`TENANT`]; secrets are files beside the configuration.
+/// A gateway configuration in a temporary directory. Every source belongs to [`TENANT`], and secrets are files next to
+/// the configuration.
 pub struct Site {
     directory: TempDir,
     config: String,
 }
 
 impl Site {
-    /// Begins a site with the configuration's head, whose plugin directory, `plugins`, is empty.
+    /// Creates a site whose configuration starts with `head`, with an empty `plugins` directory.
     pub fn new(head: &str) -> io::Result<Self> {
         let directory = tempfile::tempdir()?;
         fs::create_dir(directory.path().join("plugins"))?;
@@ -29,7 +30,7 @@ impl Site {
         })
     }
 
-    /// Adds a source with a secret in a file, and these lines of its configuration.
+    /// Adds a source with additional configuration lines, and writes its secrets to files.
     pub fn source(
         mut self,
         name: &str,
@@ -58,24 +59,24 @@ impl Site {
         Ok(self)
     }
 
-    /// Returns the directory.
+    /// Returns the site's directory.
     pub fn path(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Returns the configuration so far.
+    /// Returns the configuration text built so far.
     pub fn config(&self) -> &str {
         &self.config
     }
 
-    /// Puts another configuration in the place of the file, as editors do.
+    /// Replaces the configuration file by renaming a new file over it, as editors do.
     pub fn rewrite(&self, config: &str) -> io::Result<()> {
         let new = self.path().join("hookgate.toml.new");
         fs::write(&new, config)?;
         fs::rename(new, self.path().join("hookgate.toml"))
     }
 
-    /// Runs `hookgate check --offline`: whether it found no error, and what it said.
+    /// Runs `hookgate check --offline`. Returns whether it succeeded, and its output.
     pub async fn check(&self) -> io::Result<(bool, String)> {
         self.rewrite(&self.config)?;
         let mut command = gateway::command(self.path());
@@ -85,7 +86,7 @@ impl Site {
         Ok((output.status.success(), said))
     }
 
-    /// Starts the gateway.
+    /// Starts a gateway with this configuration.
     pub async fn start(&self) -> Result<Gateway, StartError> {
         let run = |source| StartError::Run {
             path: gateway::built("hookgate"),
@@ -95,7 +96,7 @@ impl Site {
         Gateway::start(self.path(), &[]).await
     }
 
-    /// Returns the gateway's log up to now.
+    /// Returns the gateway's log so far.
     pub fn log(&self) -> io::Result<String> {
         fs::read_to_string(self.path().join("log"))
     }

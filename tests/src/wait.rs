@@ -1,19 +1,20 @@
-//! Waits for the programs that people watch. Each ends, and its error says what did not come about.
+//! Waiting helpers for the `demo` and `story` programs. Every wait has a timeout, and its error names what was being
+//! waited for.
 
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-/// The reason why such a program ends early.
+/// An error that ends the `demo` or `story` program early.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The longest wait for one step. Generous: a busy machine must not fail it.
+/// The timeout for one step. It is generous so that a busy machine does not cause a failure.
 pub const PATIENCE: Duration = Duration::from_mins(2);
 
-/// The pause between two looks at what is waited for.
+/// The interval between checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Waits until something holds. An error names what did not come about.
+/// Polls until `holds` returns true. On timeout, returns an error that mentions `what`.
 pub async fn until(
     what: &str,
     mut holds: impl AsyncFnMut() -> Result<bool, Failure>,
@@ -27,7 +28,7 @@ pub async fn until(
     .await
 }
 
-/// Ends work that takes too long, with an error that names it.
+/// Runs `work` with a time limit. On timeout, returns an error that mentions `what`.
 pub async fn within<T>(
     limit: Duration,
     what: &str,

@@ -1,4 +1,4 @@
-//! The real worker as a process that can be killed, and a destination that says what reached it.
+//! Runs the real worker binary, and provides a mock destination that records the requests it receives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -25,17 +25,17 @@ use tokio::time::timeout;
 
 use crate::gateway::built;
 
-/// Generous: a busy machine must not fail a test.
+/// The startup timeout. It is generous so that a busy machine does not fail a test.
 const START: Duration = Duration::from_mins(1);
 
-/// A running worker. Killed when it is dropped.
+/// A running worker process, which is killed when this value is dropped.
 pub struct Worker {
     child: Child,
-    /// Where health, metrics and commands are.
+    /// The address of the admin listener, which serves health checks, metrics and commands.
     pub admin: SocketAddr,
 }
 
-/// Returns the command that runs the worker in a directory that holds its `worker.toml`.
+/// Returns a command that runs the worker in `directory`, which should contain `worker.toml`.
 pub fn command(directory: &Path) -> Command {
     let mut command = Command::new(built("hookgate-worker"));
     command
@@ -46,12 +46,12 @@ pub fn command(directory: &Path) -> Command {
 }
 
 impl Worker {
-    /// Starts the worker and waits until it has opened its listener. Its log goes to `worker.log` in the directory.
+    /// Starts the worker and waits until its admin listener is open. Its log is written to `worker.log` in `directory`.
     pub async fn start(directory: &Path, environment: &[(&str, &str)]) -> io::Result<Self> {
         Self::start_with(directory, &[], environment).await
     }
 
-    /// Starts it with these arguments of `run`.
+    /// Like [`Self::start`], with additional arguments for the `run` command.
     pub async fn start_with(
         directory: &Path,
         arguments: &[&str],
@@ -65,7 +65,7 @@ impl Worker {
         Self::spawn(command, directory).await
     }
 
-    /// Starts it by a command that becomes the worker.
+    /// Starts the worker with a custom command, whose process must become the worker (for example through `exec`).
     pub async fn spawn(mut command: Command, directory: &Path) -> io::Result<Self> {
         let mut options = fs::OpenOptions::new();
         let log = options.create(true).append(true);
@@ -86,23 +86,23 @@ impl Worker {
         Ok(Self { child, admin })
     }
 
-    /// Kills it as a power cut would.
+    /// Kills the worker with SIGKILL, so that it cannot clean up.
     pub async fn kill(mut self) -> io::Result<ExitStatus> {
         self.child.start_kill()?;
         self.child.wait().await
     }
 
-    /// Returns whether it has ended, as at a fail point.
+    /// Returns whether the worker has exited, for example at a fail point.
     pub fn has_ended(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
-    /// Returns its process id, while it runs.
+    /// Returns the worker's process id while it is running.
     pub fn pid(&self) -> Option<Pid> {
         Pid::from_raw(self.child.id()?.try_into().ok()?)
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the worker.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         if let Some(id) = self.pid() {
             kill_process(id, signal)?;
@@ -110,37 +110,37 @@ impl Worker {
         Ok(())
     }
 
-    /// Asks it to stop (SIGTERM) and waits.
+    /// Sends SIGTERM and waits until the worker has exited.
     pub async fn terminate(mut self) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         self.child.wait().await
     }
 }
 
-/// Runs a command of the worker to its end.
+/// Runs a `hookgate-worker` command to completion and returns its output.
 pub async fn run(directory: &Path, arguments: &[&str]) -> io::Result<Output> {
     command(directory).args(arguments).output().await
 }
 
-/// A destination's check of a body: the reason to refuse it, if any.
+/// A function that validates a request body and returns the reason for rejecting it, if any.
 pub type Objection = fn(&[u8]) -> Option<&'static str>;
 
-/// What reached a destination.
+/// The requests that a mock destination has received, and the rules for its responses.
 #[derive(Default)]
 struct Reached {
-    /// Calls that it took, in order: idempotency key, and event as `SOURCE ID`.
+    /// The accepted requests in order, each as its idempotency key and its event (`SOURCE ID`).
     calls: Vec<(String, String)>,
-    /// The latest request that came whole.
+    /// The most recent request that was received completely.
     latest: Option<(HeaderMap, Bytes)>,
-    /// What it refuses, and how.
+    /// The events to reject, each with the status code to use.
     refuses: BTreeMap<String, u16>,
-    /// Which bodies it refuses with 422.
+    /// The check that selects bodies to reject with 422.
     objection: Option<Objection>,
-    /// The number of calls after which it answers none.
+    /// The number of requests after which the destination stops responding.
     silent_after: Option<usize>,
 }
 
-/// A destination in this process.
+/// A mock HTTP destination that runs in the test process.
 #[derive(Clone, Default)]
 pub struct Destination(Arc<Mutex<Reached>>);
 
@@ -149,7 +149,7 @@ impl Destination {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Listens on a free port.
+    /// Starts listening on a free port and returns the address.
     pub async fn listen(&self) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
@@ -177,7 +177,7 @@ impl Destination {
         };
         let event = format!("{} {}", header("ce-source"), header("ce-id"));
         let key = header("idempotency-key");
-        // A call that is cut before it is whole has no effect.
+        // A request whose body is truncated is not processed.
         let (head, body) = request.into_parts();
         let whole = body.collect().await.ok();
         let whole = whole.map(|body| (head.headers, body.to_bytes()));
@@ -189,7 +189,7 @@ impl Destination {
         answer
     }
 
-    /// Notes a call. Returns the answer's status and body, or `None` if the call stays unanswered.
+    /// Records a request. Returns the status and body of the response, or `None` if no response should be sent.
     fn judge(
         &self,
         key: String,
@@ -211,39 +211,40 @@ impl Destination {
         (reached.calls.len() <= answered).then_some((200, ""))
     }
 
-    /// Refuses an event, as `SOURCE ID`, with this status from now on.
+    /// Rejects the event `id`, given as `SOURCE ID`, with `status` from now on.
     pub fn refuse(&self, id: &str, status: u16) {
         self.reached().refuses.insert(id.to_owned(), status);
     }
 
-    /// Refuses the bodies that a check objects to, with 422 and the check's reason.
+    /// Rejects every body that fails the check, with status 422 and the check's reason.
     pub fn object(&self, objection: Objection) {
         self.reached().objection = Some(objection);
     }
 
-    /// Refuses nothing any more.
+    /// Removes all rejection rules.
     pub fn heal(&self) {
         let mut reached = self.reached();
         reached.refuses.clear();
         reached.objection = None;
     }
 
-    /// Leaves the calls after so many unanswered, though they have their effect. `None` has new calls answered again.
+    /// Stops responding after `calls` requests. Later requests are still processed. `None` makes the destination
+    /// respond to new requests again.
     pub fn fall_silent_after(&self, calls: Option<usize>) {
         self.reached().silent_after = calls;
     }
 
-    /// Returns headers and body of the latest request.
+    /// Returns the headers and body of the most recent request.
     pub fn latest(&self) -> Option<(HeaderMap, Bytes)> {
         self.reached().latest.clone()
     }
 
-    /// Returns how often it was called with success, repeated calls included.
+    /// Returns the number of accepted requests, including duplicates.
     pub fn calls(&self) -> usize {
         self.reached().calls.len()
     }
 
-    /// Returns the event of each call with success, in order.
+    /// Returns the event of each accepted request in order, including duplicates.
     pub fn called(&self) -> Vec<String> {
         self.reached()
             .calls
@@ -252,7 +253,7 @@ impl Destination {
             .collect()
     }
 
-    /// Returns the events that had an effect, in order: each idempotency key counts once.
+    /// Returns the processed events in order, counting each idempotency key only once.
     pub fn effects(&self) -> Vec<String> {
         let mut known = BTreeSet::new();
         let calls = self.reached().calls.clone();

@@ -1,5 +1,7 @@
-//! The stand-in for AWS: one process on a free port. Accounts do not see each other, and an
-//! access key of twelve digits is an account, so that tests share it without meeting.
+//! Runs an AWS emulator (ministack) as a process on a free port.
+//!
+//! The emulator treats a twelve-digit access key as an account id and isolates accounts from each other, so tests can
+//! share one process.
 
 use crate::process::{Process, StartError, free_port};
 
@@ -10,7 +12,7 @@ const BY_HAND: &str = "or: pip install ministack, in the virtual environment tar
 const LAUNCHER: &str = "from hypercorn.config import Config; Config.backlog = 4096; \
     from ministack.app import main; main()";
 
-/// A running stand-in.
+/// A running AWS emulator.
 #[derive(Debug)]
 pub struct Aws {
     process: Process,
@@ -18,7 +20,7 @@ pub struct Aws {
 }
 
 impl Aws {
-    /// Starts one.
+    /// Starts the emulator on a free port.
     pub fn start() -> Result<Self, StartError> {
         let system = |reason| StartError::System {
             program: "ministack".into(),
@@ -43,22 +45,22 @@ impl Aws {
         Ok(Self { process, port })
     }
 
-    /// Returns where it is.
+    /// Returns the emulator's endpoint URL.
     pub fn endpoint(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Returns its port.
+    /// Returns the emulator's port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Returns the process, to be stopped and continued.
+    /// Returns the emulator's process, so that a test can suspend and resume it.
     pub fn process(&self) -> &Process {
         &self.process
     }
 
-    /// Returns an account that nobody has used: the access key that stands for it.
+    /// Returns a random new account id, which is also the account's access key.
     pub fn account() -> String {
         format!("{:012}", fastrand::u64(1..1_000_000_000_000))
     }

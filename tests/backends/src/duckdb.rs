@@ -1,15 +1,15 @@
-//! DuckDB's command line program, as `make backends` installs it.
+//! Runs the DuckDB command-line program that `make backends` installs.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Returns the program. Fails if it is not installed.
+/// Returns the path of the `duckdb` program, or an error if it is not installed.
 pub fn program() -> io::Result<PathBuf> {
     crate::in_venv("duckdb").ok_or(io::Error::other("duckdb is missing: run `make backends`"))
 }
 
-/// Runs statements on a file. Returns the rows, a line each, with `|` between the columns.
+/// Runs SQL statements on a database file. Returns one line per row, with `|` between the columns.
 pub fn ask(file: &Path, statements: &str) -> io::Result<String> {
     let mut command = Command::new(program()?);
     command.args(["-init", "/dev/null", "-bail", "-list", "-noheader"]);

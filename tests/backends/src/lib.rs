@@ -1,8 +1,8 @@
-//! Backends for tests: real servers as processes of their own on free ports, and a proxy between the gateway
-//! and any of them that breaks what it is told to break.
+//! Backends for tests: real servers that run as child processes on free ports, and a proxy that injects faults between
+//! the gateway and a server.
 //!
-//! Knows nothing of the gateway. A server that is not installed is an error that says how to install it, and
-//! never a test that is left out.
+//! This crate does not depend on the gateway. If a server is not installed, the test fails with installation
+//! instructions; it is never skipped.
 
 pub mod aws;
 pub mod duckdb;
@@ -11,7 +11,8 @@ pub mod process;
 pub mod proxy;
 pub mod redis;
 
-/// Returns a program that `make backends` has installed beside what cargo builds, of which the running one is a part.
+/// Finds a program that `make backends` installed, by searching for `venv/bin` in the directories above the running
+/// executable.
 pub fn in_venv(name: &str) -> Option<std::path::PathBuf> {
     let running = std::env::current_exe().ok()?;
     let mut found = running

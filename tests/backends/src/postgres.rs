@@ -1,6 +1,6 @@
-//! PostgreSQL as a private process: a server, a standby that streams from it, and PgBouncer before it.
+//! Runs PostgreSQL for tests: a primary, a streaming standby, or PgBouncer in front of a server.
 //!
-//! Both programs refuse to run as root, so there they run as `nobody`.
+//! PostgreSQL and PgBouncer do not run as root, so they are started as `nobody` when the tests run as root.
 
 use std::fs::Permissions;
 use std::io;
@@ -15,21 +15,22 @@ use crate::process::{Process, StartError, free_port};
 
 const BY_HAND: &str = "by hand: apt-get install postgresql pgbouncer";
 
-/// Attempts to get a port that somebody else took in between.
+/// The number of start attempts. Another process may take the chosen port before the server binds it.
 const ATTEMPTS: usize = 5;
 
-/// Everybody is trusted but the role `guarded`, which needs its password.
+/// The contents of `pg_hba.conf`. The role `guarded` needs a password, and all other roles are trusted.
 const ACCESS: &str =
     "host all guarded all scram-sha-256\nhost all all all trust\nhost replication all all trust\n";
 
-/// A server on a free port, whose data goes with it.
+/// A PostgreSQL server on a free port. Dropping it stops the server and deletes its data.
 #[derive(Debug)]
 pub struct Postgres {
     process: Process,
     port: u16,
 }
 
-/// Returns one of PostgreSQL's programs: the newest of Debian's, which are not on the PATH, or else the PATH's.
+/// Finds a PostgreSQL program. Prefers the newest version in Debian's directories, which are not on the `PATH`, and
+/// falls back to the `PATH`.
 pub fn program(name: &str) -> Result<PathBuf, StartError> {
     let debian = (13..30)
         .rev()
@@ -47,7 +48,7 @@ pub fn program(name: &str) -> Result<PathBuf, StartError> {
     })
 }
 
-/// Runs a script of the shell in a directory with these files, on a free port that the script knows as `$PORT`.
+/// Runs a shell script in a new directory that contains `files`. The script receives a free port as `$PORT`.
 fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, StartError> {
     let mut attempt = 1;
     loop {
@@ -79,7 +80,7 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
 }
 
 impl Postgres {
-    /// Starts a server with these lines of `postgresql.conf`, and these files in its data directory.
+    /// Starts a server with `settings` added to `postgresql.conf` and `files` added to its data directory.
     pub fn start(settings: &str, files: &[(&str, &str)]) -> Result<Self, StartError> {
         let initdb = program("initdb")?;
         let make = format!(
@@ -89,11 +90,11 @@ impl Postgres {
         Self::run(&make, settings, files, "ready to accept connections")
     }
 
-    /// Returns the one server that tests share, each in a database of its own.
+    /// Returns the server that tests share. Each test should create its own database on it.
     ///
     /// # Panics
     ///
-    /// If it does not start.
+    /// Panics if the server does not start.
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Postgres> = OnceLock::new();
         SHARED.get_or_init(|| {
@@ -130,7 +131,7 @@ impl Postgres {
         serve(&script, &all, ready)
     }
 
-    /// Starts PgBouncer before this server: any transaction gets any of three connections.
+    /// Starts PgBouncer in front of this server, in transaction pooling mode with three server connections.
     pub fn pooler(&self) -> Result<Self, StartError> {
         let settings = format!(
             "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = $PORT\n\
@@ -146,32 +147,32 @@ impl Postgres {
         serve(&script, &files, "process up")
     }
 
-    /// Returns its port on 127.0.0.1.
+    /// Returns the server's port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Returns the URL of one of its databases, for its superuser.
+    /// Returns the URL for connecting to `database` as the superuser.
     pub fn url(&self, database: &str) -> String {
         format!("postgres://postgres@127.0.0.1:{}/{database}", self.port)
     }
 
-    /// Returns its data directory.
+    /// Returns the server's data directory.
     pub fn data(&self) -> PathBuf {
         self.process.directory().join("data")
     }
 
-    /// Returns the lines that it has logged since it was last asked.
+    /// Returns the lines that the server has logged since the previous call.
     pub fn log(&self) -> Vec<String> {
         self.process.said()
     }
 
-    /// Ends all its processes at once, without a checkpoint or a word to its clients.
+    /// Stops all server processes immediately, without a checkpoint or an orderly disconnect.
     pub fn crash(&self) -> io::Result<()> {
         self.process.signal(Signal::QUIT)
     }
 
-    /// Makes an empty database, and connects to it.
+    /// Creates an empty database with a random name and connects to it.
     pub async fn database(&self) -> Result<Sql, Error> {
         let name = format!("test_{:016x}", fastrand::u64(..));
         let create = format!("CREATE DATABASE {name}");
@@ -183,7 +184,7 @@ impl Postgres {
         self.connect(&name).await
     }
 
-    /// Connects to a database.
+    /// Connects to an existing database as the superuser.
     pub async fn connect(&self, database: &str) -> Result<Sql, Error> {
         let url = self.url(database);
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
@@ -195,7 +196,7 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // After SIGKILL alone its shared memory would stay until the machine starts anew.
+        // Send SIGQUIT first. After only a SIGKILL, the server's shared memory would remain until the next reboot.
         let _ = self.crash();
         self.process.ends();
     }
@@ -204,7 +205,7 @@ impl Drop for Postgres {
 /// A superuser's connection to a database.
 #[derive(Debug)]
 pub struct Sql {
-    /// The connection.
+    /// The driver's client for this connection.
     pub client: Client,
     /// The database's name.
     pub name: String,
@@ -213,11 +214,11 @@ pub struct Sql {
 }
 
 impl Sql {
-    /// Runs statements. Returns their rows as lines, with `|` between the columns.
+    /// Runs SQL statements. Returns one line per row, with `|` between the columns.
     ///
     /// # Panics
     ///
-    /// If a statement fails.
+    /// Panics if a statement fails.
     pub async fn ask(&self, statements: &str) -> String {
         let answers = self.client.simple_query(statements).await;
         let answers = answers.unwrap_or_else(|error| panic!("{statements}: {error:?}"));

@@ -1,5 +1,7 @@
-//! A server as a process that does not outlive the tests: whatever way they end, its standard input ends
-//! with them, and a shell that waits for that kills it and removes its directory.
+//! Runs a server as a child process that never outlives the tests.
+//!
+//! A supervising shell waits for its standard input to close, which happens however the test process exits. It then
+//! kills the server and removes the server's directory.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -15,11 +17,11 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
-/// Generous: a busy machine must not fail a test.
+/// The startup timeout. It is generous so that a busy machine does not fail a test.
 const START: Duration = Duration::from_mins(1);
 
-/// Runs `$@`, says its id before it says anything, and ends it with our own end. Deaf to the terminal's
-/// interrupt, or it would leave the server behind.
+/// The supervising shell script. It runs `$@`, prints the server's process id before any server output, and kills the
+/// server when the test process exits. It ignores terminal interrupts, which would otherwise leave the server running.
 const KEEPER: &str = r#"directory=$1; shift
 trap '' INT TERM HUP
 sh -c 'echo $$; exec "$@" 2>&1' server "$@" &
@@ -28,46 +30,46 @@ read -r _
 kill -9 $! && wait $!
 rm -rf "$directory""#;
 
-/// Why there is no server.
+/// The reason why a server could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its program is not there.
+    /// The server's program is not installed.
     #[error("{program} is not installed\nhint: `make backends` installs it; {by_hand}")]
     Missing {
-        /// The program.
+        /// The name of the program.
         program: String,
-        /// How to install it without make.
+        /// Instructions for installing the program without `make`.
         by_hand: &'static str,
     },
-    /// The system refused something.
+    /// An operating system call failed.
     #[error("cannot start {program}: {reason}")]
     System {
-        /// The program.
+        /// The name of the program.
         program: String,
-        /// The system's word for it.
+        /// The underlying I/O error.
         reason: io::Error,
     },
-    /// It ended, or did not come up in time.
+    /// The server exited or did not become ready in time.
     #[error("{program} did not say {awaited:?}, but:\n{said}")]
     Late {
-        /// The program.
+        /// The name of the program.
         program: String,
-        /// What was waited for.
+        /// The output that the caller was waiting for.
         awaited: String,
-        /// What it said.
+        /// The output that the server printed instead.
         said: String,
     },
-    /// It refused what it was asked for at the start.
+    /// The server rejected a setup command.
     #[error("{program} refused: {answer}")]
     Refused {
-        /// The program.
+        /// The name of the program.
         program: String,
-        /// Its answer.
+        /// The server's reply.
         answer: String,
     },
 }
 
-/// A server. Killed when it is dropped, and when the tests end in any other way.
+/// A server process. It is killed when this value is dropped or when the test process exits for any reason.
 #[derive(Debug)]
 pub struct Process {
     keeper: Child,
@@ -78,7 +80,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program in a new directory. `by_hand` says how to install it.
+    /// Starts a program in a new temporary directory. `by_hand` holds the installation instructions to show if the
+    /// program is missing.
     pub fn start(
         program: &str,
         arguments: &[String],
@@ -87,7 +90,8 @@ impl Process {
         Self::start_with(program, by_hand, |_| Ok(arguments.to_vec()))
     }
 
-    /// Starts a program whose arguments depend on its directory, where it finds what was put there.
+    /// Like [`Self::start`], but calls `arguments` with the new directory, so that it can create files there and return
+    /// the program's arguments.
     pub fn start_with(
         program: &str,
         by_hand: &'static str,
@@ -119,7 +123,7 @@ impl Process {
         })
     }
 
-    /// Waits until it says this.
+    /// Waits until the server's output contains `awaited`.
     pub fn says(&self, awaited: &str) -> Result<(), StartError> {
         let (until, mut said) = (Instant::now() + START, String::new());
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
@@ -139,24 +143,24 @@ impl Process {
         }
     }
 
-    /// Returns the lines that it has said since it was last listened to.
+    /// Returns the output lines that have not been read yet.
     pub fn said(&self) -> Vec<String> {
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         lines.try_iter().collect()
     }
 
-    /// Waits until it has ended, or has been silent for five seconds.
+    /// Waits until the server has exited or has printed nothing for five seconds.
     pub fn ends(&self) {
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         while lines.recv_timeout(Duration::from_secs(5)).is_ok() {}
     }
 
-    /// Sends it a signal, such as STOP and CONT.
+    /// Sends a signal, such as SIGSTOP or SIGCONT, to the server.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         Ok(kill_process(self.pid, signal)?)
     }
 
-    /// Returns its directory, which goes when it goes.
+    /// Returns the server's temporary directory, which is deleted when the server is dropped.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -169,7 +173,8 @@ impl Drop for Process {
     }
 }
 
-/// Ports below those that the system gives to port 0 and to outgoing connections.
+/// The ports to hand out. They lie below the ephemeral range that the kernel uses for port 0 and for outgoing
+/// connections.
 const PORTS: Range<u16> = 10_000..32_768;
 
 /// Returns a port for a program that opens it later. It is free now, the kernel does not assign it, and it is returned
@@ -225,7 +230,7 @@ fn read_pid(stdout: &mut BufReader<ChildStdout>) -> io::Result<Pid> {
     id.ok_or_else(|| io::Error::other(format!("no process id: {line:?}")))
 }
 
-/// Reads on in a thread, or a full pipe would stop the server.
+/// Reads the server's output in a background thread, so that the server never blocks on a full pipe.
 fn follow(stdout: BufReader<ChildStdout>) -> Receiver<String> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {

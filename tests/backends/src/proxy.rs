@@ -1,8 +1,8 @@
-//! A proxy that breaks what passes through it, request by request: HTTP/1.1 (the AWS SDKs) and RESP (Redis).
+//! A proxy that injects faults into individual HTTP/1.1 (AWS SDK) and RESP (Redis) requests.
 //!
-//! Per connection one request goes through at a time, in order, so that "cut after the backend applied it"
-//! means exactly that. What is broken is told by a plan, which can be changed at any moment, and everything
-//! that fired is in a log. A random plan's n-th decision depends on its seed and on n alone.
+//! Each connection forwards one request at a time, in order, so a fault such as "cut after the backend applied the
+//! request" is exact. A plan, which can be replaced at any time, decides which faults to inject, and every injected
+//! fault is recorded. The n-th decision of a random plan depends only on the seed and on n.
 
 mod frame;
 mod plan;
@@ -19,19 +19,19 @@ use tokio::task::{JoinHandle, JoinSet};
 pub use frame::Protocol;
 pub use plan::{Fault, Plan};
 
-/// A moment on all clocks, for who has to judge afterwards whether one of them jumped.
+/// Simultaneous readings of the system's clocks, so that a test can tell afterwards whether one of them jumped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// ms since 1970.
+    /// Milliseconds since the Unix epoch.
     pub wall_ms: u128,
-    /// ms since the machine was started, its sleep included.
+    /// Milliseconds since boot, including the time for which the machine was suspended.
     pub boot_ms: u128,
-    /// The same without its sleep.
+    /// Milliseconds since boot, excluding the time for which the machine was suspended.
     pub awake_ms: u128,
 }
 
 impl Moment {
-    /// Now.
+    /// Reads all three clocks.
     pub fn now() -> Self {
         let read = |clock| {
             let now = rustix::time::clock_gettime(clock);
@@ -46,21 +46,21 @@ impl Moment {
     }
 }
 
-/// Something that was broken.
+/// A record of one injected fault.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Fired {
-    /// The how manieth request of those that the plan is about, from 0; the how manieth connection, where it
-    /// was refused.
+    /// The zero-based index of the request among those that the plan applies to. For a refused connection, this is the
+    /// index of the connection.
     pub number: u64,
-    /// The command, or the operation.
+    /// The name of the Redis command or AWS operation.
     pub operation: String,
-    /// What happened to it.
+    /// The fault that was injected.
     pub fault: Fault,
-    /// When.
+    /// The time at which the fault was injected.
     pub at: Moment,
 }
 
-/// A proxy on a free port. Everything ends when it is dropped.
+/// A fault-injecting proxy on a free port. Dropping it closes the listener and all connections.
 #[derive(Debug)]
 pub struct FaultProxy {
     address: SocketAddr,
@@ -85,7 +85,7 @@ struct State {
 }
 
 impl FaultProxy {
-    /// Stands in front of a server.
+    /// Starts a proxy that forwards requests to `upstream` and injects faults according to `plan`.
     pub async fn start(upstream: SocketAddr, protocol: Protocol, plan: Plan) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
@@ -106,27 +106,27 @@ impl FaultProxy {
         })
     }
 
-    /// Returns where it listens.
+    /// Returns the address on which the proxy listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Follows another plan from now on.
+    /// Replaces the fault plan for all subsequent requests.
     pub fn set(&self, plan: Plan) {
         self.shared.state().plan = plan;
     }
 
-    /// Returns what was broken so far.
+    /// Returns the faults that have been injected so far.
     pub fn fired(&self) -> Vec<Fired> {
         self.shared.state().fired.clone()
     }
 
-    /// Requests that came in whole.
+    /// Returns the number of complete requests received from clients.
     pub fn requests(&self) -> u64 {
         self.shared.state().requests
     }
 
-    /// Answers that were passed on.
+    /// Returns the number of responses forwarded to clients.
     pub fn replies(&self) -> u64 {
         self.shared.state().replies
     }
@@ -143,7 +143,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether a connection is let in.
+    /// Decides whether to accept a new connection.
     fn admits(&self) -> bool {
         let mut state = self.state();
         let number = state.connections;
@@ -160,7 +160,7 @@ impl Shared {
         !refused
     }
 
-    /// Returns what happens to this request.
+    /// Decides which fault to inject into this request.
     fn fault(&self, request: &[u8]) -> Fault {
         let operation = self.protocol.operation(request);
         let mut state = self.state();
@@ -183,7 +183,7 @@ impl Shared {
 async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
-        // Nobody waits for the ends, so they are collected on the way.
+        // Nothing else joins the connection tasks, so remove the finished ones here.
         while connections.try_join_next().is_some() {}
         if shared.admits() {
             let shared = Arc::clone(&shared);
@@ -194,7 +194,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-/// One client and the server after it.
+/// A client connection and its corresponding connection to the server.
 struct Connection<'a> {
     shared: &'a Shared,
     client: TcpStream,
@@ -203,7 +203,7 @@ struct Connection<'a> {
     from_server: Vec<u8>,
 }
 
-/// Whether a connection goes on.
+/// Whether to keep a connection open after a request.
 #[derive(PartialEq, Eq)]
 enum Go {
     On,
@@ -260,13 +260,13 @@ impl<'a> Connection<'a> {
         let Some(reply) = self.exchange(request).await? else {
             return Ok(Go::Close);
         };
-        // Counted first: who has the answer may ask for the count.
+        // Count before writing, because a test may read the counter as soon as the client has the response.
         self.shared.state().replies += 1;
         self.client.write_all(&reply).await?;
         Ok(Go::On)
     }
 
-    /// Returns the server's whole answer; `None` where it ended instead.
+    /// Forwards a request and returns the server's complete response, or `None` if the server closed the connection.
     async fn exchange(&mut self, request: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.server.write_all(request).await?;
         let protocol = self.shared.protocol;
@@ -277,8 +277,8 @@ impl<'a> Connection<'a> {
     }
 }
 
-/// Reads until `whole` finds the length of what stands at the beginning; `None` where the other end closed
-/// before.
+/// Reads one message. `whole` returns the length of the first message in the buffer once it is complete. Returns `None`
+/// if the peer closes the connection before that.
 async fn read(
     stream: &mut TcpStream,
     buffer: &mut Vec<u8>,

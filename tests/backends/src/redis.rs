@@ -1,4 +1,4 @@
-//! Redis as a private process: a server with any options, or a cluster of three.
+//! Runs Redis for tests: a single server with any options, a three-node cluster, or a sentinel.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -9,16 +9,16 @@ use crate::process::{Process, StartError, free_port};
 
 const BY_HAND: &str = "by hand: apt-get install redis-server";
 
-/// An option that stands for a free port: `--tls-port`, `free`.
+/// A placeholder option value that is replaced with a free port, as in `["--tls-port", FREE]`.
 pub const FREE: &str = "free";
 
-/// Attempts to get a port that somebody else took in between.
+/// The number of start attempts. Another process may take the chosen port before the server binds it.
 const ATTEMPTS: usize = 5;
 
-/// The slots of a cluster of three.
+/// The hash slot ranges of a three-node cluster.
 const SLOTS: [(&str, &str); 3] = [("0", "5460"), ("5461", "10922"), ("10923", "16383")];
 
-/// A Redis server on a free port, whose data goes with it.
+/// A Redis server on a free port. Dropping it stops the server and deletes its data.
 #[derive(Debug)]
 pub struct Redis {
     process: Process,
@@ -27,8 +27,8 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// Starts a server with options beside the defaults: no snapshots, no log, this machine only. For each
-    /// option that is [`FREE`] it gets a further free port.
+    /// Starts a server with `options` in addition to the defaults, which disable snapshots and the append-only file and
+    /// listen on localhost only. Each [`FREE`] in `options` is replaced with another free port.
     pub fn start(options: &[&str]) -> Result<Self, StartError> {
         let mut last = None;
         for _ in 0..ATTEMPTS {
@@ -67,30 +67,30 @@ impl Redis {
         })
     }
 
-    /// Returns the ports in place of [`FREE`] options, in their order.
+    /// Returns the ports that replaced the [`FREE`] placeholders, in order.
     pub fn others(&self) -> &[u16] {
         &self.others
     }
 
-    /// Returns where it listens.
+    /// Returns the address on which the server listens.
     pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
 
-    /// Returns its address as the gateway's configuration wants it.
+    /// Returns the server's `redis://` URL, as used in the gateway's configuration.
     pub fn url(&self) -> String {
         format!("redis://{}", self.address())
     }
 
-    /// Asks it for something over a connection of its own. The answer as `redis-cli` would show it: lines
-    /// without their marks, errors with a leading `-`.
+    /// Runs a command on a new connection. The reply is formatted as `redis-cli` would show it: one value per line
+    /// without RESP type markers, and errors with a leading `-`.
     pub fn ask(&self, command: &[&str]) -> io::Result<String> {
         let mut stream = TcpStream::connect(self.address())?;
         stream.write_all(&encode(command))?;
         read_answer(&mut BufReader::new(stream))
     }
 
-    /// Asks it for something that it must not refuse.
+    /// Runs a command that must succeed. An error reply is returned as `Err`.
     pub fn tell(&self, command: &[&str]) -> Result<String, StartError> {
         match self.ask(command) {
             Ok(answer) if !answer.starts_with('-') => Ok(answer),
@@ -99,12 +99,12 @@ impl Redis {
         }
     }
 
-    /// Waits until it logs this.
+    /// Waits until the server's log contains `awaited`.
     pub fn says(&self, awaited: &str) -> Result<(), StartError> {
         self.process.says(awaited)
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the server process.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         self.process.signal(signal)
     }
@@ -118,7 +118,7 @@ pub struct RedisCluster {
 }
 
 impl RedisCluster {
-    /// Starts the servers, shares the slots out, and waits until each knows of all.
+    /// Starts the servers, assigns the hash slots, and waits until every node knows all the others.
     pub fn start() -> Result<Self, StartError> {
         let nodes = SLOTS.iter().map(|_| Self::node());
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
@@ -139,18 +139,18 @@ impl RedisCluster {
         Redis::start(&["--cluster-enabled", "yes", "--cluster-port", FREE])
     }
 
-    /// Returns one address, from which the others are learnt.
+    /// Returns the URL of one node, from which a client can discover the others.
     pub fn url(&self) -> String {
         self.nodes[0].url()
     }
 }
 
-/// A sentinel that watches one primary by the name `main`.
+/// A Redis Sentinel that monitors one primary under the name `main`.
 #[derive(Debug)]
 pub struct Sentinel(Redis);
 
 impl Sentinel {
-    /// Starts it, alone: its own word is enough for a failover.
+    /// Starts a single sentinel, which can decide on a failover by itself.
     pub fn start(primary: &Redis) -> Result<Self, StartError> {
         let system = |reason| StartError::System {
             program: "redis-server".into(),
@@ -175,7 +175,7 @@ impl Sentinel {
         }))
     }
 
-    /// It, as a server.
+    /// Returns the sentinel as a Redis server, for sending commands to it.
     pub fn server(&self) -> &Redis {
         &self.0
     }

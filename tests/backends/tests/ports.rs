@@ -1,4 +1,4 @@
-//! A port that is handed out stays free until its program opens it.
+//! Tests that an allocated port stays free until the program that it is meant for opens it.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! The proxy breaks exactly what it is told to break.
+//! Tests that the proxy injects exactly the faults in its plan.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 
@@ -17,7 +17,7 @@ const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 const POST: &[u8] = b"POST / HTTP/1.1\r\nx-amz-target: Q.Send\r\ncontent-length: 2\r\n\r\nhi";
 const SOON: Duration = Duration::from_millis(100);
 
-/// A server that counts what it is asked and answers always the same.
+/// A server that counts requests and always sends the same response.
 struct Counter {
     address: SocketAddr,
     asked: Arc<AtomicU64>,
@@ -49,7 +49,7 @@ impl Counter {
     }
 }
 
-/// A protocol with a request and the server's answer to it.
+/// A protocol with an example request and the server's response to it.
 struct Speech {
     protocol: Protocol,
     request: &'static [u8],

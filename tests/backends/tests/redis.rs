@@ -1,4 +1,4 @@
-//! Private Redis servers come up, answer, and are gone when nobody needs them any more.
+//! Tests that the Redis test servers start, respond to commands, and stop when they are no longer needed.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 

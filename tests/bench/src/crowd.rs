@@ -1,5 +1,6 @@
-//! A tenant that takes all it can get: a flood of good deliveries, a plugin that computes without end, bodies that
-//! trickle, and keys by URL that nobody has. And a plain process that takes as much of the machine.
+//! Simulates a tenant that uses as many resources as it can: a flood of valid deliveries, a plugin with an infinite
+//! loop, slowly sent bodies, and signing keys at URLs that never respond. For comparison, this module also provides a
+//! plain process that uses the same amount of CPU.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -11,20 +12,21 @@ use tokio::time::{sleep, timeout};
 
 use super::open_loop::{self, Load};
 
-/// Clients of the plugin that computes, bodies on their way, and keys wanted at once.
+/// The number of concurrent clients that call the looping plugin. The next two constants count the slowly sent bodies
+/// and the requests that need a key fetched.
 const COMPUTING: usize = 8;
 const TRICKLING: usize = 200;
 const WANTING_KEYS: usize = 16;
-/// How long a client waits for an answer before it begins anew.
+/// How long a client waits for a response before it starts a new request.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Writes a plugin that computes without end.
+/// Writes a plugin that runs an infinite loop to `file`.
 pub fn endless_plugin(file: &str) -> std::io::Result<()> {
     let guest = include_str!("../../guests/spin.wat");
     std::fs::write(file, hookgate_fuzz::component(guest))
 }
 
-/// Takes connections and never answers: where the keys are looked for.
+/// Runs a key server that accepts connections and never responds.
 #[tokio::main(flavor = "current_thread")]
 #[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn silent() -> std::io::Result<()> {
@@ -36,7 +38,8 @@ pub async fn silent() -> std::io::Result<()> {
     }
 }
 
-/// Does all of it for as long as the flood lasts. Prints how many deliveries of that were counted, and refused.
+/// Runs all of the tenant's abusive clients for the duration of `flood`. Prints how many of the flood's deliveries were
+/// measured and how many were rejected.
 #[allow(clippy::print_stdout, reason = "a program for people")]
 pub fn crowd(flood: Load) -> std::io::Result<()> {
     let address = flood.address;
@@ -67,7 +70,7 @@ fn post(source: &str, body: &str) -> String {
     )
 }
 
-/// Returns a message as SNS sends it, with a certificate that is another one each time.
+/// Returns an SNS notification whose certificate URL is different for each client and `number`.
 fn unknown_key(client: usize, number: u64) -> String {
     let url = format!(
         "https://sns.eu-west-1.amazonaws.com/SimpleNotificationService-{client}-{number}.pem"
@@ -78,7 +81,7 @@ fn unknown_key(client: usize, number: u64) -> String {
     post("sns", &body)
 }
 
-/// Sends one request after the other, each on a connection of its own.
+/// Sends requests sequentially, each on a new connection.
 async fn again(to: SocketAddr, request: impl Fn(u64) -> String) {
     for number in 0.. {
         let asked = async {
@@ -92,7 +95,7 @@ async fn again(to: SocketAddr, request: impl Fn(u64) -> String) {
     }
 }
 
-/// Sends large bodies, ten bytes a second.
+/// Sends large bodies at ten bytes per second.
 async fn trickle(to: SocketAddr, after: Duration) {
     sleep(after).await;
     loop {
@@ -108,7 +111,7 @@ async fn trickle(to: SocketAddr, after: Duration) {
     }
 }
 
-/// Computes for so many thousandths of a core.
+/// Keeps the CPU busy at `thousandths` / 1000 of a core for the duration `lasts`.
 pub fn busy(thousandths: u32, lasts: Duration) {
     let threads = thousandths.div_ceil(1000).max(1);
     let part = f64::from(thousandths) / f64::from(threads) / 1000.0;
@@ -120,7 +123,7 @@ pub fn busy(thousandths: u32, lasts: Duration) {
                 thread::park_timeout(Duration::from_micros(500));
                 continue;
             }
-            // Of what it wants and does not get at once, it takes more later, as a server does.
+            // Like a server with a backlog, this loop makes up later for CPU time that it did not get immediately.
             let piece = Instant::now();
             while piece.elapsed() < Duration::from_micros(200) {
                 std::hint::spin_loop();

@@ -1,4 +1,5 @@
-//! One decision about a GitHub delivery, in native code and by the plugin in a fresh sandbox: what is measured.
+//! The workload under measurement: verifying one GitHub delivery, either in native code or with the plugin in a new
+//! sandbox instance.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ pub fn native_key() -> hmac::Key {
 
 /// Returns the bytes of a built plugin.
 pub fn plugin(name: &str) -> Vec<u8> {
-    // Wherever the build is, its plugins are beside the profile.
+    // The `plugins` directory is next to the build profile's directory, wherever the target directory is.
     let program = std::env::current_exe().expect("a program");
     let mut builds = program
         .ancestors()
@@ -46,7 +47,7 @@ pub fn setup() -> Arc<Setup> {
     })
 }
 
-/// Returns what stands before and after a body's number, of twelve digits.
+/// Returns the text before and after the twelve-digit number in a body of `length` bytes.
 pub fn around(length: usize) -> (&'static str, String) {
     let head = r#"{"action":"opened","issue":{"id":"#;
     let middle = r#"},"text":""#;
@@ -54,7 +55,8 @@ pub fn around(length: usize) -> (&'static str, String) {
     (head, format!("{middle}{}\"}}", "x".repeat(fill)))
 }
 
-/// Returns a GitHub-like body of that length. Each number is another event: a sender's bodies differ, not only its ids.
+/// Returns a GitHub-like body of `length` bytes. Each `number` gives a different body, because real events differ in
+/// their content and not only in their ids.
 pub fn body(length: usize, number: u64) -> Vec<u8> {
     let (head, tail) = around(length);
     format!("{head}{number:012}{tail}").into_bytes()
@@ -65,7 +67,7 @@ pub fn signature(body: &[u8]) -> String {
     format!("sha256={}", data_encoding::HEXLOWER.encode(tag.as_ref()))
 }
 
-/// Returns the native rung's decision: decode the header, verify the body.
+/// Verifies a delivery in native code by decoding the signature header and checking the body's HMAC.
 pub fn verify(key: &hmac::Key, headers: &HeaderMap, body: &[u8]) -> bool {
     let header = headers.get(SIGNATURE).and_then(|value| value.to_str().ok());
     let hex = header.and_then(|value| value.strip_prefix("sha256="));
@@ -94,7 +96,7 @@ pub fn accepts(plugin: &WasmPlugin, delivery: &Arc<Delivery>, setup: &Arc<Setup>
     matches!(handled, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)))
 }
 
-/// Returns a signed delivery with a body of that length.
+/// Returns a signed delivery with a body of `length` bytes.
 pub fn signed(length: usize) -> Arc<Delivery> {
     let body = Bytes::from(body(length, 1));
     let mut headers = HeaderMap::new();

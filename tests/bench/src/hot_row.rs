@@ -1,4 +1,5 @@
-//! Ten writers of one row, by the real worker: the manual's optimistic function, beside the same with `FOR UPDATE`.
+//! Benchmarks ten concurrent writers of one row through the real worker. Compares the optimistic function from
+//! `docs/guides/guards.md` with a version that uses `FOR UPDATE`.
 
 #![allow(
     clippy::print_stdout,
@@ -19,10 +20,10 @@ const PAGE: &str = include_str!("../../../docs/guides/guards.md");
 const TURN: u32 = 3_000;
 const TURNS: u32 = 5;
 
-/// Whether the row is locked, and the ms of work between its read and its write.
+/// The variants to compare: whether the row is locked, and the milliseconds of work between reading and writing it.
 const WAYS: [(bool, u32); 4] = [(false, 0), (true, 0), (false, 2), (true, 2)];
 
-/// What the turns of one way came to.
+/// The results of all rounds of one variant.
 #[derive(Clone, Default)]
 struct Tally {
     times: Vec<Duration>,
@@ -79,7 +80,7 @@ async fn turn(sql: &Sql, [gateway, program]: [&str; 2], tally: &mut Tally) -> Re
     }
 }
 
-/// Lets each way write the row, by turns, and prints the medians.
+/// Runs the variants in alternating rounds and prints the medians.
 #[tokio::main]
 pub async fn compare(programs: [&str; 2]) -> Result<()> {
     let server = Postgres::start("", &[])?;

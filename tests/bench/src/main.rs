@@ -1,12 +1,22 @@
-//! The lower rungs of the speed ladder, and the sandbox against the same decision in native code.
+//! The `ladder` benchmark program. Build it with `--release`.
 //!
-//! `ladder serve RUNG`: 1 raw hyper, 2 with a native HMAC, 3 with the plugin in a fresh sandbox; the upper rungs
-//! are the gateway itself. `ladder sandbox`: one thread, both by turns, medians. `ladder load` delivers at a fixed
-//! rate (see [`open_loop`]); `ladder redis MS` and `ladder aws MS` are backends whose calls are held up so long
-//! (see [`stand_in`]); `ladder fsync` measures the device alone; `ladder queue` consumes the embedded queue (see
-//! [`queue`]), and `ladder worker` does so by the worker (see [`worker`]); `ladder poison` and `ladder parked` measure
-//! the [`parking`], `ladder postgres` effects in a database (see [`postgres`]), and `ladder hot-row` its writers (see [`hot_row`]).
-//! The rest is for `neighbour.sh` (see [`crowd`]) and `refusals.sh`. Build with `--release`.
+//! The ladder is a series of servers, called rungs, each of which adds one cost to the previous one. This program
+//! serves the lower rungs. The upper rungs are the gateway itself.
+//!
+//! | command | purpose |
+//! |---|---|
+//! | `serve RUNG` | serves rung 1 (plain hyper), 2 (native HMAC) or 3 (the plugin in a new sandbox instance) |
+//! | `sandbox` | alternates native and sandboxed verification on one thread and prints the medians |
+//! | `load` | sends deliveries at a fixed rate (see [`open_loop`]) |
+//! | `redis MS`, `aws MS` | run backends that delay each call by `MS` milliseconds (see [`stand_in`]) |
+//! | `fsync` | measures the storage device alone |
+//! | `queue` | consumes the embedded queue with the AWS SDK (see [`queue`]) |
+//! | `worker` | consumes the embedded queue with the worker (see [`worker`]) |
+//! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
+//! | `postgres` | measures delivery into a database (see [`postgres`]) |
+//! | `hot-row` | measures concurrent writers of one row (see [`hot_row`]) |
+//!
+//! The remaining commands are used by `neighbour.sh` (see [`crowd`]) and `refusals.sh`.
 
 mod crowd;
 mod decision;
@@ -38,7 +48,7 @@ use decision::{
     accepts, around, body, delivery, github, native_key, setup, signature, signed, verify,
 };
 
-/// The gateway's.
+/// The same allocator as the gateway uses.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -114,7 +124,7 @@ fn number(text: &str) -> u32 {
     text.parse().expect("a number")
 }
 
-/// Writes what stands before and after a body's number, a line each, and the signatures of the bodies from 1 to `count`.
+/// Prints the text before and after a body's number, one line each, followed by the signatures of bodies 1 to `count`.
 fn sign(length: usize, count: u64) -> std::io::Result<()> {
     use std::io::Write;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
@@ -130,7 +140,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Returns what `ladder sign` wrote into the file, to be delivered to a source.
+/// Builds the load for a source from a file that `ladder sign` wrote.
 fn deliveries(
     source: &str,
     address: &str,
@@ -154,7 +164,8 @@ fn deliveries(
     }
 }
 
-/// Delivers. Prints how many were counted, their percentiles 50, 99 and 99.9 in ms, and how many failed.
+/// Sends the load. Prints the number of measured deliveries, the 50th, 99th and 99.9th latency percentiles in ms, and
+/// the number of failures.
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn load(load: open_loop::Load) {
     let taken = open_loop::run(load).expect("connections");
@@ -163,7 +174,7 @@ fn load(load: open_loop::Load) {
     println!("RESULT {count} {p50:.3} {p99:.3} {p999:.3} {failed}");
 }
 
-/// Appends 4 KiB and syncs, again and again. Prints the percentiles 50 and 99 in ms.
+/// Repeatedly appends 4 KiB to a file and syncs it. Prints the 50th and 99th latency percentiles in ms.
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn fsync(directory: &str) -> std::io::Result<()> {
     use std::io::Write;
@@ -234,7 +245,7 @@ async fn answer(
     Ok(answer)
 }
 
-/// Native and sandboxed verification by turns, one thread.
+/// Alternates native and sandboxed verification on one thread and prints the results.
 #[allow(clippy::print_stdout, reason = "a program for people")]
 fn compare() {
     let (key, plugin, setup) = (native_key(), github(), setup());

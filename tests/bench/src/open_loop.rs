@@ -1,7 +1,9 @@
-//! A client that does not wait to be served: deliveries at a fixed rate, each timed from the moment it was due.
+//! An open-loop load generator. It sends deliveries at a fixed rate and measures each from the time at which it was
+//! scheduled.
 //!
-//! A closed loop sends the next one when the last is answered, so that a server that stalls is asked less and
-//! looks faster than it is. Here what falls due meanwhile waits for a free connection, and that counts.
+//! A closed-loop client sends the next request only after the previous response, so a stalled server gets fewer
+//! requests and appears faster than it is. Here, deliveries that become due during a stall wait for a free connection,
+//! and the wait counts toward their latency.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,48 +19,48 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// What is not counted: connections and caches warm up.
+/// The initial period that is not measured, while connections and caches warm up.
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// What to send, how often and for how long.
 pub struct Load {
-    /// The gateway.
+    /// The address of the gateway.
     pub address: SocketAddr,
     /// The source, as `tenant/source`.
     pub source: String,
-    /// Deliveries a second.
+    /// The number of deliveries per second.
     pub rate: u32,
-    /// How long it is counted.
+    /// The duration of the measurement.
     pub lasts: Duration,
-    /// How many can be under way at once.
+    /// The number of connections, which limits the number of requests in flight.
     pub connections: usize,
-    /// What stands before and after a body's number.
+    /// The text before and after the number in each body.
     pub around: (String, String),
-    /// The signatures of the bodies from number 1 on.
+    /// The signatures of the bodies, starting with body number 1.
     pub signatures: Vec<String>,
 }
 
-/// What came of it. Times are from the moment that a delivery was due.
+/// The results of a run. Each latency is measured from the time at which the delivery was scheduled.
 pub struct Latencies {
     sorted: Vec<Duration>,
-    /// Deliveries without a 202.
+    /// The number of deliveries that did not get a 202 response.
     pub failed: usize,
 }
 
 impl Latencies {
-    /// Returns the time within which so many of 1000 were answered.
+    /// Returns the latency quantile `of_1000` / 1000. For example, 990 gives the 99th percentile.
     pub fn permille(&self, of_1000: usize) -> Duration {
         let at = (self.sorted.len() * of_1000 / 1000).min(self.sorted.len().saturating_sub(1));
         self.sorted.get(at).copied().unwrap_or_default()
     }
 
-    /// Returns how many were counted.
+    /// Returns the number of measured deliveries.
     pub fn count(&self) -> usize {
         self.sorted.len()
     }
 }
 
-/// What the connections share.
+/// The state that all connections share.
 struct Schedule {
     load: Load,
     start: Instant,
@@ -80,7 +82,8 @@ impl Schedule {
         u64::try_from(seconds).unwrap_or(u64::MAX) * u64::from(self.load.rate) / 1000
     }
 
-    /// Lets deliveries go as they fall due. The system wakes it some 50 us late, which counts for each rung.
+    /// Releases each delivery when it becomes due. The thread wakes up about 50 µs late, which adds equally to the
+    /// latency of every server under test.
     fn pace(&self) {
         for number in 0..self.total() {
             while let Some(early) = self.due_at(number).checked_duration_since(Instant::now()) {
@@ -93,7 +96,7 @@ impl Schedule {
 
     fn request(&self, number: u64) -> Request<Full<Bytes>> {
         let (head, tail) = &self.load.around;
-        // Taken in turn, and again from the first where they do not last.
+        // Use the signed bodies in order, and start over when they run out.
         let at = usize::try_from(number).unwrap_or_default() % self.load.signatures.len();
         let body = format!("{head}{:012}{tail}", at + 1);
         let id = format!("{}-{number}", self.start.elapsed().as_nanos());
@@ -108,7 +111,8 @@ impl Schedule {
             .expect("a request")
     }
 
-    /// One connection's part, until the last is due. Permits that were given are used after the end too.
+    /// Sends due deliveries on one connection until none remain. Deliveries that were already released are sent even
+    /// after the scheduled end.
     async fn deliver(&self, mut connection: SendRequest<Full<Bytes>>) {
         let counted_from = self.start + WARM_UP;
         loop {
@@ -157,7 +161,7 @@ async fn connect(address: SocketAddr) -> std::io::Result<SendRequest<Full<Bytes>
     Ok(sender)
 }
 
-/// Sends the load. Fails where the connections cannot be had.
+/// Sends the load and returns the measurements. Fails if the connections cannot be opened.
 #[tokio::main(flavor = "current_thread")]
 pub async fn run(load: Load) -> std::io::Result<Latencies> {
     let mut connections = Vec::new();

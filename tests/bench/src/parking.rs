@@ -1,4 +1,5 @@
-//! The parking under load: what a poisoned key costs the others, and the commands on 100,000 parked events.
+//! Benchmarks parking, which sets aside the events of an ordering key whose delivery keeps failing. Measures how one
+//! such key affects the other keys, and how long the commands take with 100,000 parked events.
 
 #![allow(
     clippy::print_stdout,
@@ -25,9 +26,9 @@ use crate::worker::Worker;
 const KEYS: u32 = 100;
 const RATE: u32 = 1_000;
 const SECONDS: u32 = 30;
-/// The second at which the destination refuses an event of key 0.
+/// The second of the run at which the destination rejects an event of key 0.
 const POISONED: u32 = 10;
-/// The second at which that is repaired.
+/// The second of the run at which the destination is fixed.
 const REPAIRED: u32 = 20;
 
 const LARGE: u32 = 100_000;
@@ -35,12 +36,12 @@ const LARGE: u32 = 100_000;
 const SOURCE: &str = "[tenants.t.sources.s]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
     options = { header = 'signature', prefix = 'sha256=', id = 'json:/id', ordering_key = 'json:/key' }\n";
 
-/// Returns the moment at which an event is to be sent.
+/// Returns the time at which event `number` is scheduled to be sent.
 fn due(start: Instant, number: u32) -> Instant {
     start + Duration::from_secs(1) * number / RATE
 }
 
-/// Runs a command of the worker, and returns the time that it took.
+/// Runs a `hookgate-worker` command and returns how long it took.
 fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     let (mut command, began) = (Command::new(program), Instant::now());
     command
@@ -62,7 +63,7 @@ async fn emptied(queue: &Queue) -> Result<()> {
     Ok(timeout(Duration::from_mins(20), wait).await?)
 }
 
-/// Sends the events of one key, each when it is due.
+/// Sends the events of one ordering key at their scheduled times.
 async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
     let (mut sender, connection) = handshake(TokioIo::new(TcpStream::connect(to).await?)).await?;
     tokio::spawn(connection);
@@ -81,7 +82,8 @@ async fn send(to: SocketAddr, key: u32, start: Instant) -> Result<()> {
     Ok(())
 }
 
-/// Returns each event's number and lag. Fails unless each came once, and in order within its key.
+/// Runs the load and returns each event's number and lag. Fails unless every event arrived exactly once and in order
+/// within its key.
 async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32, Duration)>> {
     eprintln!("{SECONDS} s at {RATE} events a second");
     let directory = tempfile::tempdir()?;
@@ -132,7 +134,7 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
     Ok(effects)
 }
 
-/// Runs without a poison event and with one. Prints the lags, and writes their plot.
+/// Runs the load with and without an event that always fails. Prints the lags and writes a plot of them.
 #[tokio::main]
 pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
     let (without, with) = (
@@ -173,7 +175,7 @@ pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
     Ok(std::fs::write(plot, crate::plot::lags(&lines, &marks))?)
 }
 
-/// Has the last program park 100,000 events, each program list them, and the first one replay them.
+/// Parks 100,000 events with the last of `programs`, lists them with each program, and replays them with the first.
 #[tokio::main]
 pub async fn large(gateway: &str, programs: &[&str]) -> Result<()> {
     let (first, last) = programs

@@ -1,4 +1,4 @@
-//! Lags over time as SVG, on a logarithmic axis from 1 ms to 10 s.
+//! Plots lag over time as SVG, on a logarithmic axis from 1 ms to 10 s.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ fn y(ms: f64) -> f64 {
     230.0 - 42.0 * ms.max(1.0).log10()
 }
 
-/// Draws lines, each with name, colour and a lag for each of 30 seconds, and marks of named moments.
+/// Draws the plot. Each line has a name, a colour, and one lag for each of 30 seconds. Each mark labels a point in
+/// time.
 pub fn lags(lines: &[(&str, &str, Vec<Duration>)], marks: &[(u32, &str)]) -> String {
     let text = |x: u32, y: f64, more: &str, text: &str| {
         format!("<text x='{x}' y='{y:.0}' {more}>{text}</text>")

@@ -1,6 +1,7 @@
-//! Effects a second in PostgreSQL, each a row of the inbox, beside `pgbench` inserting that row alone.
+//! Measures how many events per second the worker delivers to PostgreSQL, each as one inbox row, compared with
+//! `pgbench` inserting only that row.
 //!
-//! Both have 10 connections to one server with its default settings, and take turns on empty tables.
+//! Both use 10 connections to one server with default settings, and run in alternating rounds on empty tables.
 
 #![allow(
     clippy::print_stdout,
@@ -21,18 +22,18 @@ use crate::worker::Worker;
 const TURN: u32 = 10_000;
 const TURNS: u32 = 5;
 
-/// A way to write rows.
+/// A method of writing rows that the benchmark measures.
 #[derive(Debug, Clone, Copy)]
 enum Way {
-    /// `pgbench` with this protocol.
+    /// `pgbench` with this query protocol.
     Pgbench(&'static str),
-    /// The worker, from a queue of so many keys, with its parking in a file.
+    /// The worker, reading a queue with this many ordering keys and storing parked events in a file.
     Worker(u32),
-    /// The same with its parking in the database.
+    /// Like `Worker`, but storing parked events in the database.
     ParkingThere(u32),
 }
 
-/// Inserts a row like one that the worker wrote.
+/// Runs `pgbench` to insert copies of a row that the worker wrote, and returns the elapsed time.
 fn pgbench(sql: &Sql, protocol: &str, row: &str) -> Result<Duration> {
     let script = tempfile::NamedTempFile::new()?;
     let insert =
@@ -77,14 +78,14 @@ async fn worker(
     queue.expect_empty().await.map(|()| took)
 }
 
-/// Lets each way write its rows, by turns, and prints the medians.
+/// Runs the methods in alternating rounds and prints the medians.
 #[tokio::main]
 pub async fn speed(programs: [&str; 2]) -> Result<()> {
     let server = Postgres::start("", &[])?;
     let sql = server.database().await?;
     DatabaseSettings::from_url(&sql.url)?.migrate().await?;
     worker(&sql, programs, TURN, "").await?;
-    // pgbench would take what follows a colon for a variable.
+    // Escape the colons, because pgbench would treat the text after a colon as a variable name.
     let row = "SELECT replace(format('0, %L, %L, %L, %L, %L, %L, %L, now(), NULL, NULL, NULL, E%L, %L',
         destination, effect, key, tenant, source, id, type, context, convert_from(body, 'UTF8')), ':', '\\x3a')
         FROM hookgate.webhook_events LIMIT 1";

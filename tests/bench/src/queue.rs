@@ -1,7 +1,8 @@
-//! The speed at which the AWS SDK receives and deletes from the embedded queue, in batches of 10.
+//! Measures how fast the AWS SDK can receive and delete messages from the embedded queue, in batches of 10.
 //!
-//! A queue of 1,000 and a deep one take turns, 1,000 messages each; the table has the medians. Then the deep one is
-//! emptied. Each message has a body of 2 KiB and a group of its own, which costs the queue the most.
+//! A queue of 1,000 messages and a deep queue are measured in alternating rounds of 1,000 messages, and the table shows
+//! the medians. The deep queue is then drained. Each message has a 2 KiB body and its own message group, which is the
+//! most expensive case for the queue.
 
 #![allow(
     clippy::print_stdout,
@@ -34,12 +35,12 @@ pub const SECRET: &str = "a secret for the ladder only";
 const CONFIG: &str = "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n\
     queue.listen = { address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }\n";
 
-/// A gateway whose queue was filled before its start.
+/// A gateway whose embedded queue was filled before it started.
 pub struct Queue {
     gateway: Child,
     sqs: Client,
     pub url: String,
-    /// The address for deliveries.
+    /// The address on which the gateway accepts webhooks.
     pub ingress: std::net::SocketAddr,
     pub directory: TempDir,
     start: Duration,
@@ -71,7 +72,7 @@ fn message(number: u32, keys: u32) -> Message {
     }
 }
 
-/// Returns the memory of a process that no file backs, in MiB.
+/// Returns the anonymous (not file-backed) resident memory of a process, in MiB.
 pub fn memory(process: &Child) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", process.id()))?;
     let mut words = status
@@ -112,7 +113,7 @@ impl Queue {
         Self::serve(program, filled(depth, keys).await?, "")
     }
 
-    /// Starts a gateway in this directory, with these lines more in its configuration.
+    /// Starts a gateway in `directory`, with `more` appended to its configuration.
     pub fn serve(program: &str, directory: TempDir, more: &str) -> Result<Self> {
         let config = directory.path().join("hookgate.toml");
         std::fs::write(&config, format!("{CONFIG}{more}"))?;
@@ -148,7 +149,7 @@ impl Queue {
         })
     }
 
-    /// Receives and deletes so many messages, and returns the time that took.
+    /// Receives and deletes `messages` messages with `clients` concurrent clients, and returns the elapsed time.
     pub async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
         let (mut all, began) = (JoinSet::new(), Instant::now());
         for first in 0..clients {
@@ -164,7 +165,7 @@ impl Queue {
         Ok(began.elapsed())
     }
 
-    /// Fails unless every message is deleted.
+    /// Returns an error unless every message has been deleted.
     pub async fn expect_empty(&self) -> Result<()> {
         let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
         let names = [
@@ -181,7 +182,7 @@ impl Queue {
         }
     }
 
-    /// Returns the database's size on the disk and the gateway's memory.
+    /// Returns the database's size on disk and the gateway's memory use, formatted as text.
     fn sizes(&self) -> Result<String> {
         let file = self
             .directory
@@ -212,7 +213,7 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
     }
 }
 
-/// Measures the gateway at this path, and prints Markdown.
+/// Benchmarks the gateway binary at the path `program` and prints the results as Markdown.
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
     eprintln!("filling a queue with {depth} messages: 4 GiB and a minute for each million");

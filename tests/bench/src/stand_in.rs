@@ -1,9 +1,9 @@
-//! Backends for the upper rungs, in a process of their own: a real Redis, a DynamoDB in memory, and what
-//! answers like SQS.
+//! Backends for benchmarking the real gateway, run in a separate process: a real Redis, an in-memory DynamoDB emulator,
+//! and a fake SQS endpoint.
 //!
-//! The last one is no queue: it reads a batch, answers each entry with the digest that SQS would, and forgets
-//! it. It measures the gateway, and nothing else. What is injected is a delay on the way, as of a network:
-//! each call is held up, and as many are on their way as come.
+//! The fake SQS stores nothing. It reads a batch, responds to each entry with the digest that SQS would return, and
+//! discards it, so that only the gateway is measured. Each backend can add a simulated network delay to every call
+//! without limiting the number of concurrent calls.
 
 use std::convert::Infallible;
 use std::io;
@@ -33,10 +33,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// The table of the DynamoDB.
+/// The name of the DynamoDB claims table.
 const TABLE: &str = "claims";
 
-/// Runs a Redis until the process is killed. Prints where it is, behind the delay.
+/// Runs Redis behind a delaying proxy until the process is killed. Prints the proxy's address.
 #[tokio::main(flavor = "current_thread")]
 #[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn redis(delay: Duration) {
@@ -46,7 +46,7 @@ pub async fn redis(delay: Duration) {
     std::future::pending::<()>().await;
 }
 
-/// Runs both services of AWS until the process is killed. Prints where they are.
+/// Runs the DynamoDB emulator and the fake SQS until the process is killed. Prints their addresses.
 #[tokio::main]
 #[allow(clippy::print_stdout, reason = "a program for people")]
 pub async fn aws(delay: Duration) {
@@ -63,7 +63,7 @@ async fn listen() -> io::Result<(TcpListener, SocketAddr)> {
     Ok((listener, address))
 }
 
-/// Returns an address from which everything goes on to that one, each piece so much later.
+/// Starts a proxy that forwards data to `upstream` after `delay`, and returns its address.
 async fn behind(upstream: SocketAddr, delay: Duration) -> io::Result<SocketAddr> {
     if delay.is_zero() {
         return Ok(upstream);
@@ -86,7 +86,7 @@ async fn behind(upstream: SocketAddr, delay: Duration) -> io::Result<SocketAddr>
     Ok(address)
 }
 
-/// Reads on while earlier pieces are on their way.
+/// Copies data with a delay. Reading continues while earlier chunks are still being delayed.
 async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) {
     let (send, mut on_the_way) = mpsc::unbounded_channel::<(Instant, Bytes)>();
     tokio::spawn(async move {
@@ -106,7 +106,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration)
     }
 }
 
-/// Returns a DynamoDB in this process, with the table of claims.
+/// Starts an in-process DynamoDB emulator, creates the claims table, and returns the address.
 async fn dynamodb() -> io::Result<SocketAddr> {
     let database = dynoxide::Database::memory().map_err(io::Error::other)?;
     let (listener, address) = listen().await?;
@@ -141,7 +141,7 @@ struct Entry {
     message_body: String,
 }
 
-/// Returns what answers like a FIFO queue.
+/// Starts a server that responds like an SQS FIFO queue, and returns its address.
 async fn sqs(delay: Duration) -> io::Result<SocketAddr> {
     let (listener, address) = listen().await?;
     tokio::spawn(async move {
@@ -178,7 +178,8 @@ async fn answer(request: Request<Incoming>) -> Response<Full<Bytes>> {
     response
 }
 
-/// Refuses the gateway's probe, whose body no queue takes, as SQS refuses it.
+/// Responds to a batch of messages. Like SQS, it rejects the gateway's probe message, whose body is deliberately
+/// invalid.
 fn batch(body: &[u8]) -> (u16, Value) {
     let batch: Batch = serde_json::from_slice(body).expect("a batch");
     if batch

@@ -1,4 +1,5 @@
-//! The worker on the embedded queue: its speed beside a plain loop of the SDK, and its memory before a slow destination.
+//! Benchmarks the worker on the embedded queue: its throughput compared with a plain AWS SDK loop, and its memory use
+//! with a slow destination.
 
 #![allow(
     clippy::print_stdout,
@@ -29,11 +30,11 @@ use crate::queue::{Queue, Result, SECRET, memory};
 const TURN: u32 = 10_000;
 const TURNS: u32 = 7;
 
-/// The program, and a destination in this process.
+/// A worker process, with a destination that runs in the benchmark process.
 pub struct Worker {
     pub process: Child,
     admin: SocketAddr,
-    /// A permit for each call of the destination.
+    /// Gains one permit for each request that the destination receives.
     calls: Arc<Semaphore>,
 }
 
@@ -43,7 +44,7 @@ impl Drop for Worker {
     }
 }
 
-/// A function that says whether the destination takes an event.
+/// A function that decides from the request headers whether the destination accepts an event.
 pub trait Judge: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static {}
 impl<F: Fn(&http::HeaderMap) -> bool + Clone + Send + 'static> Judge for F {}
 
@@ -96,7 +97,7 @@ impl Worker {
         Ok(worker)
     }
 
-    /// Starts the program with these lines, which describe its destination `a`.
+    /// Starts the worker with `more` appended to its configuration. `more` must define the destination `a`.
     pub fn with(program: &str, queue: &Queue, more: &str) -> Result<Self> {
         let (url, config) = (&queue.url, queue.directory.path().join("worker.toml"));
         let text = format!(
@@ -146,14 +147,14 @@ impl Worker {
     }
 }
 
-/// A way to empty a queue.
+/// A method of draining a queue that the benchmark measures.
 #[derive(Debug, Clone, Copy)]
 enum Way<'a> {
-    /// So many clients that receive 10 and delete them in one call.
+    /// This many SDK clients, each of which receives 10 messages and deletes them in one call.
     Loop(u32),
-    /// A handler that does nothing.
+    /// The consumer library with a handler that does nothing.
     Library,
-    /// This program, posting signed requests.
+    /// The worker binary at this path, posting signed requests to a destination.
     Program(&'a str),
 }
 
@@ -192,7 +193,7 @@ impl Way<'_> {
     }
 }
 
-/// Lets each way empty a fresh queue, by turns, and prints the medians.
+/// Drains a new queue with each method in alternating rounds, and prints the medians.
 #[tokio::main]
 pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     let mut ways = vec![Way::Loop(1), Way::Loop(8), Way::Library];
@@ -223,7 +224,8 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Empties a deep queue into a destination of 1 s. An event waits 4 s for its turn, so its 3 s of visibility need heartbeats.
+/// Drains a deep queue into a destination that takes 1 s per event. Each event waits 4 s for its turn, so its 3 s
+/// visibility timeout must be extended by heartbeats.
 #[tokio::main]
 pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     let queue = Queue::start(gateway, depth / 10 * 10, u32::MAX).await?;

@@ -1,7 +1,8 @@
-//! Arbitrary bytes as a plugin, and plugins with some bytes changed: refused, or loaded and run within limits.
+//! Fuzzes plugin loading with arbitrary bytes and with mutated test plugins. Each input must be rejected, or must load
+//! and run within its limits.
 //!
-//! The first byte says which guest the others edit; beyond the guests, they are the whole file. What takes
-//! longer than libFuzzer's `-timeout` counts as a crash.
+//! The first byte selects the test plugin that the remaining bytes modify. If it selects none, the remaining bytes are
+//! the whole file. An input that takes longer than libFuzzer's `-timeout` counts as a crash.
 
 use std::sync::{Arc, LazyLock};
 
@@ -29,7 +30,8 @@ static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
     Sandbox::new(limits).expect("a sandbox")
 });
 
-/// Returns each edit has four bytes: how, where in two, and what. Nothing is longer than the guest and its edits.
+/// Applies edits to a test plugin. Each edit is four bytes: the operation, a two-byte offset, and a value. The result
+/// is never longer than the plugin and the edits together.
 fn edited(guest: &[u8], edits: &[u8]) -> Vec<u8> {
     let mut bytes = guest.to_vec();
     for edit in edits.chunks_exact(4) {
@@ -45,11 +47,11 @@ fn edited(guest: &[u8], edits: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Tries one input.
+/// Runs the fuzz target on one input.
 ///
 /// # Panics
 ///
-/// If what must hold for every input does not.
+/// Panics if the input violates a property described in the module documentation.
 pub fn run(input: &[u8]) {
     let Some((which, rest)) = input.split_first() else {
         return;
@@ -75,6 +77,6 @@ pub fn run(input: &[u8]) {
         headers: http::HeaderMap::new(),
         body: input.to_vec().into(),
     });
-    // A fault is an answer like any other.
+    // A plugin fault is an acceptable result.
     let _ = plugin.handle(&delivery, &Arc::<Setup>::default());
 }

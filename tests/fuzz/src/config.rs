@@ -1,7 +1,9 @@
-//! Arbitrary text as the configuration: read or refused, and no secret's value in whatever is said of it.
+//! Fuzzes the configuration parser with arbitrary text. The text must be parsed or rejected, and no diagnostic may
+//! contain a secret's value.
 //!
-//! The same secret stands in every variable, in every file that is not the configuration, and, against the
-//! rules, in the configuration itself after the text: once as a reference, once as a key that is none.
+//! The same secret is the value of every environment variable and the content of every file except the configuration.
+//! It is also appended to the configuration itself, which is not allowed: once where a secret reference belongs, and
+//! once under an unknown key.
 
 use std::io;
 use std::path::Path;
@@ -14,10 +16,10 @@ use hookgate::config::{self, Problems};
 use hookgate::plugin::{Limits, Plugin, Sandbox, WasmPlugin};
 use hookgate::telemetry::Telemetry;
 
-/// A part of the secret that nothing else holds.
+/// A substring of the secret that occurs nowhere else.
 const PART: &str = "pl4nted";
-/// No key in any form but `raw`, so that keys are refused too, and with the words and marks by which the
-/// deserializer's messages are taken apart.
+/// The planted secret. It is valid only in the `raw` key form, so that key errors occur too. It also contains the words
+/// and punctuation that the gateway looks for when it parses the deserializer's error messages.
 const SECRET: &str =
     "pl4nted`pl4nted`pl4nted`\u{20ac}``pl4nted`, expected `pl4nted`, expected one of `pl4nted`";
 const FILE: &str = "hookgate.toml";
@@ -38,7 +40,7 @@ impl Surroundings for Around<'_> {
     }
 }
 
-/// One plugin by every name but one.
+/// A plugin registry that returns the same plugin for every name except `absent`.
 struct AnyName(Arc<WasmPlugin>);
 
 impl Plugins for AnyName {
@@ -90,13 +92,14 @@ fn read(text: &[u8]) {
     }
 }
 
-/// Tries one input.
+/// Runs the fuzz target on one input.
 ///
 /// # Panics
 ///
-/// If what must hold for every input does not.
+/// Panics if the input violates a property described in the module documentation.
 pub fn run(text: &[u8]) {
-    // What the operator writes as a name is told; the fuzzer may learn the secret and write it so.
+    // Diagnostics may quote names from the configuration. Skip inputs in which the fuzzer has learned the secret and
+    // might use it as a name.
     if String::from_utf8_lossy(text).contains(PART) {
         return;
     }

@@ -1,8 +1,8 @@
-//! Arbitrary bytes on a connection to the real listener: no panic, nothing but well-formed answers, and a good
-//! delivery is answered right afterwards.
+//! Fuzzes the real HTTP listener with arbitrary bytes on a connection. The gateway must not panic, must send only
+//! well-formed responses, and must handle a valid delivery immediately afterwards.
 //!
-//! The client sends everything, closes its side and reads to the end. The first byte says where it pauses, so
-//! that heads, frames and bodies arrive in pieces too.
+//! The client sends all bytes, closes its write side, and reads until the connection ends. The first byte selects a
+//! position at which the client pauses, so that headers, frames and bodies also arrive in pieces.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
-/// Takes any branch behind the listener that the body's first byte asks for. There are 256 event ids, so
-/// that what is kept stays small.
+/// A plugin whose verdict is selected by the body's first byte, so that the fuzzer reaches every path after the
+/// listener. It produces only 256 event ids, which keeps the stored state small.
 struct Any(Manifest);
 
 impl Plugin for Any {
@@ -52,7 +52,7 @@ impl Plugin for Any {
     }
 }
 
-/// Small, so that inputs reach them.
+/// Returns limits that are small enough for fuzz inputs to reach.
 fn limits() -> Limits {
     Limits {
         max_body: 512,
@@ -89,13 +89,14 @@ async fn start() -> SocketAddr {
     address
 }
 
-/// Returns what comes back, and whether the gateway ended it in order: a reset may swallow what was sent before.
+/// Sends the pieces. Returns the received bytes and whether the gateway closed the connection cleanly. A reset may
+/// discard data that was sent before it.
 async fn exchange(address: SocketAddr, pieces: [&[u8]; 2]) -> (Vec<u8>, bool) {
     let mut stream = TcpStream::connect(address).await.expect("a connection");
-    // The port is free again at once, however many inputs there are.
+    // Avoid TIME_WAIT, so that many inputs do not exhaust the local ports.
     let _ = stream.set_zero_linger();
     for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
-        // The gateway may close while it is being sent to.
+        // The gateway may close the connection while the client is still writing.
         let _ = stream.write_all(piece).await;
         tokio::task::yield_now().await;
     }
@@ -105,8 +106,8 @@ async fn exchange(address: SocketAddr, pieces: [&[u8]; 2]) -> (Vec<u8>, bool) {
     (answer, whole)
 }
 
-/// Every answer of a connection, each a head with a known status and a body of the length that it says, or
-/// without one where the request was a HEAD.
+/// Checks that every HTTP/1 response has a known status and a body of the declared length. A response to a HEAD request
+/// has no body.
 fn check_http1(answer: &[u8]) {
     let text = String::from_utf8(answer.to_vec()).expect("answers are text");
     let mut pieces = text.split("HTTP/1.");
@@ -136,7 +137,7 @@ fn check_http1(answer: &[u8]) {
     }
 }
 
-/// Whole frames, of types that there are, no longer than was agreed.
+/// Checks that the bytes are complete HTTP/2 frames of known types within the maximum frame size.
 fn check_http2(mut answer: &[u8]) {
     while let Some((head, rest)) = answer.split_at_checked(9) {
         let length = usize::from(head[0]) << 16 | usize::from(head[1]) << 8 | usize::from(head[2]);
@@ -161,11 +162,11 @@ thread_local! {
     };
 }
 
-/// Tries one input.
+/// Runs the fuzz target on one input.
 ///
 /// # Panics
 ///
-/// If what must hold for every input does not.
+/// Panics if the input violates a property described in the module documentation.
 pub fn run(input: &[u8]) {
     let Some((pause, bytes)) = input.split_first() else {
         return;

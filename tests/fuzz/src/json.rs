@@ -1,16 +1,16 @@
-//! Arbitrary JSON pointers in arbitrary documents, as plugins and manifests name them: found as a strict reader finds
-//! them, on a small stack, however deep either is.
+//! Fuzzes the JSON pointer lookup that plugins and manifests use. The results must match a strict JSON parser, and the
+//! lookup must work on a small stack however deep the pointer or the document is.
 //!
-//! Each line before the first empty one is a pointer; the rest is the document.
+//! Each line before the first empty line is a pointer. The rest of the input is the document.
 
 use std::thread;
 
 use hookgate::plugin::json::{self, Looked, LookupError, Value};
 
-/// Less than one frame for each level of the deepest input.
+/// A stack size that is too small for one stack frame per nesting level of the deepest input.
 const STACK: usize = 128 << 10;
 
-/// Returns the value as a strict reader has it.
+/// Converts a value to its `serde_json` equivalent for comparison.
 fn strict(value: &Value) -> serde_json::Value {
     match value {
         Value::Text(text) => text.as_str().into(),
@@ -32,11 +32,11 @@ fn looked_up(document: &[u8], pointers: &[&str]) -> (Vec<Looked>, Vec<u8>) {
     (found, json::without(document, pointers).concat())
 }
 
-/// Tries one input.
+/// Runs the fuzz target on one input.
 ///
 /// # Panics
 ///
-/// If a value is found that a strict reader does not find there, or the other way round.
+/// Panics if the lookup and the strict parser disagree about a value.
 pub fn run(input: &[u8]) {
     let end = input.windows(2).position(|two| two == b"\n\n");
     let Some((Ok(pointers), document)) =
@@ -50,7 +50,7 @@ pub fn run(input: &[u8]) {
         let looking = small.spawn_scoped(scope, || looked_up(document, &pointers));
         looking.expect("a thread").join().expect("an answer")
     });
-    // It refuses what is nested deeper than 128 levels.
+    // `serde_json` rejects documents that are nested deeper than 128 levels.
     let Ok(whole) = serde_json::from_slice::<serde_json::Value>(document) else {
         return;
     };

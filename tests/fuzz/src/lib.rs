@@ -1,7 +1,7 @@
-//! Whatever comes from outside, as bytes that a machine makes up: one module for each way in, and what they share.
+//! Fuzz targets for the gateway's untrusted inputs, with one module per kind of input, and their shared helpers.
 //!
-//! Ordinary tests try the seeds, and those inputs that once broke something. `make fuzz` lets libFuzzer look for more,
-//! which ends the process at any panic, those inside spawned tasks included.
+//! The regular tests run the seed inputs, which include inputs that once triggered a bug. `make fuzz` runs libFuzzer to
+//! search for more. libFuzzer aborts on any panic, including a panic in a spawned task.
 
 pub mod component;
 pub mod config;
@@ -26,16 +26,16 @@ use hookgate::tenants::{
 
 const WORLD: &str = include_str!("../../guests/world.wat");
 
-/// A manifest that asks for a secret of either kind and an option, all of them optional but the first.
+/// A manifest that declares both kinds of secret and one option. Only the first secret is required.
 const MANIFEST: &str = r#"{"v":1,"name":"guest","version":"1.0.0","schemes":["guest"],
     "secrets":[{"name":"secret","kind":"mac","form":"hex"},{"name":"key","kind":"public-key","required":false}],
     "options":[{"name":"o"}],"retry_window_s":3600,"max_attempts":4,"retries_on":["5xx"]}"#;
 
-/// Returns the bytes of a component: a guest of `tests/guests` in its world.
+/// Builds a WebAssembly component by inserting a guest from `tests/guests` into `world.wat`.
 ///
 /// # Panics
 ///
-/// If the guest is not one.
+/// Panics if `guest` is not valid.
 #[must_use]
 pub fn component(guest: &str) -> Vec<u8> {
     let manifest = format!("{MANIFEST:?}");
@@ -46,7 +46,8 @@ pub fn component(guest: &str) -> Vec<u8> {
     wat::parse_str(text).expect("the guest is a component")
 }
 
-/// Returns the policies under which an event gets its ids in different ways.
+/// Returns a source policy with the given `ordering` and `same_id` settings, which determine how an event's ids are
+/// derived.
 #[must_use]
 pub fn policy(ordering: Ordering, same_id: SameId) -> Policy {
     Policy {
@@ -67,11 +68,11 @@ pub fn policy(ordering: Ordering, same_id: SameId) -> Policy {
     }
 }
 
-/// Returns a gateway in memory with the source `t/s`, which asks this plugin.
+/// Returns an in-memory gateway with one source, `t/s`, that uses `plugin`.
 ///
 /// # Panics
 ///
-/// Never: `t` and `s` are names.
+/// Never panics, because `t` and `s` are valid names.
 #[must_use]
 pub fn gateway(plugin: Arc<dyn Plugin>, policy: Policy) -> Arc<Gateway<MemoryPair>> {
     let clock: SharedClock = Arc::new(SystemClock);
@@ -103,11 +104,11 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: Policy) -> Arc<Gateway<MemoryPai
     Arc::new(gateway)
 }
 
-/// Returns a runtime on this thread alone, so that one input's work is over before the next begins.
+/// Returns a single-threaded runtime, so that the work for one input ends before the next input starts.
 ///
 /// # Panics
 ///
-/// If the system has no room for one.
+/// Panics if the operating system cannot provide the resources for a runtime.
 #[must_use]
 pub fn runtime() -> tokio::runtime::Runtime {
     let mut builder = tokio::runtime::Builder::new_current_thread();

@@ -1,8 +1,8 @@
-//! Arbitrary verdicts, from a guest's memory to the queue and the answer: whatever is accepted makes a message
-//! that SQS takes, and every outcome an answer that HTTP takes.
+//! Fuzzes the handling of plugin verdicts, from the plugin's memory to the queue message and the HTTP response. Every
+//! accepted event must produce a valid SQS message, and every outcome must produce a valid HTTP response.
 //!
-//! A verdict is laid out as the component model says and comes out of a real sandbox, so that the host reads it
-//! as it reads a plugin's; some are bytes that no compiler would lay out.
+//! Each verdict is laid out as the component model specifies and is returned from a real sandbox, so the host reads it
+//! exactly as it reads a real plugin's verdict. Some verdicts are byte patterns that no compiler would produce.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -18,9 +18,9 @@ use hookgate::plugin::{Fault, Handled, Limits, Manifest, Plugin, Sandbox, Setup,
 use hookgate::tenants::SameId;
 use hookgate_message::{MAX_BROKER_ID, MAX_MESSAGE};
 
-/// Where the guest has its verdict, and where its strings' addresses count from.
+/// The address of the verdict in the guest's memory. String addresses are offsets from here.
 const BASE: u32 = 0x8000;
-/// A gateway in memory keeps what it accepts: a new one after so many inputs.
+/// The number of inputs after which the gateways are replaced, because an in-memory gateway keeps every accepted event.
 const INPUTS: u32 = 4096;
 
 #[derive(Debug, Arbitrary)]
@@ -52,7 +52,7 @@ struct Event<'a> {
     extra: Vec<(Text<'a>, Text<'a>)>,
 }
 
-/// Short text mostly, and text around the limits of ids and messages.
+/// A generated string: usually short, and sometimes close to the size limits for ids and messages.
 #[derive(Debug, Arbitrary)]
 enum Text<'a> {
     Plain(&'a str),
@@ -77,12 +77,12 @@ impl Text<'_> {
     }
 }
 
-/// A guest's memory from [`BASE`] on, in the making. `tests/guests/accept.wat` tells the layout.
+/// A builder for the guest's memory, starting at [`BASE`]. `tests/guests/accept.wat` describes the layout.
 #[derive(Default)]
 struct Memory(Vec<u8>);
 
 impl Memory {
-    /// Room at an address that 8 divides, all zero.
+    /// Allocates `length` zeroed bytes at an 8-byte-aligned offset and returns the offset.
     fn room(&mut self, length: usize) -> usize {
         let at = self.0.len().next_multiple_of(8);
         self.0.resize(at + length, 0);
@@ -190,14 +190,14 @@ impl Memory {
 }
 
 thread_local! {
-    /// What the guest answers next.
+    /// The encoded verdict that the guest returns next.
     static NEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Whether the last verdict was an event.
+/// Whether the last verdict accepted an event.
 static ACCEPTS: AtomicBool = AtomicBool::new(false);
 
-/// The guest, whose deliveries' bodies are not their verdicts.
+/// Wraps the echo guest so that its verdict is independent of the delivery's body.
 struct Echo(WasmPlugin);
 
 impl Plugin for Echo {
@@ -238,7 +238,7 @@ static PLUGIN: LazyLock<Arc<Echo>> = LazyLock::new(|| {
     Arc::new(Echo(plugin))
 });
 
-/// Returns one gateway for each setting.
+/// Returns one gateway for each combination of the `Ordering` and `SameId` settings.
 fn gateways() -> Vec<Arc<Gateway<MemoryPair>>> {
     let settings = [Ordering::Key, Ordering::Source, Ordering::None]
         .map(|ordering| [SameId::Compared, SameId::Distinct].map(|same| policy(ordering, same)));
@@ -255,12 +255,12 @@ fn check(gateway: &Gateway<MemoryPair>, outcome: Outcome, accepts: bool) {
         (1..=MAX_BROKER_ID).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic())
     };
     if accepts {
-        // Nothing but its size may keep an event out of the queue.
+        // The only valid reason not to enqueue an accepted event is its size.
         let fine = matches!(
             outcome,
             Outcome::Accepted(_) | Outcome::Duplicate(_) | Outcome::TooLarge
         );
-        // Ages are not bounded here.
+        // The policy in these tests has no age limit.
         assert!(fine, "an accepted event ended as {outcome:?}");
     }
     if let Outcome::Accepted(_) = outcome {
@@ -297,11 +297,11 @@ thread_local! {
     static RUNTIME: tokio::runtime::Runtime = runtime();
 }
 
-/// Tries one input.
+/// Runs the fuzz target on one input.
 ///
 /// # Panics
 ///
-/// If anything but a message and an answer comes of it.
+/// Panics if the verdict leads to an invalid queue message or HTTP response.
 pub fn run(input: &[u8]) {
     let Ok(input) = Input::arbitrary_take_rest(Unstructured::new(input)) else {
         return;

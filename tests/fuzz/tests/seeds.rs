@@ -1,4 +1,4 @@
-//! Every seed, by the way in that it is for.
+//! Runs every seed input through its fuzz target.
 
 use std::path::Path;
 

@@ -1,16 +1,16 @@
-//! Where a request or an answer ends, and what a request asks for.
+//! Finds the boundaries of HTTP and RESP messages, and extracts the operation name from a request.
 
-/// What a proxy understands.
+/// The protocol that a proxy parses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// HTTP/1.1, one request after the other.
+    /// HTTP/1.1, with one request at a time per connection.
     Http,
-    /// What Redis speaks: RESP, 2 or 3, without messages that nobody asked for.
+    /// The Redis protocol, RESP2 or RESP3, without push messages.
     Redis,
 }
 
 impl Protocol {
-    /// Returns the length of the request at the beginning, once it is whole.
+    /// Returns the length of the first request in `bytes`, or `None` if it is incomplete.
     pub(super) fn request(self, bytes: &[u8]) -> Option<usize> {
         match self {
             Self::Http => http(bytes, Body::None, false),
@@ -18,7 +18,8 @@ impl Protocol {
         }
     }
 
-    /// Returns the same of an answer. `ended` says that the server will send no more.
+    /// Returns the length of the first response in `bytes`, or `None` if it is incomplete. `ended` means that the
+    /// server will send no more data.
     pub(super) fn reply(self, request: &[u8], bytes: &[u8], ended: bool) -> Option<usize> {
         match self {
             Self::Redis => resp(bytes),
@@ -27,7 +28,7 @@ impl Protocol {
         }
     }
 
-    /// Returns the command's name, or the operation's.
+    /// Returns the name of the request's Redis command or AWS operation.
     pub(super) fn operation(self, request: &[u8]) -> String {
         let text = String::from_utf8_lossy(request);
         match self {
@@ -44,14 +45,14 @@ impl Protocol {
     }
 }
 
-/// What a head without a length means.
+/// How to interpret an HTTP message whose headers give no body length.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Body {
     None,
     UntilEnd,
 }
 
-/// Returns the head's length, its empty line included.
+/// Returns the length of the HTTP header section, including the blank line that ends it.
 fn head(bytes: &[u8]) -> Option<usize> {
     let end = bytes.windows(4).position(|four| four == b"\r\n\r\n")?;
     Some(end + 4)
@@ -74,7 +75,7 @@ fn http(bytes: &[u8], without_length: Body, ended: bool) -> Option<usize> {
     }
 }
 
-/// Returns the end of the last chunk and its trailers.
+/// Returns the offset of the end of a chunked body, including its trailers.
 fn chunks(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         let (line, next) = line(bytes, at)?;
@@ -105,7 +106,7 @@ fn header(bytes: &[u8], name: &str) -> Option<String> {
     Some(value.trim().to_owned())
 }
 
-/// Returns the line that begins there, and where the next one does.
+/// Returns the line that starts at offset `at`, and the offset of the next line.
 fn line(bytes: &[u8], at: usize) -> Option<(&str, usize)> {
     let rest = bytes.get(at..)?;
     let end = rest.windows(2).position(|two| two == b"\r\n")?;
@@ -113,12 +114,12 @@ fn line(bytes: &[u8], at: usize) -> Option<(&str, usize)> {
     Some((line, at + end + 2))
 }
 
-/// Returns the length of the value at the beginning.
+/// Returns the length of the first RESP value in `bytes`.
 fn resp(bytes: &[u8]) -> Option<usize> {
     value(bytes, 0)
 }
 
-/// Returns the end of the value that begins there.
+/// Returns the end offset of the RESP value that starts at offset `at`.
 fn value(bytes: &[u8], at: usize) -> Option<usize> {
     let (line, next) = line(bytes, at)?;
     let (mark, rest) = line.split_at_checked(1)?;
@@ -130,7 +131,7 @@ fn value(bytes: &[u8], at: usize) -> Option<usize> {
         }
         ("*" | "~" | ">", Some(count)) => count,
         ("%" | "|", Some(count)) => 2 * count,
-        // Simple values, and the null forms of the others.
+        // Simple values and null values have no nested parts.
         _ => 0,
     };
     (0..parts).try_fold(next, |at, _| value(bytes, at))
@@ -140,7 +141,7 @@ fn value(bytes: &[u8], at: usize) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// It is whole at its end and never before.
+    /// Asserts that the response is recognized as complete at its last byte and not earlier.
     fn ends_with(protocol: Protocol, whole: &[u8]) {
         let length = |bytes| protocol.reply(b"POST / HTTP/1.1", bytes, false);
         for end in 0..whole.len() {

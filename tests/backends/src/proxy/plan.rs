@@ -1,29 +1,29 @@
-//! What is broken, and when.
+//! Defines the faults that the proxy can inject, and the plans that decide when to inject them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// What happens to a request.
+/// A fault that the proxy applies to a request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fault {
-    /// Nothing.
+    /// The request is forwarded normally.
     None,
     /// The connection is closed before anything is read.
     Refuse,
-    /// It goes through, later.
+    /// The request is forwarded after this delay.
     Delay(Duration),
-    /// The connection is closed and the server never sees it.
+    /// The connection is closed before the request reaches the server.
     CutBefore,
-    /// The server does it, and the connection is closed in place of its answer.
+    /// The server processes the request, but the connection is closed instead of returning the response.
     CutAfter,
-    /// The server never sees it, nobody answers, and the connection stays open.
+    /// The request is discarded without a response, and the connection stays open.
     Blackhole,
-    /// The server never sees it, and this is the answer.
+    /// The request is not forwarded, and the proxy responds with these bytes.
     Answer(Vec<u8>),
 }
 
 impl Fault {
-    /// Returns an answer as AWS gives it, with its error's type: `aws(400, "ThrottlingException")`.
+    /// Returns a fault that responds with an AWS error, for example `aws(400, "ThrottlingException")`.
     pub fn aws(status: u16, kind: &str) -> Self {
         let body = format!(r#"{{"__type":"{kind}","message":"injected"}}"#);
         let length = body.len();
@@ -36,18 +36,19 @@ impl Fault {
         )
     }
 
-    /// Returns an error as Redis gives it: `redis("LOADING Redis is loading the dataset in memory")`.
+    /// Returns a fault that responds with a Redis error, for example
+    /// `redis("LOADING Redis is loading the dataset in memory")`.
     pub fn redis(line: &str) -> Self {
         Self::Answer(format!("-{line}\r\n").into_bytes())
     }
 }
 
-/// Which requests are broken, and how. A healthy plan breaks none.
+/// Decides which faults are injected into which requests. The default plan injects none.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
-    /// Only requests of these operations count; all where there are none.
+    /// The operations that the plan applies to. If the list is empty, the plan applies to all.
     operations: Vec<String>,
-    /// How many counted.
+    /// The number of requests that the plan has applied to so far.
     counted: u64,
     way: Way,
 }
@@ -65,22 +66,22 @@ enum Way {
 }
 
 impl Plan {
-    /// Breaks nothing.
+    /// Returns a plan that injects no faults.
     pub fn healthy() -> Self {
         Self::default()
     }
 
-    /// Breaks every request.
+    /// Returns a plan that injects `fault` into every request.
     pub fn always(fault: Fault) -> Self {
         Self::of(Way::Always(fault))
     }
 
-    /// Breaks one request after the other like this, and those after them not at all.
+    /// Returns a plan that injects `faults` into consecutive requests, and forwards later requests normally.
     pub fn script(faults: impl IntoIterator<Item = Fault>) -> Self {
         Self::of(Way::Script(faults.into_iter().collect()))
     }
 
-    /// Breaks a request with these probabilities, which together are at most 1.
+    /// Returns a plan that injects each fault with the given probability. The probabilities must sum to at most 1.
     pub fn random(seed: u64, faults: impl IntoIterator<Item = (f64, Fault)>) -> Self {
         let faults = faults.into_iter().collect();
         Self::of(Way::Random { seed, faults })
@@ -93,15 +94,15 @@ impl Plan {
         }
     }
 
-    /// Returns the same for requests of this operation alone: a Redis command, or what follows the dot in
-    /// `X-Amz-Target`. Others go through and do not count.
+    /// Restricts the plan to an operation: a Redis command, or the part of `X-Amz-Target` after the dot. Repeated calls
+    /// add more operations. Other requests are forwarded normally and do not advance the plan.
     #[must_use]
     pub fn on(mut self, operation: &str) -> Self {
         self.operations.push(operation.to_owned());
         self
     }
 
-    /// Returns whether the connection of that number is refused.
+    /// Returns whether to refuse the connection with index `number`.
     pub(super) fn refuses(&mut self, number: u64) -> bool {
         match &mut self.way {
             Way::Healthy => false,
@@ -113,14 +114,15 @@ impl Plan {
                 }
                 refused
             }
-            // Connections are decided apart from requests.
+            // Invert the seed, so that decisions about connections are independent of decisions about requests.
             Way::Random { seed, faults } => {
                 draw(!*seed, number, faults, |fault| *fault == Fault::Refuse) == Fault::Refuse
             }
         }
     }
 
-    /// Returns the number of this request among those that count, and its fault; `None` where it does not count.
+    /// Returns the request's index among those that the plan applies to, and its fault. Returns `None` if the plan does
+    /// not apply to this operation.
     pub(super) fn next(&mut self, operation: &str) -> Option<(u64, Fault)> {
         if !self.operations.is_empty() && !self.operations.iter().any(|on| on == operation) {
             return None;
@@ -139,9 +141,9 @@ impl Plan {
     }
 }
 
-/// Returns the decision of that number: the same for the same seed, whatever was decided before.
+/// Chooses the fault for index `number`. The result depends only on the seed and the index, not on earlier decisions.
 fn draw(seed: u64, number: u64, faults: &[(f64, Fault)], counts: impl Fn(&Fault) -> bool) -> Fault {
-    // An odd constant spreads neighbouring numbers over all seeds.
+    // Multiplying by a large odd constant maps consecutive indexes to unrelated seeds.
     let seed = seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let mut left = fastrand::Rng::with_seed(seed).f64();
     for (probability, fault) in faults.iter().filter(|(_, fault)| counts(fault)) {

@@ -1,4 +1,4 @@
-//! What the demo prints, and the numbers from which its last line is made.
+//! Prints the demo's output and keeps the totals for its final summary line.
 
 use hookgate_tests::provider::Answer;
 
@@ -10,13 +10,13 @@ pub fn say(line: &str) {
     println!("{line}");
 }
 
-/// What the providers saw.
+/// The totals as the providers observed them.
 #[derive(Default)]
 pub struct Book {
     pub deliveries: usize,
-    /// Answers and checks that are not as they should be.
+    /// The number of unexpected responses and failed checks.
     pub wrong: usize,
-    /// Events that got a 2xx.
+    /// The number of events that were acknowledged with a 2xx.
     pub promised: usize,
 }
 
@@ -36,7 +36,8 @@ impl Book {
         say(&format!("  {} {what}", if holds { "yes" } else { "NO " }));
     }
 
-    /// Returns the last line, as an error unless each promise had its effect and nothing else was wrong.
+    /// Returns the summary line. The line is returned as an error if an acknowledged event was not processed exactly
+    /// once or any other check failed.
     pub fn close(&self, count: Count) -> Result<String, Failure> {
         let count = count.against(self.promised);
         let line = format!(

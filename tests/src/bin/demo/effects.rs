@@ -1,9 +1,9 @@
-//! The count of the application's effects against the events that were promised.
+//! Compares the events that the application processed (its effects) with the events that the gateway acknowledged.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
-/// Events as `SOURCE ID` by their ordering key, in the order that was promised.
+/// The events of each ordering key, as `SOURCE ID`, in the order in which they must be processed.
 pub type Keys = BTreeMap<String, Vec<String>>;
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -11,9 +11,9 @@ pub struct Count {
     pub effects: usize,
     pub lost: usize,
     pub doubled: usize,
-    /// Effects that came after that of a later event of their key.
+    /// The number of events that were processed after a later event of the same key.
     pub out_of_order: usize,
-    /// Effects of events that were never promised, such as a forged one.
+    /// The number of processed events that were never acknowledged, such as a forged one.
     pub unpromised: usize,
 }
 
@@ -48,7 +48,8 @@ impl Count {
         count
     }
 
-    /// Adds what went wrong before the queue: the events that it held are fewer, or more, than the providers' 2xx.
+    /// Adds the errors that occurred before the queue: any difference between the number of queued events and
+    /// `promises`, the number of events that got a 2xx.
     pub fn against(mut self, promises: usize) -> Self {
         let queued = self.effects + self.lost - self.doubled - self.unpromised;
         self.lost += promises.saturating_sub(queued);
@@ -56,7 +57,7 @@ impl Count {
         self
     }
 
-    /// Returns whether each event had one effect, in order, and nothing else had any.
+    /// Returns whether every event was processed exactly once and in order, and nothing else was processed.
     pub fn is_exact(&self) -> bool {
         self.lost + self.doubled + self.out_of_order + self.unpromised == 0
     }

@@ -1,7 +1,7 @@
-//! The main job, shown from a provider's signature to its effect: the real gateway and the real worker, each killed on
-//! the way. Exit code 0 if every promise is kept, else 1.
+//! An end-to-end demo that follows signed webhooks through the real gateway and the real worker to an application, and
+//! kills both programs along the way. Exits with 0 if every guarantee held, and with 1 otherwise.
 //!
-//! Its arguments name the plugins whose published signatures it sends.
+//! The arguments name the plugins whose published example signatures the demo sends.
 
 mod book;
 mod effects;
@@ -17,10 +17,10 @@ use std::time::Duration;
 use book::{Book, say};
 use hookgate_tests::wait::{Failure, PATIENCE, until, within};
 
-/// The longest run, which also ends a request that a hung program never answers.
+/// The timeout for the whole run. It also ends a request to a program that hangs.
 const WHOLE_RUN: Duration = Duration::from_mins(5);
 
-// One thread, so that the providers cannot finish while the task that kills the gateway waits for a core.
+// Use one thread, so that the providers cannot finish while the task that kills the gateway is waiting for a core.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     match run().await {
@@ -35,7 +35,7 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Runs the demo in a directory that is kept if it fails. Returns the last line.
+/// Runs the demo in a temporary directory, which is kept if the demo fails. Returns the summary line.
 async fn run() -> Result<String, Failure> {
     let plugins: Vec<String> = std::env::args().skip(1).collect();
     if plugins.is_empty() {

@@ -1,4 +1,4 @@
-//! The demo's directory: the configurations of gateway and worker, their secrets, and what the shop's provider sends.
+//! Writes the demo's gateway and worker configurations and their secrets, and builds the shop's order webhooks.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -15,7 +15,7 @@ pub const STRIPE_SECRET: &str = "whsec_demo_0123456789abcdef";
 const ACCESS_SECRET: &str = "an access secret that only this demo knows";
 const SIGNING_SECRET: &str = "a signing secret that only this demo knows";
 
-/// An order's total in JSON, and the same as the poison event has it.
+/// A valid order total in JSON. `TOTAL_AS_TEXT` is the malformed total of the event that the shop rejects.
 pub const TOTAL: &str = "100.50";
 pub const TOTAL_AS_TEXT: &str = r#""100,50""#;
 
@@ -52,7 +52,8 @@ options.id = "json:/id"
 options.ordering_key = "json:/customer"
 "#;
 
-/// Writes the gateway's configuration. Returns the published signatures of the plugins, each with a source of its own.
+/// Writes the gateway's configuration, with one source for each published signature of the named plugins. Returns those
+/// signatures.
 pub fn configure_gateway(directory: &Path, names: &[String]) -> Result<Vec<Published>, Failure> {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
     let sources = sources.canonicalize()?;
@@ -82,7 +83,8 @@ pub async fn start_gateway(directory: &Path) -> Result<Gateway, Failure> {
     Ok(Gateway::start(directory, &environment).await?)
 }
 
-/// Writes the worker's configuration. Its visibility is short, since a killed worker's events stay hidden that long.
+/// Writes the worker's configuration. The visibility timeout is short, because a killed worker's events stay hidden
+/// until it expires.
 pub fn configure_worker(
     directory: &Path,
     gateway: &Gateway,

@@ -1,4 +1,5 @@
-//! Providers deliver and retry while the gateway is killed and started again; then the queue is held against their 2xx.
+//! Kills and restarts the gateway while providers deliver and retry, and then compares the queue with the events that
+//! got a 2xx.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -15,22 +16,23 @@ use crate::book::{Book, say};
 use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
 use crate::{Failure, until};
 
-/// Each has a provider of its own, and is an ordering key.
+/// The customers. Each has its own simulated provider and its own ordering key.
 const CUSTOMERS: [&str; 8] = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"];
 const ORDERS_OF_EACH: usize = 40;
 
-/// The order whose total is text, and its customer. It is authentic, so the gateway accepts it.
+/// The id of the order whose total is malformed; `POISONED` is its customer. Its signature is valid, so the gateway
+/// accepts it.
 pub const POISON: &str = "ann-13";
 pub const POISONED: &str = "ann";
 
-/// What all providers have had so far.
+/// The combined progress of all providers.
 #[derive(Default)]
 struct Progress {
     promised: usize,
     retries: usize,
 }
 
-/// Returns the gateway that was started after the kill.
+/// Runs this part of the demo and returns the restarted gateway.
 pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result<Gateway, Failure> {
     let ingress = watch::Sender::new(gateway.ingress);
     let (progress, mut seen) = watch::channel(Progress::default());
@@ -61,7 +63,7 @@ pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result
     Ok(gateway)
 }
 
-/// Delivers a customer's orders, each until a whole 2xx comes. Returns their ids.
+/// Delivers a customer's orders, retrying each until a complete 2xx response arrives. Returns their ids.
 async fn provide(
     customer: &str,
     ingress: watch::Receiver<SocketAddr>,

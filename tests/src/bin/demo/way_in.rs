@@ -1,4 +1,4 @@
-//! What the gateway answers: to published and fresh signatures, to copies, and to forgeries.
+//! Shows the gateway's responses to published and newly created signatures, to duplicates and to forgeries.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -67,7 +67,7 @@ async fn deliver_published(
     Ok(())
 }
 
-/// How many came out as they should, of how many.
+/// The number of responses that were as expected, and the total number.
 #[derive(Default)]
 struct Tally(usize, usize);
 

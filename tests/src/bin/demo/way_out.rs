@@ -1,7 +1,7 @@
-//! From the queue to an effect: the worker takes every event to a shop and is killed on the way. The shop refuses one
-//! order, whose key waits until the shop is repaired and the key is replayed.
+//! Shows the worker delivering every queued event to a shop, and kills the worker partway through. The shop rejects one
+//! order, so that order's key is parked until the shop is fixed and the key is replayed.
 //!
-//! The shop does what any destination should: it takes each `Idempotency-Key` once.
+//! As every destination should, the shop processes each `Idempotency-Key` only once.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ use crate::site::{self, TOTAL, TOTAL_AS_TEXT, order};
 use crate::storm::{POISON, POISONED};
 use crate::{Failure, PATIENCE, until, within};
 
-/// Takes all events of the queue to their effect, and counts the effects.
+/// Delivers all queued events to the shop and counts how many it processed.
 pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Result<Count, Failure> {
     let mut promised = by_key(&gateway.events().await?);
     let shop = Destination::default();
@@ -54,14 +54,15 @@ pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Resul
     Ok(Count::of(&shop.effects(), &promised))
 }
 
-/// Objects to an order whose total is no number: the shop's fault before its repair.
+/// Rejects an order whose total is not a number. This simulates the shop's bug before it is fixed.
 fn total_is_text(body: &[u8]) -> Option<&'static str> {
     let order: Value = serde_json::from_slice(body).ok()?;
     let is_refused = order["customer"].is_string() && order["total"].is_string();
     is_refused.then_some("total is no number")
 }
 
-/// Kills a worker at the worst moment, between effects and their answers. Returns the next, which has emptied the queue.
+/// Kills a worker at the worst moment: after the shop has processed events but before it has responded. Returns the
+/// replacement worker once that has drained the queue.
 async fn kill_the_worker(
     book: &mut Book,
     gateway: &Gateway,
@@ -91,7 +92,7 @@ async fn kill_the_worker(
     Ok(second)
 }
 
-/// Checks that the poison event and all later ones of its key are parked, and that all others had their effect.
+/// Checks that the rejected event and all later events of its key are parked, and that all other events were processed.
 async fn check_parking(
     book: &mut Book,
     directory: &Path,
@@ -154,7 +155,7 @@ async fn emptied(gateway: &Gateway) -> Result<(), Failure> {
     .await
 }
 
-/// Runs a command of the worker. Returns what it printed: progress first, then the result.
+/// Runs a `hookgate-worker` command. Returns its progress output and its result.
 async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     let arguments: Vec<_> = line.split(' ').collect();
     let run = async { Ok(worker::run(directory, &arguments).await?) };
@@ -176,7 +177,7 @@ async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     }
 }
 
-/// Runs a command of the worker, and shows it as an operator would see it.
+/// Runs a `hookgate-worker` command and prints it with its output, as an operator would see it.
 async fn operate(directory: &Path, line: &str) -> Result<(), Failure> {
     say(&format!("  $ hookgate-worker {line}"));
     for printed in command(directory, line).await?.concat().lines() {

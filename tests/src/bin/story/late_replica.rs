@@ -1,4 +1,4 @@
-//! One write, and four reads of it while the replica is 2 s late.
+//! Scenario: one write is read back in four ways while the replica lags by 2 s.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ pub const ROW: Row<4> = Row {
 };
 
 pub async fn tell() -> Result<[String; 4], Failure> {
-    // A standby begins with its primary's settings. A commit of autovacuum's would hold the replica up too.
+    // The standby inherits these settings. Autovacuum is off because its commits would also delay the replica.
     let primary = Postgres::start("recovery_min_apply_delay = 2s\nautovacuum = off", &[])?;
     let users = "CREATE TABLE users AS SELECT 'the old name' AS name";
     primary.connect("postgres").await?.ask(users).await;
@@ -40,7 +40,7 @@ pub async fn tell() -> Result<[String; 4], Failure> {
     let hasty = replicas(&primary, &replica, Duration::from_millis(200)).await?;
     let patient = replicas(&primary, &replica, Duration::from_secs(3)).await?;
 
-    // On the writing connection `token` would refuse, so the early one is taken on another.
+    // `token` returns an error inside the writing transaction, so the premature token is taken on a second connection.
     let (mut writer, mut other) = (hasty.primary().get().await?, hasty.primary().get().await?);
     writer
         .batch_execute("BEGIN; UPDATE users SET name = 'the new name'")
@@ -56,7 +56,7 @@ pub async fn tell() -> Result<[String; 4], Failure> {
     ])
 }
 
-/// Starts the polls, and waits until the replica takes reads.
+/// Starts polling the servers and waits until the replica serves reads.
 async fn replicas(
     primary: &Postgres,
     replica: &Postgres,
@@ -67,7 +67,7 @@ async fn replicas(
         Ok(Pool::builder(manager).build()?)
     };
     let mut settings = Settings::default();
-    // A busy machine must not be taken for a silent server.
+    // Use a long poll timeout, so that a busy machine is not mistaken for an unresponsive server.
     (settings.max_wait, settings.poll_timeout) = (max_wait, Duration::from_secs(10));
     let pools = [("replica", pool(replica)?)];
     let replicas = Replicas::start(pool(primary)?, pools, SECRET, settings).await?;

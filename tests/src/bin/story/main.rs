@@ -1,7 +1,9 @@
-//! Six ways to get a webhook wrong, each run the naive way and the right way, and printed beside reference figures.
-//! Exit code 0 if every outcome is the reference's, else 1.
+//! Demonstrates six common webhook mistakes. Each scenario runs with a naive and a correct implementation, and the
+//! results are printed next to reference results. Exits with 0 if every outcome matches the reference, and with 1
+//! otherwise.
 //!
-//! Standard output is Markdown: `docs/guides/story.md` is one run. Each module but `naive`, `stage` and `table` is one row.
+//! The output is Markdown, and `docs/guides/story.md` is the output of one run. Every module except `naive`, `stage`
+//! and `table` is one scenario.
 
 mod late_replica;
 mod naive;
@@ -22,7 +24,7 @@ use hookgate_tests::wait::{Failure, within};
 use stage::Stage;
 use table::Table;
 
-/// The longest run, which also ends a request that a hung program never answers.
+/// The timeout for the whole run. It also ends a request to a program that hangs.
 const WHOLE_RUN: Duration = Duration::from_mins(4);
 
 const HEAD: &str = "# The story, run for real
@@ -33,7 +35,7 @@ Gateway, queue, worker and PostgreSQL are real, in a development build; a handle
 The reference is the same story with Node 24, Express 5 and PostgreSQL 17 on another machine. Each outcome must be the
 reference's. What stands in parentheses is shown and not compared: it depends on the machine or the program.";
 
-// One thread, as the reference has: timers that are due together then end in their order.
+// Use one thread, like the reference implementation, so that timers that expire together fire in order.
 #[tokio::main(flavor = "current_thread")]
 #[allow(clippy::print_stderr, reason = "a program for people")]
 async fn main() -> ExitCode {
@@ -44,11 +46,11 @@ async fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Tells the story in a directory that is kept if it fails.
+/// Runs all scenarios in a temporary directory, which is kept if the run fails.
 async fn run() -> Result<(), Failure> {
     let directory = tempfile::tempdir()?;
     let story = Box::pin(story(directory.path()));
-    // Caught, so that PostgreSQL is stopped in order and leaves no shared memory.
+    // Handle Ctrl-C so that PostgreSQL shuts down cleanly and leaves no shared memory behind.
     let told = tokio::select! {
         told = within(WHOLE_RUN, "the end of the story", story) => told,
         _ = tokio::signal::ctrl_c() => return Err("interrupted".into()),
@@ -91,7 +93,7 @@ mod tests {
     use super::*;
     use table::{Row, outcome};
 
-    /// Returns a text without what differs from run to run: the figures in its last column, and the padding.
+    /// Removes the parts of the output that vary between runs: the measurements in the last column, and the padding.
     fn settled(text: &str) -> String {
         let line = |line: &str| match line.split('|').map(str::trim).collect::<Vec<_>>()[..] {
             [_, way, reference, found, _] => format!("{way}|{reference}|{}\n", outcome(found)),

@@ -1,4 +1,5 @@
-//! What the naive ways are made of: an endpoint without a gateway, and a queue's client without the worker.
+//! Building blocks for the naive implementations: an HTTP endpoint without the gateway, and a queue client without the
+//! worker.
 
 use std::net::SocketAddr;
 
@@ -17,7 +18,7 @@ use tokio::net::TcpListener;
 
 use crate::stage::{ACCESS_KEY, SECRET, Site};
 
-/// Serves a handler on a free port. As in Express, a handler goes on after its sender has hung up.
+/// Serves a handler on a free port. As in Express, the handler keeps running after the client disconnects.
 pub async fn endpoint<F>(
     handler: impl Fn(HeaderMap, Bytes) -> F + Copy + Send + Sync + 'static,
 ) -> Result<SocketAddr, Failure>
@@ -41,7 +42,7 @@ where
     Ok(address)
 }
 
-/// A site's queue, by the AWS SDK alone.
+/// A plain AWS SDK client for a gateway's queue.
 pub struct Queue {
     sqs: Client,
     url: String,

@@ -1,4 +1,4 @@
-//! Two orders that are paid and then shipped, where paying takes longer.
+//! Scenario: two orders are paid and then shipped, and handling a payment takes longer than handling a shipment.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -51,14 +51,14 @@ fn event(key: &str, order: &str, (state, version, takes_ms): (&str, i64, u64)) -
     json!({"id": id, "key": key, "order": order, "state": state, "version": version, "takes_ms": takes_ms})
 }
 
-/// A table of two orders at version 1, and what their handlers did.
+/// A table with two orders at version 1, and a record of their handlers' activity.
 struct Orders {
     sql: Sql,
-    /// When a handler began or ended.
+    /// The times at which handlers started or finished.
     times: Mutex<Vec<Instant>>,
     at_work: AtomicUsize,
     most_at_work: AtomicUsize,
-    /// What the guard said, without repeats.
+    /// The results of the version guard, without repetitions.
     verdicts: Mutex<Vec<String>>,
 }
 
@@ -114,7 +114,7 @@ impl Orders {
         self.apply(change).await
     }
 
-    /// Returns the orders' states, and the time from the first handler's begin to the last one's end.
+    /// Returns the orders' states, and the time from the start of the first handler to the end of the last.
     async fn result(&self) -> String {
         let states = "SELECT string_agg(format('%s %s v%s', id, state, version), ', ' ORDER BY id) FROM orders";
         let (states, times) = (self.sql.ask(states).await, self.times.lock().await);
@@ -133,7 +133,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     ])
 }
 
-/// Returns a site whose queue holds the four events.
+/// Starts a gateway and enqueues the four events.
 async fn filled(stage: &Stage, name: &str) -> Result<Site, Failure> {
     let site = stage.site(name).await?;
     for step in [PAID, SHIPPED] {
@@ -144,7 +144,7 @@ async fn filled(stage: &Stage, name: &str) -> Result<Site, Failure> {
     Ok(site)
 }
 
-/// Takes the four events as one batch, and handles so many at once.
+/// Receives the four events as one batch and handles `at_once` of them concurrently.
 async fn naive(stage: &Stage, name: &str, at_once: usize) -> Result<String, Failure> {
     let (site, orders) = (filled(stage, name).await?, Orders::new(stage).await?);
     for messages in Queue::of(&site).batch().await?.chunks(at_once) {
@@ -171,7 +171,8 @@ async fn per_key(stage: &Stage) -> Result<String, Failure> {
     })
 }
 
-/// Has Shipped come before Paid. Each has a key of its own, or Paid would wait for Shipped.
+/// Delivers Shipped before Paid. The two events have different ordering keys, because otherwise Paid would wait for
+/// Shipped.
 async fn guarded(stage: &Stage) -> Result<String, Failure> {
     let (site, orders) = (stage.site("guard").await?, Orders::new(stage).await?);
     let shared = Arc::clone(&orders);

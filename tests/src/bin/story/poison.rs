@@ -1,4 +1,4 @@
-//! An event that its handler refuses every time, amid the events of five customers.
+//! Scenario: among the events of five customers, there is one that the handler always rejects.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -36,7 +36,8 @@ fn objection(body: &[u8]) -> Option<&'static str> {
     (event["id"] == POISON).then_some("the total is no number")
 }
 
-/// Sends the rounds, under a key for each customer or all under one. Returns the lag once each round has settled.
+/// Sends the rounds of events, with one ordering key per customer or with `one_key` for all. Returns the consumer lag
+/// after each round, measured once `settled` completes.
 async fn rounds(
     site: &Site,
     one_key: Option<&str>,
@@ -93,7 +94,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     Ok([naive, others, waiting, replayed])
 }
 
-/// Consumes one message group in order, as a partition is, and never gives up on an event.
+/// Consumes a single message group in order, like a log partition, and retries a failing event forever.
 async fn naive(stage: &Stage) -> Result<String, Failure> {
     let (site, refusals) = (stage.site("partition").await?, AtomicUsize::new(0));
     let queue = Queue::of(&site);
@@ -122,7 +123,7 @@ async fn naive(stage: &Stage) -> Result<String, Failure> {
     })
 }
 
-/// Returns the rounds of a customer's events that reached the shop, as they came.
+/// Returns the round numbers of a customer's events that reached the shop, in order of arrival.
 fn effects(shop: &Destination, customer: &str) -> Vec<usize> {
     let begin = format!("/acme/shop {customer}-");
     let round = |event: &String| event.strip_prefix(&begin)?.parse().ok();
@@ -134,7 +135,7 @@ fn listed(numbers: &[usize]) -> String {
     numbers.join(", ")
 }
 
-/// Runs a command of the worker. Returns what it printed.
+/// Runs a `hookgate-worker` command and returns its output.
 async fn operate(site: &Site, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
     let output = worker::run(&site.directory, arguments).await?;
     if !output.status.success() {

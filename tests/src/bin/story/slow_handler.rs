@@ -1,4 +1,4 @@
-//! A handler that takes longer than its provider waits.
+//! Scenario: the handler takes longer than the provider's timeout.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -35,7 +35,7 @@ const STEP: Duration = Duration::from_millis(50);
 const PROVIDER_WAITS: Duration = Duration::from_millis(100);
 const ATTEMPTS: usize = 4;
 
-/// The handlers that are at work, and the emails, calls and updates that they have made.
+/// The number of running handlers. `EFFECTS` counts the emails, calls and updates that they have made.
 static AT_WORK: AtomicUsize = AtomicUsize::new(0);
 static EFFECTS: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
 
@@ -62,7 +62,8 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
         Ok(())
     };
     let provider = async {
-        // The consumer starts on this thread, which the provider would take for the gateway's delay.
+        // Send a warm-up event first. The consumer starts on this thread, and the provider would otherwise measure that
+        // startup as gateway latency.
         site.send(&json!({"id": "before-the-story"})).await?;
         site.emptied().await?;
         effects().await?;
@@ -72,7 +73,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 2], Failure> {
     Ok([naive, format!("{}; {attempts}", effects().await?)])
 }
 
-/// Delivers one event until a 2xx comes in time, or the retries are used up. Returns how that went.
+/// Delivers one event until a 2xx arrives in time or the retries are exhausted. Returns a description of the result.
 async fn deliver(to: SocketAddr) -> Result<String, Failure> {
     let delivery = signed(r#"{"id":"paid-1","key":"o1"}"#, now());
     for attempt in 1..=ATTEMPTS {
@@ -90,7 +91,7 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
     Ok(format!("{ATTEMPTS} attempts (no 2xx)"))
 }
 
-/// Waits for the handlers, and counts their effects since the last call.
+/// Waits for the handlers to finish, and counts their side effects since the previous call.
 async fn effects() -> Result<String, Failure> {
     until("the handlers' end", async || Ok(AT_WORK.load(Relaxed) == 0)).await?;
     let effects = EFFECTS.iter().zip(["email", "call", "update"]);

@@ -1,4 +1,4 @@
-//! One JSON value in four spellings, each signed as it is sent.
+//! Scenario: the same JSON value is serialized in four ways, and each signature covers the exact bytes sent.
 
 use std::net::SocketAddr;
 
@@ -61,7 +61,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     Ok([naive, right, old, cut])
 }
 
-/// Verifies as a handler does whose framework has parsed the body already.
+/// Verifies the signature against re-serialized JSON, like a handler whose framework has already parsed the body.
 fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -72,7 +72,8 @@ fn verify_parsed(headers: &HeaderMap, body: &Bytes) -> StatusCode {
     }
 }
 
-/// Returns the statuses of deliveries. To a provider every 2xx is the same, so those are figures.
+/// Sends the deliveries and returns their statuses. A provider treats all 2xx codes alike, so the exact codes go in
+/// parentheses, where they are not compared.
 async fn answers(to: SocketAddr, deliveries: &[Signed]) -> Result<String, Failure> {
     let (mut provider, mut all, mut promises) = (Connection::to(to), Vec::new(), Vec::new());
     for delivery in deliveries {

@@ -1,4 +1,5 @@
-//! The real parts: PostgreSQL, and for each way a gateway with an empty queue, its provider and its consumers.
+//! The real components for the scenarios: PostgreSQL and, for each implementation, a gateway with an empty queue, a
+//! provider and consumers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use hookgate_tests::sign::{self, now};
 use hookgate_tests::wait::{Failure, until};
 use serde_json::Value;
 
-/// Signs deliveries, and is the secret of the queue's access key.
+/// The secret that signs deliveries. It is also the secret of the queue's access key.
 pub const SECRET: &str = "a secret that only this story knows";
 pub const ACCESS_KEY: &str = "story";
 pub const TIMESTAMP: &str = "x-timestamp";
@@ -48,11 +49,11 @@ pub struct Stage {
     pub postgres: Postgres,
 }
 
-/// A gateway in a directory of its own.
+/// A gateway with its own directory.
 pub struct Site {
     pub gateway: Gateway,
     pub directory: PathBuf,
-    /// The address of its queue's listener, as a URL.
+    /// The URL of the gateway's SQS-compatible queue endpoint.
     pub endpoint: String,
 }
 
@@ -79,7 +80,7 @@ impl Stage {
     }
 }
 
-/// Returns a delivery of a body, signed with the timestamp `at`.
+/// Returns a delivery with this body, signed with the timestamp `at`.
 pub fn signed(body: &str, at: u64) -> Signed {
     let at = at.to_string();
     let signature = signature(&at, body.as_bytes());
@@ -106,7 +107,7 @@ impl Site {
         }
     }
 
-    /// Returns the number of events that are not acknowledged.
+    /// Returns the number of events that no consumer has acknowledged yet.
     pub async fn lag(&self) -> Result<usize, Failure> {
         Ok(self.gateway.events().await?.len())
     }
@@ -125,8 +126,8 @@ impl Site {
         consumer
     }
 
-    /// Runs a handler in Hookgate's consumer until the provider is done and the queue is empty. Returns the provider's
-    /// result.
+    /// Runs `handler` in Hookgate's consumer library until `provider` has finished and the queue is empty. Returns the
+    /// provider's result.
     pub async fn consume<T, F>(
         &self,
         handler: impl Fn(Webhook) -> F + Send + Sync + 'static,
@@ -144,7 +145,7 @@ impl Site {
     }
 }
 
-/// Runs a consumer for as long as some other work takes.
+/// Runs `consumer` concurrently with `work` until `work` finishes.
 pub fn beside<T>(
     consumer: impl Future<Output = Result<(), Failure>>,
     work: impl Future<Output = Result<T, Failure>>,

@@ -1,16 +1,16 @@
-//! The story's rows as Markdown, and the comparison of each outcome with its reference.
+//! Formats the scenarios' results as Markdown tables and compares each outcome with the reference.
 //!
-//! A result is an outcome, and perhaps figures in parentheses. Only outcomes are compared.
+//! A result is an outcome, optionally followed by measurements in parentheses. Only the outcomes are compared.
 
 use std::fmt::Write as _;
 
 use hookgate_tests::wait::Failure;
 
-/// One situation, and the ways to meet it.
+/// One scenario and the implementations that are compared in it.
 pub struct Row<const N: usize> {
     pub title: &'static str,
     pub setting: &'static str,
-    /// Each way, and the reference's result of it.
+    /// The name of each implementation, with its reference result.
     pub ways: [(&'static str, &'static str); N],
 }
 
@@ -21,18 +21,19 @@ pub struct Table {
     differing: usize,
 }
 
-/// Returns a result without its figures.
+/// Returns a result without the measurements in parentheses.
 pub fn outcome(result: &str) -> &str {
     result.split(" (").next().unwrap_or(result)
 }
 
-/// Returns a number with its noun.
+/// Formats a count followed by the singular or plural noun.
 pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 impl Table {
-    /// Compares the results of a row's ways. Returns the row's text, whose columns are aligned for a terminal.
+    /// Compares a scenario's results with the reference. Returns the scenario's table, with columns aligned for a
+    /// terminal.
     pub fn add<const N: usize>(&mut self, row: &Row<N>, results: [String; N]) -> String {
         let mut lines = vec![["way", "reference", "this run"].map(str::to_owned)];
         for ((way, reference), mut result) in row.ways.into_iter().zip(results) {
@@ -58,7 +59,7 @@ impl Table {
         text
     }
 
-    /// Returns the verdict, as an error if an outcome differs.
+    /// Returns the summary line, as an error if any outcome differs from the reference.
     pub fn close(&self) -> Result<String, Failure> {
         let all = self.outcomes;
         match self.differing {

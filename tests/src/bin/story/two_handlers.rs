@@ -1,4 +1,4 @@
-//! One event in two handlers at once.
+//! Scenario: two handlers process the same event concurrently.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -37,7 +37,7 @@ const BETWEEN: Duration = Duration::from_millis(30);
 const WALLET: &str = "CREATE TABLE wallet AS SELECT 0 AS balance";
 const CREDIT: &str = "UPDATE wallet SET balance = balance + 100";
 
-/// The calls of the right way's handler.
+/// The number of calls to the handler in the correct implementation.
 static CALLS: AtomicUsize = AtomicUsize::new(0);
 
 pub async fn tell(stage: &Stage) -> Result<[String; 3], Failure> {
@@ -52,7 +52,7 @@ async fn naive(stage: &Stage, key: &str) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
     sql.ask(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
         .await;
-    // So that both look before either writes, however slow the machine is.
+    // The barrier makes both handlers read before either writes, however slow the machine is.
     let both = Barrier::new(2);
     let handler = async || {
         let own = stage.postgres.connect(&sql.name).await?;
@@ -109,7 +109,8 @@ async fn right(stage: &Stage) -> Result<String, Failure> {
     result(&sql, &ends.concat().join(", "), table).await
 }
 
-/// Credits the wallet, once the other consumer waits for this transaction: only then are both at the event at once.
+/// Credits the wallet, but first waits until the other consumer is blocked on this transaction. That proves that both
+/// consumers are processing the event concurrently.
 async fn credit(transaction: &Transaction<'_>) -> Result<(), hookgate_consumer::Failure> {
     CALLS.fetch_add(1, Relaxed);
     let waiting = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted";
