@@ -1,5 +1,5 @@
-//! Compressed bodies and forms with files, which are read before anything is verified: bad ones get a fixed text, are
-//! counted, and cost little.
+//! Tests compressed bodies and multipart forms, which are parsed before the signature is verified. An invalid body must
+//! get a fixed error message, be counted in the metrics, and use few resources.
 
 #![allow(
     clippy::unwrap_used,
@@ -18,7 +18,7 @@ const FORM: (&str, &str) = ("Content-Type", "multipart/form-data; boundary=x");
 const GZIP: (&str, &str) = ("Content-Encoding", "gzip");
 const BROTLI: (&str, &str) = ("Content-Encoding", "br");
 
-/// A refusal's status, its text, and the reason under which it is counted.
+/// A rejection's status code, its response body, and its reason label in the metrics.
 type Refusal = (u16, &'static str, &'static str);
 const MALFORMED: Refusal = (400, "malformed delivery", "malformed");
 const UNSIGNED: Refusal = (401, "signature missing", "missing-signature");
@@ -30,7 +30,8 @@ fn site(plugin: &str, lines: &str) -> Site {
         .unwrap()
 }
 
-/// Sends a body to a new gateway, which must refuse it so, log this, and not grow for it.
+/// Sends a body to a new gateway. Asserts that the gateway rejects it as expected, logs the given text, and stays
+/// within a memory limit.
 async fn refuses(
     plugin: &str,
     headers: &[(&str, &str)],
@@ -69,7 +70,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     coded.finish().unwrap()
 }
 
-/// Writes numbers of so many bits each, the lowest bit first.
+/// Packs `(value, width in bits)` pairs into bytes, least significant bit first.
 fn bits(fields: &[(u32, u32)]) -> Vec<u8> {
     let of =
         |&(value, width): &(u32, u32)| (0..width).map(move |at| u8::from(value >> at & 1 == 1));
@@ -78,7 +79,8 @@ fn bits(fields: &[(u32, u32)]) -> Vec<u8> {
     bits.chunks(8).map(byte).collect()
 }
 
-/// Returns 256 MiB of blanks in some 200 bytes of Brotli (RFC 7932, 9.2): each code has one symbol, which takes no bits.
+/// Returns about 200 bytes of Brotli that expand to 256 MiB of spaces (RFC 7932, 9.2). Each prefix code has a single
+/// symbol, which takes no bits to encode.
 fn brotli_bomb(window: (u32, u32), distance_bits: u32) -> Vec<u8> {
     let head = [(0, 1), (2, 2), (0xff_ffff, 24), (0, 14)];
     let codes = [
@@ -148,7 +150,7 @@ async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
         "at most `server.max_body` is read",
     )
     .await;
-    // Where the bytes as sent are signed, it might be genuine all the same.
+    // GitHub signs the compressed bytes, so the request could still be genuine and its signature is checked.
     refuses("github", &[GZIP], bomb, UNSIGNED, "the body is not decoded").await;
 }
 

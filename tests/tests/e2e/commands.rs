@@ -1,4 +1,4 @@
-//! What operators' commands say of a gateway that runs: of its queue, its health, its log.
+//! Tests the operator commands that report on a running gateway's queue, health and log.
 
 use std::io;
 use std::path::Path;
@@ -16,13 +16,13 @@ use crate::world::{self, DEADLINE};
 
 const SECRET: &str = "a secret that only this test knows";
 
-/// A gateway with the sources `acme/orders` and `acme/refunds`, and how many events each is given.
+/// A gateway with the sources `acme/orders` and `acme/refunds`.
 struct Shop {
     directory: TempDir,
     gateway: Gateway,
 }
 
-/// What a command came to.
+/// The exit code and output of a command.
 struct Said {
     code: Option<i32>,
     out: String,
@@ -145,7 +145,7 @@ async fn tail_goes_on_after_it_has_caught_up_until_nobody_reads() {
     assert_eq!(said, "");
 }
 
-/// Runs a command whose output nobody reads.
+/// Runs a command whose standard output is a closed pipe. Returns its exit code and standard error.
 async fn unread(mut command: Command) -> (Option<i32>, String) {
     let (reader, writer) = io::pipe().expect("a pipe");
     drop(reader);
@@ -175,7 +175,7 @@ async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
         command
     };
     assert_eq!(unread(of(&["providers"])).await, quiet);
-    // Without the secret: what is wrong stays an error.
+    // The secret is not set, so `check` must still exit with an error even though its output is closed.
     let (code, said) = unread(of(&["check", "--offline"])).await;
     assert_eq!((code, said.as_str()), (Some(78), ""));
 }
@@ -226,7 +226,7 @@ async fn providers_are_listed_with_evidence_retries_identity_and_what_is_not_sig
         ),
         ("patreon", "documentation|25days 4h|each delivery|type"),
         ("ethoca", "experimental|unknown|content|type, body"),
-        // The operator's, in the place of the shipped one.
+        // The operator's preset overrides the shipped one.
         ("klarna", "options|2 attempts|content|body"),
     ] {
         assert_eq!(cells(name), expected);
@@ -311,7 +311,7 @@ async fn health_tells_of_refused_changes_and_unavailable_sources() {
     assert_eq!(told["unavailable_sources"][0]["source"], "unset");
 }
 
-/// Returns each line of a text, which has to be JSON, with the level and the message of it.
+/// Parses a JSON log and returns the level and message of each line.
 fn logged(text: &str) -> Vec<(String, String)> {
     let line = |line: &str| {
         let line: Value =
@@ -352,7 +352,7 @@ async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
         lines[0].1.contains("\nhint: is the gateway running?"),
         "{lines:?}"
     );
-    // A listener that is taken: the log has begun, and the refusal follows.
+    // Use a port that is already taken, so that the startup error occurs after logging has been set up.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let listen = format!("listen = \"{}\"", taken.local_addr().unwrap());
     let head = world::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);

@@ -1,6 +1,8 @@
-//! What earlier releases left keeps working: stored data opens whole, configurations and plugins are taken, crates build.
+//! Tests that files from earlier releases still work: stored data opens without loss, configurations and plugins load,
+//! and crates build.
 //!
-//! `tests/compatibility/` holds what each release's own binaries made. This file tests the fixtures of 0.1.0.
+//! `tests/compatibility/` contains the files that each release's own binaries wrote. This file tests the fixtures of
+//! 0.1.0.
 
 mod deployment;
 mod items;
@@ -21,7 +23,7 @@ use crate::world;
 
 pub const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/compatibility/0.1.0");
 
-/// Copies a directory with all that is in it.
+/// Copies a directory recursively.
 pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
     for entry in std::fs::read_dir(from).expect("what the release left") {
@@ -34,7 +36,7 @@ pub fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Returns a copy of all that the release left, to be changed.
+/// Returns a temporary copy of the release's fixtures, which a test may modify.
 fn release() -> (TempDir, PathBuf) {
     let directory = world::directory();
     let release = directory.path().join("release");
@@ -47,7 +49,7 @@ fn read(file: &Path) -> Vec<Value> {
     serde_json::from_slice(&text).expect("a list")
 }
 
-/// Returns whether all that stood in a message stands there still: newer gateways may say more of it.
+/// Returns whether every field of `before` is unchanged in `now`. Newer gateways may add fields.
 fn holds(now: &Value, before: &Value) -> bool {
     let mut fields = before.as_object().into_iter().flatten();
     fields.all(|(name, value)| now[name] == *value)
@@ -130,7 +132,7 @@ async fn configurations_with_every_key_are_taken() {
         let checked = run(&configurations, &["check", "--offline", "--config", &file]).await;
         assert!(checked.status.success(), "{file}: {}", said(&checked));
     }
-    // What needs no server starts too.
+    // The configuration that needs no external server must also start.
     let mut serve = command(&configurations);
     serve.args(["serve", "--config", "embedded.toml"]);
     let gateway = Gateway::spawn(serve, &configurations).await;

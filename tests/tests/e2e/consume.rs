@@ -1,4 +1,5 @@
-//! The embedded queue consumed as SQS is, by SDKs that know nothing of it. This file starts the gateways.
+//! Tests consuming the embedded queue through its SQS-compatible API with unmodified AWS SDKs. This file starts the
+//! gateways for those tests.
 
 pub mod client;
 mod contract;
@@ -32,15 +33,15 @@ pub const ENVIRONMENT: [(&str, &str); 4] = [
     ("AWS_SECRET_ACCESS_KEY", ACCESS_SECRET),
 ];
 
-/// A gateway whose queue can be consumed, and its directory.
+/// A gateway whose queue is open to consumers, and the gateway's directory.
 pub struct Consumed {
     pub directory: TempDir,
     pub gateway: Gateway,
-    /// The holder of the queue, unless that is the gateway.
+    /// The AWS emulator that hosts the queue, or `None` if the gateway uses its embedded queue.
     stand_in: Option<Aws>,
 }
 
-/// Returns a directory whose configuration has these lines and one source.
+/// Creates a directory whose configuration has the lines `more` and one source.
 fn configured(more: &str) -> TempDir {
     let directory = world::directory();
     let config = world::head() + more + &world::orders("acme", "orders", "SECRET");
@@ -48,7 +49,7 @@ fn configured(more: &str) -> TempDir {
     directory
 }
 
-/// Runs a command of the gateway: its exit code, standard output and standard error.
+/// Runs a `hookgate` command and returns its exit code, standard output and standard error.
 pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, String) {
     let mut command = gateway::command(directory.path());
     let ran = command
@@ -65,19 +66,20 @@ pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, Str
 }
 
 impl Consumed {
-    /// Starts one with the embedded queue, and these lines more in its configuration.
+    /// Starts a gateway with the embedded queue, with `more` added to its configuration.
     pub async fn start(more: &str) -> Self {
         Self::serve(configured(&format!("{LISTEN}{more}")), &[]).await
     }
 
-    /// Starts one after `fill` has made its data directory.
+    /// Starts a gateway after `fill` has created its data directory.
     pub async fn filled(more: &str, fill: impl AsyncFnOnce(&std::path::Path)) -> Self {
         let directory = configured(&format!("{LISTEN}{more}"));
         fill(&directory.path().join("data")).await;
         Self::serve(directory, &[]).await
     }
 
-    /// Starts one whose queue is at the stand-in for AWS. A message is received three times there before it is dead.
+    /// Starts a gateway whose queue is in the AWS emulator. A message moves to the dead-letter queue after three
+    /// receives.
     pub async fn at_stand_in(more: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
         let at = aws.endpoint();
@@ -115,7 +117,7 @@ impl Consumed {
         Self::serve(self.directory, environment).await
     }
 
-    /// Returns where consumers call.
+    /// Returns the address of the queue's SQS endpoint.
     pub fn queue(&self) -> SocketAddr {
         match &self.stand_in {
             Some(aws) => ([127, 0, 0, 1], aws.port()).into(),
@@ -123,26 +125,26 @@ impl Consumed {
         }
     }
 
-    /// Delivers an event: its status.
+    /// Delivers an event and returns the response status.
     pub async fn deliver(&self, id: &str, customer: &str) -> u16 {
         self.deliver_noted(id, customer, "note").await
     }
 
-    /// Delivers an event with this text in its body: its status.
+    /// Delivers an event with `note` in its body and returns the response status.
     pub async fn deliver_noted(&self, id: &str, customer: &str, note: &str) -> u16 {
         let signed = world::order("acme/orders", SECRET, id, customer, note);
         let mut connection = Connection::to(self.gateway.ingress);
         connection.deliver(&signed).await.expect("an answer").status
     }
 
-    /// Delivers events, each in the group of its id's first letter, and expects 202.
+    /// Delivers events and expects 202 for each. The first letter of an event's id is its ordering key.
     pub async fn accept(&self, ids: &[&str]) {
         for id in ids {
             assert_eq!(self.deliver(id, &id[..1]).await, 202, "{id}");
         }
     }
 
-    /// Returns what `/readyz` says.
+    /// Returns the JSON response of `/readyz`.
     async fn readyz(&self) -> serde_json::Value {
         let answer = hookgate::http::client::get(self.gateway.admin, "/readyz").await;
         serde_json::from_slice(&answer.expect("an answer").1).expect("JSON")
@@ -154,7 +156,7 @@ impl Consumed {
         world::until(&format!("{metric} {value}"), holds).await;
     }
 
-    /// Returns a consumer that is known.
+    /// Returns a consumer with a valid access key.
     pub fn consumer(&self) -> Consumer {
         Consumer::new(self.queue(), "worker", ACCESS_SECRET)
     }

@@ -1,5 +1,5 @@
-//! By what events are known where the signature covers less than the body, or where retries change the body: what a
-//! stranger may change on the way makes no second event, and a retry's counter neither.
+//! Tests how events are identified when the signature covers only part of the body, or when retries change the body.
+//! Neither a change to unsigned data in transit nor a retry counter may create a second event.
 
 #![allow(
     clippy::unwrap_used,
@@ -37,7 +37,7 @@ fn now() -> String {
     (SystemClock.wall_ms() / 1000).to_string()
 }
 
-/// Returns a gateway with a source for each plugin or preset, named like it.
+/// Starts a gateway with one source for each plugin or preset, named after it.
 async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDir) {
     let directory = world::directory();
     let source = |name: &&str| {
@@ -74,7 +74,7 @@ async fn gateway(names: &[&str], presets: &[&str]) -> (Gateway, tempfile::TempDi
     (gateway, directory)
 }
 
-/// Sends both: the first is a new event, the second a duplicate of it.
+/// Sends both deliveries, and asserts that the first is a new event and the second is its duplicate.
 async fn one_event(gateway: &Gateway, first: &Signed, second: &Signed) {
     let mut to = Connection::to(gateway.ingress);
     let answer = to.deliver(first).await.unwrap();
@@ -155,7 +155,8 @@ async fn what_no_signature_covers_makes_no_second_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// A time and a nonce are all that Mailgun signs: its events are known by what they say, and consumers are told.
+/// Mailgun signs only a timestamp and a nonce. Its events are therefore identified by their body, and the message tells
+/// consumers that the body is unsigned.
 #[tokio::test]
 async fn where_only_a_nonce_is_signed_the_body_is_the_content() {
     let (gateway, _directory) = gateway(&["mailgun"], &[]).await;
@@ -169,7 +170,7 @@ async fn where_only_a_nonce_is_signed_the_body_is_the_content() {
     gateway.terminate().await.unwrap();
 }
 
-/// Returns a delivery whose body alone is signed, in this header.
+/// Returns a delivery with a signature of only the body in the header `header`.
 fn signed_body(source: &str, header: &str, signature: &str, body: String) -> Signed {
     Signed::post(
         &format!("acme/{source}"),

@@ -1,8 +1,9 @@
-//! The gateway is killed before, inside and after its commits, between the bytes of its answers, and at any
-//! other time, while providers deliver and retry. No promise may be broken by it.
+//! Kills the gateway before, during and after commits, in the middle of responses, and at random times, while providers
+//! deliver and retry. Every event that got a 2xx must survive.
 //!
-//! A run is one seed. `CHAOS_SEEDS=300 CHAOS_FROM=1000` runs others than the everyday ones. A SIGKILL loses
-//! what the process held, not what the kernel holds: that syncs reach the disk is not shown here.
+//! Each run is determined by one seed. `CHAOS_SEEDS=300 CHAOS_FROM=1000` selects other seeds than the default ones.
+//! SIGKILL discards the process's memory but not the kernel's page cache, so these tests do not prove that syncs reach
+//! the disk.
 
 mod check;
 mod plan;
@@ -24,19 +25,19 @@ use provider::{Line, Providers};
 
 use crate::world;
 
-/// Everyday runs.
+/// The default number of runs.
 const SEEDS: u64 = 60;
 
-/// Runs at once: two cores, and a gateway mostly waits for its disk.
+/// The number of concurrent runs. It is chosen for two cores, since a gateway mostly waits for the disk.
 const AT_ONCE: usize = 4;
 
-/// How long one run may take.
+/// The timeout for one run.
 const DEADLINE: Duration = Duration::from_mins(2);
 
-/// One death by each fail point for so many runs: the least that counts.
+/// Each fail point must kill a gateway at least once per this many runs.
 const RUNS_PER_DEATH: u64 = 20;
 
-/// What happened, over all runs.
+/// Totals over all runs.
 #[derive(Debug, Default)]
 struct Tally {
     events: usize,
@@ -115,7 +116,7 @@ async fn no_promise_is_broken_wherever_the_gateway_is_killed() {
     );
 }
 
-/// Does a run, whose failure says how to repeat it.
+/// Performs one run. On failure, the error explains how to reproduce it.
 async fn reported(seed: u64) -> Result<Tally, String> {
     let directory = world::directory();
     let result = match tokio::time::timeout(DEADLINE, run(seed, directory.path())).await {
@@ -146,11 +147,11 @@ async fn run(seed: u64, directory: &Path) -> Result<Tally, String> {
     Ok(tally)
 }
 
-/// A gateway, and how it is to die.
+/// A running gateway and the way in which it is planned to be killed.
 type Life = (Gateway, Option<Death>);
 
-/// Lets providers deliver until all is acknowledged; gateways die and are started again meanwhile. The last
-/// may be alive.
+/// Runs the providers until every event is acknowledged, killing and restarting the gateway in the meantime. Returns
+/// the last gateway if it is still running.
 async fn storm(
     providers: &Arc<Providers>,
     directory: &Path,
@@ -197,7 +198,7 @@ async fn start(directory: &Path, death: Option<&Death>) -> Result<Gateway, Strin
     started.map_err(|error| format!("no start: {error}"))
 }
 
-/// Returns which fail point killed it. Any other end is the gateway's own.
+/// Returns the fail point that killed the gateway. Any other exit is a gateway failure and returns an error.
 fn fell(
     status: std::io::Result<ExitStatus>,
     death: Option<&Death>,
@@ -217,7 +218,8 @@ async fn kill_while_opening(directory: &Path, after: u64) -> Result<(), String> 
     child.kill().await.map_err(|error| error.to_string())
 }
 
-/// Ends what lives. At a fail point that was not reached before it may still fall.
+/// Stops or kills the last gateway, if there is one. It may still be killed by a fail point that it had not reached
+/// before.
 async fn finish(life: Option<Life>, stops: bool) -> Result<(), String> {
     let Some((gateway, death)) = life else {
         return Ok(());
@@ -235,7 +237,7 @@ async fn finish(life: Option<Life>, stops: bool) -> Result<(), String> {
     Err(format!("told to stop, the gateway ended with {status}"))
 }
 
-/// Compares the queue with what providers saw, then delivers everything once more.
+/// Compares the queue with the responses that the providers saw, then delivers every event again.
 async fn check(
     providers: &Arc<Providers>,
     gateway: &Gateway,

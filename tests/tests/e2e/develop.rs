@@ -1,4 +1,5 @@
-//! A developer's commands beside a running gateway: `listen`, `record`, `replay`, and `plugin test` of what was recorded.
+//! Tests the developer commands against a running gateway: `listen`, `record`, `replay`, and `plugin test` on recorded
+//! requests.
 
 #![allow(
     clippy::unwrap_used,
@@ -56,7 +57,7 @@ impl Running {
         Self { child, lines }
     }
 
-    /// Starts a command, and returns it with its first line, which says that it is ready.
+    /// Starts a command and returns it with its first output line, which reports that it is ready.
     async fn start(directory: &Path, line: &str) -> (Self, String) {
         let mut running = Self::spawn(directory, line);
         let ready = running.line().await;
@@ -70,7 +71,7 @@ impl Running {
     }
 }
 
-/// Starts `hookgate record` with these further arguments, and returns where it listens.
+/// Starts `hookgate record` with the extra arguments `more`. Returns the process and its listen address.
 pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
     let line = format!("record --listen 127.0.0.1:0 {more}");
     let (running, ready) = Running::start(directory, line.trim_end()).await;
@@ -78,7 +79,7 @@ pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
     (running, url.trim_start_matches("http://").parse().unwrap())
 }
 
-/// Returns a command's exit code, and what it said on both outputs.
+/// Runs a command and returns its exit code and its combined standard output and standard error.
 pub async fn said(directory: &Path, line: &str) -> (i32, String) {
     let mut command = gateway::command(directory);
     let output = timeout(DEADLINE, command.args(line.split(' ')).output()).await;
@@ -88,7 +89,7 @@ pub async fn said(directory: &Path, line: &str) -> (i32, String) {
     (output.status.code().unwrap(), said)
 }
 
-/// Returns a folder whose gateway has the same ports at each start.
+/// Creates a directory whose configuration has fixed ports, so that they stay the same across restarts.
 fn folder() -> TempDir {
     let directory = world::directory();
     let mut head = world::head().replace("[admin]", "max_body = \"4KiB\"\n[admin]");
@@ -117,7 +118,7 @@ fn charge(id: &str, seconds_ago: u64) -> Signed {
     sign::stripe("acme/stripe", SECRET, sign::now() - seconds_ago, &body)
 }
 
-/// Returns a delivery whose body is no text.
+/// Returns a delivery with a binary body.
 fn binary() -> Signed {
     let body = b"\xff\x00\r\n\x1b[2J";
     let signature = format!("sha256={}", sign::hmac_sha256_hex(SECRET, &[body]));
@@ -261,7 +262,7 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     assert!(ended.success(), "it ends once nobody reads");
 }
 
-/// Replaces a gateway by one with new data, which holds the event `anew`.
+/// Restarts the gateway with an empty data directory, and delivers one event with the id `anew`.
 async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(directory.join("data")).unwrap();
@@ -289,7 +290,7 @@ async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
 
 #[tokio::test]
 async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
-    // One page, and more than a pipe holds.
+    // These events fit in one page of results, but their output exceeds a pipe's buffer.
     const EVENTS: usize = 40;
     let directory = folder();
     let gateway = serve(directory.path()).await;
@@ -496,7 +497,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
     );
 }
 
-/// Runs a command that must fail with these words, and send nothing.
+/// Runs a command that must fail with a message containing `words`, and must not send any request.
 async fn refused(directory: &Path, line: &str, words: &str) {
     let (code, text) = said(directory, line).await;
     let is_told = code == 1 && text.contains(words);

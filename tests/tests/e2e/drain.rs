@@ -1,4 +1,5 @@
-//! SIGTERM: what runs is finished, what was acknowledged stays, and load balancers have time to notice.
+//! Tests graceful shutdown on SIGTERM: in-flight requests complete, acknowledged events are kept, and load balancers
+//! have time to notice.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -22,7 +23,7 @@ async fn start(directory: &Path) -> Gateway {
     started.unwrap_or_else(|error| panic!("no start: {error}"))
 }
 
-/// Returns a gateway with this drain delay.
+/// Starts a gateway with this `drain_delay`.
 async fn gateway(drain_delay: &str) -> (TempDir, Gateway) {
     let directory = world::directory();
     let head = world::head().replace(
@@ -39,7 +40,7 @@ fn order(id: &str) -> Signed {
     world::order("acme/orders", SECRET, id, "c-1", "note")
 }
 
-/// A request whose last byte is still to come. The gateway is at work on it.
+/// An in-flight request that has been sent except for its last byte.
 struct Unfinished {
     stream: TcpStream,
     rest: Vec<u8>,
@@ -102,7 +103,7 @@ async fn becomes_unready(admin: SocketAddr) {
     .await;
 }
 
-/// Returns the ids in the queue, in order, as the next gateway of the directory has them.
+/// Starts a new gateway in `directory` and returns the event ids in its queue, in order.
 async fn held(directory: &Path) -> Vec<String> {
     let gateway = start(directory).await;
     let events = gateway.events().await.expect("the queue is readable");

@@ -1,5 +1,6 @@
-//! Deliveries that a stranger made, of what anybody can have or see: answers to handshakes, captured signatures, tokens. The
-//! real gateway takes none of them for an event, and goes on taking the provider's own.
+//! Tests forgeries built from information that an attacker can obtain: handshake responses, captured signatures and
+//! tokens. The real gateway must accept none of them as an event, and must keep accepting the provider's genuine
+//! deliveries.
 
 #![allow(
     clippy::unwrap_used,
@@ -42,7 +43,8 @@ async fn send(gateway: &Gateway, signed: &Signed) -> Answer {
     to.deliver(signed).await.unwrap()
 }
 
-/// Sends forged deliveries, each of which has to be refused with this status, and then the provider's own, each a new event.
+/// Sends the forged deliveries, each of which must be rejected with `status`. Then sends the genuine ones, each of
+/// which must be a new event.
 async fn only_genuine_ones(gateway: &Gateway, status: u16, forged: &[Signed], genuine: &[Signed]) {
     let mut taken = Vec::new();
     for forged in forged {
@@ -60,7 +62,7 @@ async fn only_genuine_ones(gateway: &Gateway, status: u16, forged: &[Signed], ge
     assert_eq!(gateway.events().await.unwrap().len(), genuine.len());
 }
 
-/// Returns what a handshake was answered with, at a place of its JSON.
+/// Sends a handshake and returns the string at the JSON pointer `pointer` in the response.
 async fn answered(gateway: &Gateway, handshake: Signed, pointer: &str) -> String {
     let answer = send(gateway, &handshake).await;
     let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -75,11 +77,12 @@ fn get(target: &str) -> Signed {
     }
 }
 
-/// Four providers sign the body alone, and have a challenge answered with its signature: whatever a stranger has signed as
-/// a challenge is no event's body.
+/// Four providers sign only the body, and also expect a challenge to be answered with its signature. A challenge that
+/// an attacker gets signed this way must never be accepted as an event body.
 #[tokio::test]
 async fn an_answer_to_a_handshake_signs_no_event() {
-    // What each of them may send as a challenge; for Braintree, whose body is base64, that of a text too.
+    // A value that is a valid challenge for all four providers. It is also valid base64 text, as a Braintree body must
+    // be.
     const CHOSEN: &str = "a00aa00aa00aa00aa00a";
     let providers = [
         ("x-twitter", ""),
@@ -111,7 +114,7 @@ async fn an_answer_to_a_handshake_signs_no_event() {
     assert_eq!(signature.len(), 64, "{signature:?}");
     forge("smartcar", ("sc-signature", &signature), CHOSEN.into());
 
-    // LinkedIn's body has a text before it in what is signed, which a challenge could hold.
+    // LinkedIn signs a fixed prefix followed by the body, and an attacker could put that prefix in a challenge.
     let challenge = get(&format!(
         "acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN}"
     ));
@@ -142,7 +145,8 @@ async fn an_answer_to_a_handshake_signs_no_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// Whoever asks is nobody, and may ask for ever: it costs the source's own events nothing.
+/// Handshakes are unauthenticated and can be sent without end. A flood of them must not affect the source's real
+/// events.
 #[tokio::test]
 async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
     let gateway = with(site(), "slack", "").start().await.unwrap();
@@ -164,15 +168,15 @@ async fn a_flood_of_handshakes_is_told_to_come_again_and_events_pass() {
         assert!([200, 429].contains(&answer.status), "{answer:?}");
         refused += u32::from(answer.status == 429 && answer.retry_after.is_some());
     }
-    // How many depends on how long all of them took.
+    // The exact number of rejections depends on how long the requests took.
     assert!(refused > 0, "all were answered");
     let event = r#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message"}}"#;
     assert_eq!(to.deliver(&signed(event)).await.unwrap().status, 202);
     gateway.terminate().await.unwrap();
 }
 
-/// Bytes that were signed, cut so that another event comes of them: the body's beginning in a header, and a header's end in
-/// the body.
+/// Splits signed bytes at a different place to form another event, by moving the start of the body into a header or the
+/// end of a header into the body.
 #[tokio::test]
 async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
     let site = with(with(site(), "oura", ""), "plivo", "");
@@ -205,14 +209,14 @@ async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// Whoever leaves the newer signature out has only to forge the older one, which covers less.
+/// An attacker who omits the newer signature would only need to forge the older one, which covers less of the request.
 #[tokio::test]
 async fn an_older_signature_is_taken_only_where_the_source_says_so() {
     let old = "[tenants.acme.sources.old]\nplugin = \"hubspot\"\nsecrets.secret = [\"file:hubspot.secret.0.key\"]\n\
                public_url = \"https://hooks.example/in/acme/hubspot\"\noptions.older_signatures = \"true\"\n";
     let site = with(with(site(), "plivo", ""), "hubspot", old);
     let gateway = site.start().await.unwrap();
-    // Captured once, and good for every body.
+    // This signature does not cover the body, so once captured it is valid for any body.
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("{URL}/plivo7").as_bytes()]);
     let headers = [
         FORM,
@@ -234,7 +238,7 @@ async fn an_older_signature_is_taken_only_where_the_source_says_so() {
     gateway.terminate().await.unwrap();
 }
 
-/// GitLab signs `webhook-id`. Another header beside it is a stranger's word.
+/// GitLab signs `webhook-id`. Any other id header is unsigned and could have been set by an attacker.
 #[tokio::test]
 async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
     let secrets: [(&str, &[u8]); 1] = [("signing_token", KEY.as_bytes())];
@@ -267,7 +271,8 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// A hook with both sends both: whoever saw the token has only to leave the signature out.
+/// A GitLab webhook that has both a token and a signing key sends both. An attacker who has seen the token only needs
+/// to omit the signature.
 #[tokio::test]
 async fn a_gitlab_source_that_takes_the_weaker_proof_beside_the_stronger_is_warned_of() {
     let both: [(&str, &[u8]); 2] = [
@@ -289,7 +294,7 @@ async fn a_gitlab_source_that_takes_the_weaker_proof_beside_the_stronger_is_warn
     }
 }
 
-/// A token is all that a forger needs: whoever reads the queue must not find it.
+/// A token is all that is needed to forge a delivery, so it must not be visible to readers of the queue.
 #[tokio::test]
 async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
     let token = "t0ken/of+the tests&0123456789";
@@ -362,7 +367,7 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
     assert!(!site.log().unwrap().contains("t0ken"));
 }
 
-/// RFC 7515, 4.1.11: whoever does not understand a critical extension must not take the token.
+/// RFC 7515, 4.1.11: a recipient that does not understand a critical extension must reject the token.
 #[tokio::test]
 async fn a_token_with_an_unknown_critical_extension_is_refused() {
     let options = "options.token = \"header:X-Plain\"\noptions.algorithms = \"HS256\"\noptions.id = \"claim:/jti\"\n";

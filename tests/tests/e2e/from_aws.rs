@@ -1,4 +1,5 @@
-//! A configuration in S3 and secrets in Secrets Manager and the Parameter Store: changed, broken and out of reach.
+//! Tests loading the configuration from S3 and secrets from Secrets Manager and Parameter Store, including when they
+//! change, are invalid or are unreachable.
 
 #![allow(
     clippy::unwrap_used,
@@ -19,7 +20,8 @@ use account::{Account, OBJECT, readyz};
 const OLD: &str = "hush-the-secret-before-it";
 const NEW: &str = "hush-the-secret-after-it";
 
-/// Returns a configuration whose tenants `t0`, `t1`, … have a source with a secret in these places.
+/// Returns a configuration with tenants `t0`, `t1`, …, each with one source whose secret is the corresponding reference
+/// in `places`.
 fn config(places: &[&str]) -> String {
     let source = |(n, place): (usize, &&str)| {
         world::orders(&format!("t{n}"), "orders", "X").replace("env:X", place)
@@ -93,7 +95,8 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     aws.expect("serve", 78, "there is no such object").await;
     aws.upload(&"#".repeat((16 << 20) + 1)).await;
     aws.expect("serve", 78, "larger than 16 MiB").await;
-    // The gateway gets a good text under the ETag of a bad one, which it would refuse if it ever read that.
+    // The proxy serves a valid configuration with the ETag of the invalid one in S3. If the gateway downloaded the
+    // object again despite the unchanged ETag, it would report an error.
     let (etag, text) = (aws.upload("no TOML").await, config(&["env:SECRET"]));
     let whole = format!(
         "HTTP/1.1 200 OK\r\netag: {etag}\r\ncontent-length: {}\r\n\r\n{text}",
@@ -103,7 +106,7 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
         Fault::CutBefore,
         Fault::Answer(whole.into()),
     ]));
-    // It is in another region than the bucket, too.
+    // The gateway also runs in a different region than the bucket.
     let mut command = aws.command("serve");
     command.env("AWS_REGION", "eu-west-1");
     let gateway = Gateway::spawn(command, aws.directory.path()).await.unwrap();

@@ -1,4 +1,4 @@
-//! The guide to writing plugins, walked as a newcomer would: every command on its page, in order.
+//! Follows the guide to writing plugins as a new user would, by running every command on the page in order.
 
 use std::fs;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn said(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
 }
 
-/// Listeners at these ports, which `send` and the gateway both read.
+/// Returns a configuration with listeners on these ports. Both `hookgate send` and the gateway read it.
 fn config(ingress: u16, admin: u16) -> String {
     world::head()
         .replace("directory = \"plugins\"\n", "")
@@ -44,7 +44,7 @@ fn config(ingress: u16, admin: u16) -> String {
 #[tokio::test]
 async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
     let page = fs::read_to_string(GUIDE).expect("the guide");
-    // What follows is looked up, not read.
+    // The rest of the page is reference material, not steps to follow.
     let guide = page
         .split("\n## What retries keep\n")
         .next()
@@ -61,7 +61,7 @@ async fn every_command_of_the_guide_works_and_ends_in_accepted_deliveries() {
     assert_eq!(blocks.len(), 5, "{blocks:?}");
     for block in &blocks {
         if block.contains("hookgate send") {
-            // The change is found within seconds.
+            // The gateway picks up the change within a few seconds.
             until("the gateway has taken what was dropped in", || async {
                 run(block, at.path()).await.status.success()
             })

@@ -1,5 +1,5 @@
-//! Clients that mean harm, against the real binary: it cuts them off, its memory stays bounded, and others are
-//! served meanwhile.
+//! Tests the real binary with malicious clients. The gateway must disconnect them, keep its memory bounded, and serve
+//! other clients in the meantime.
 
 mod frames;
 
@@ -26,7 +26,7 @@ async fn start(directory: &Path) -> Gateway {
     started.unwrap_or_else(|error| panic!("no start: {error}"))
 }
 
-/// Returns a gateway with these lines more in its section `server`, warm: it has served a delivery.
+/// Starts a gateway with the lines `server` added to its `[server]` section, and warms it up with one delivery.
 async fn gateway(server: &str) -> (TempDir, Gateway) {
     let directory = world::directory();
     let head = world::head().replace("[server]\n", &format!("[server]\n{server}\n"));
@@ -41,7 +41,7 @@ fn order(id: &str) -> Signed {
     world::order("acme/orders", SECRET, id, "c-1", "note")
 }
 
-/// Returns what a good delivery on a connection of its own is answered.
+/// Sends a valid delivery on a new connection and returns the response status.
 async fn status(gateway: &Gateway, id: &str) -> u16 {
     let mut connection = Connection::to(gateway.ingress);
     let answer = timeout(DEADLINE, connection.deliver(&order(id))).await;
@@ -51,7 +51,8 @@ async fn status(gateway: &Gateway, id: &str) -> u16 {
         .status
 }
 
-/// Opens and resets streams until the gateway closes the connection. What it said, and how many were sent.
+/// Opens and resets HTTP/2 streams until the gateway closes the connection. Returns the frames received and the number
+/// of streams sent.
 async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
     let stream = TcpStream::connect(gateway.ingress)
         .await
@@ -71,7 +72,7 @@ async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
             bytes.clear();
             sent += 100;
         }
-        // Open until the gateway has said all.
+        // Return the write half, so that it stays open until the gateway has sent everything.
         (sent, to)
     };
     let reading = async move {
@@ -88,7 +89,7 @@ async fn reset_rapidly(gateway: &Gateway, at_most: u32) -> (Vec<Frame>, u32) {
 async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_are_served() {
     const STREAMS: u32 = 1_000_000;
     let (_directory, gateway) = gateway("").await;
-    // So few that the gateway reads them all: what it says then is overtaken by no reset of the connection.
+    // Send few enough streams that the gateway reads them all. Otherwise a TCP reset could discard its GOAWAY frame.
     let (said, _) = reset_rapidly(&gateway, 100).await;
     let goaway = said.iter().find_map(Frame::goaway);
     let (last, code) = goaway.expect("the client is told why");
@@ -122,11 +123,12 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
         .write_all(&frames::opening())
         .await
         .expect("the gateway reads");
-    // What has come of each: its path, its one header and one byte of its body, whatever it announces.
+    // The bytes received for each request: its path, its one header and one byte of its body, regardless of the
+    // declared length.
     let each = "/in/acme/orders".len() + "content-length".len() + "60000".len() + 1;
     let each = i64::try_from(each).expect("a small number");
     for round in 0..50 {
-        // Fewer than may be open at once.
+        // Stay below the limit on concurrent streams.
         let streams = (100 * round..100 * (round + 1)).map(|n| 2 * n + 1);
         let begun = streams
             .clone()
@@ -151,18 +153,18 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
     assert_eq!(status(&gateway, "good").await, 202);
 }
 
-/// How a client keeps a connection.
+/// The way in which a malicious client keeps a connection open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
-    /// Says nothing.
+    /// Sends nothing.
     Silent,
-    /// Stops in the middle of its head.
+    /// Stops in the middle of the request headers.
     HalfHead,
-    /// Leaves out the last byte of its body.
+    /// Withholds the last byte of the body.
     HalfBody,
-    /// Sends a header that does not end.
+    /// Sends a header that never ends.
     EndlessHead,
-    /// Sends chunks that do not end.
+    /// Sends body chunks without end.
     EndlessBody,
 }
 
@@ -188,7 +190,7 @@ impl Way {
         }
     }
 
-    /// Returns what is sent for ever.
+    /// Returns the bytes that this client sends repeatedly, if any.
     fn goes_on(self) -> Option<Vec<u8>> {
         match self {
             Self::EndlessHead => Some(vec![b'x'; 4096]),
@@ -197,7 +199,8 @@ impl Way {
         }
     }
 
-    /// Returns what it may be told before it is closed.
+    /// Returns the status codes that this client may get before the connection is closed. An empty string means no
+    /// response.
     fn may_get(self) -> &'static [&'static str] {
         match self {
             Self::Silent | Self::HalfHead => &["", "408"],
@@ -208,7 +211,7 @@ impl Way {
     }
 }
 
-/// Keeps a connection until the gateway closes it; the status that it said.
+/// Opens a connection. The returned future holds it until the gateway closes it, and yields the response status.
 async fn hold(gateway: &Gateway, way: Way) -> impl Future<Output = String> + use<> {
     let mut stream = TcpStream::connect(gateway.ingress)
         .await
@@ -235,7 +238,7 @@ async fn hold(gateway: &Gateway, way: Way) -> impl Future<Output = String> + use
     }
 }
 
-/// Raises the limit of this process and of the gateways that it starts from now on.
+/// Raises the open file limit of this process, and so of the gateways that it starts afterwards.
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -259,7 +262,8 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
         let closed = hold(&gateway, way).await;
         held.spawn(async move { (way, timeout(DEADLINE, closed).await) });
     }
-    // Before the endless ones, which take the cores: the slow ones all stand at once, and not for long.
+    // Open the slow connections before starting the endless clients, which use up the CPU. The slow connections must
+    // all be open at the same time, and they soon time out.
     world::until("the slow connections are open", async || {
         let open = gateway
             .metric("hookgate_connections")
@@ -268,7 +272,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
         usize::try_from(open).is_ok_and(|open| open >= slow.len() * EACH)
     })
     .await;
-    // The budget for bodies, and 32 KiB for each connection.
+    // Allow for the body memory budget plus 32 KiB per connection.
     let bound = 8 * MIB + WAYS.len() * EACH * (32 << 10);
     let others_are_served = async |when: &str| {
         assert_eq!(status(&gateway, when).await, 202);
@@ -295,7 +299,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     assert_eq!(status(&gateway, "afterwards").await, 202);
 }
 
-/// Opens connections, one after the other, each of which asks once and says no more.
+/// Opens `count` connections in sequence. Each sends one request and then stays idle.
 async fn idle(gateway: &Gateway, count: usize) -> Vec<TcpStream> {
     let mut open = Vec::with_capacity(count);
     for _ in 0..count {

@@ -1,4 +1,5 @@
-//! JSON Web Signatures at the real gateway: one that is detached from the body, and one that brings its certificates.
+//! Tests JSON Web Signatures against the real gateway: a signature with a detached payload, and a signature that
+//! includes its certificate chain.
 
 #![allow(
     clippy::unwrap_used,
@@ -52,7 +53,7 @@ async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir)
     (started.unwrap(), directory)
 }
 
-/// Sends each, and compares what comes of it: the status, and whether it was known.
+/// Sends each delivery and checks the response status and the duplicate flag.
 async fn deliver(gateway: &Gateway, all: &[(&str, Signed, (u16, bool))]) {
     let mut to = Connection::to(gateway.ingress);
     for (what, signed, expected) in all {
@@ -102,7 +103,8 @@ fn pem_of(key: &KeyPair) -> String {
     format!("-----BEGIN PUBLIC KEY-----\n{body}\n-----END PUBLIC KEY-----\n")
 }
 
-/// A root, and the certificate of a key under it for the purpose that the extension 1.3.6.1.4.1.55555.N tells.
+/// A root certificate authority that issues key certificates, whose purpose is given by the extension
+/// 1.3.6.1.4.1.55555.N.
 struct Chain {
     root: CertifiedIssuer<'static, KeyPair>,
 }

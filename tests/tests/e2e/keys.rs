@@ -1,7 +1,9 @@
-//! Keys by URL through the real binary: those of SNS and Google, whose hosts are a server of these tests.
+//! Tests fetching signing keys by URL with the real binary, for SNS and Google. A local test server takes the place of
+//! their hosts.
 //!
-//! The gateway finds the host through `[fetch] addresses` and trusts the test's authority alone; all else is as
-//! in production: TLS, the allow list, the cache, and a plugin that runs anew once its key is there.
+//! The gateway finds that server through `[fetch] addresses` and trusts only the test's certificate authority.
+//! Everything else is as in production: TLS, the allow list, the cache, and running the plugin again after its key has
+//! been fetched.
 
 #![allow(
     clippy::unwrap_used,
@@ -30,25 +32,25 @@ use tokio_rustls::TlsAcceptor;
 use crate::{develop, world};
 
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
-/// Certificates as SNS names them.
+/// Certificate paths in the format that SNS uses.
 const GOOD: &str = "/SimpleNotificationService-good.pem";
 const OTHER: &str = "/SimpleNotificationService-other.pem";
 const NONE: &str = "/SimpleNotificationService-none.pem";
 const TEXT: &str = "/SimpleNotificationService-text.pem";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:123456789012:orders";
-/// All topics of the account.
+/// A pattern that matches all topics of the account.
 const TOPICS: &str = "arn:aws:sns:eu-west-1:123456789012:*";
-/// What signs as SNS would, and its certificate: of these tests alone.
+/// A test-only private key that signs in the place of SNS. `CERTIFICATE` is its certificate.
 const KEY: &[u8] = include_bytes!("../../fixtures/sns.pk8");
 const CERTIFICATE: &str = include_str!("../../fixtures/sns.pem");
 
-/// Google's keys, which are those of all its customers.
+/// The host of Google's signing keys, which are the same for all Google customers.
 const GOOGLE: &str = "www.googleapis.com";
 
-/// What is said of a source that takes them all.
+/// The warning for a source that accepts tokens from any Google customer.
 const FORGEABLE: &str = "anybody with a Google Cloud project can forge events";
 
-/// What is at each path of a provider's host, and the paths that were asked for.
+/// The documents that a mock provider host serves, by path, and the paths that were requested.
 #[derive(Default)]
 struct Site {
     documents: Mutex<HashMap<String, (u16, String)>>,
@@ -84,7 +86,7 @@ impl Site {
     }
 }
 
-/// Serves a provider's host; where it listens, and the authority that vouches for it, as PEM.
+/// Starts a mock HTTPS server for `host`. Returns its address and the PEM certificate of its authority.
 async fn serve(host: &str, site: Arc<Site>) -> (std::net::SocketAddr, String) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -125,7 +127,7 @@ async fn serve(host: &str, site: Arc<Site>) -> (std::net::SocketAddr, String) {
     (address, authority.pem())
 }
 
-/// Signs as the provider would.
+/// Signs bytes with the test key, as the provider would with its own.
 fn signature(signed: &[u8]) -> Vec<u8> {
     let pair = RsaKeyPair::from_pkcs8(KEY).unwrap();
     let mut signature = vec![0; pair.public().modulus_len()];
@@ -135,7 +137,7 @@ fn signature(signed: &[u8]) -> Vec<u8> {
     signature
 }
 
-/// Returns a message of SNS's, signed.
+/// Returns a signed SNS message.
 fn message(fields: &[(&str, &str)], certificate: &str) -> Signed {
     let signed: String = fields
         .iter()
@@ -185,7 +187,7 @@ fn at(path: &str) -> String {
     format!("https://{HOST}{path}")
 }
 
-/// Returns a gateway whose source is SNS's, which is at a server of this test.
+/// Starts a gateway with an SNS source that fetches certificates from the mock server.
 async fn gateway(sns: &Arc<Site>) -> (Gateway, tempfile::TempDir) {
     let (address, authority) = serve(HOST, Arc::clone(sns)).await;
     let directory = world::directory();
@@ -227,7 +229,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
 
-    // Its host is asked, answers badly, and the sender is told to come again.
+    // When the certificate host returns an error, the sender is told to retry.
     sns.has(GOOD, 503, "");
     assert_eq!(send(&notification("n-0", &at(GOOD))).await.status, 503);
     sns.has(OTHER, 200, CERTIFICATE);
@@ -236,7 +238,8 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     assert_eq!((again.status, again.duplicate), (200, true));
     assert_eq!(sns.asked(OTHER), 1, "fetched once");
 
-    // Not of SNS, not approved, not there, not a certificate.
+    // The cases are a host that is not SNS, a host that is not allowed, a missing file, and a file that is not a
+    // certificate.
     for certificate in [
         "https://evil.example/a.pem".to_owned(),
         "https://sns.eu-west-2.amazonaws.com/a.pem".to_owned(),
@@ -254,7 +257,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
         .into();
     assert_eq!(send(&tampered).await.status, 401);
 
-    // The subscription: confirmed before it is answered, and not by what somebody else's host says.
+    // A subscription is confirmed before the gateway responds, and never through a URL on a foreign host.
     sns.has(GOOD, 200, CERTIFICATE);
     let confirm = "/?Action=ConfirmSubscription&Token=2336412f37";
     world::until("the failure is no longer remembered", || {
@@ -297,7 +300,8 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     assert_eq!(fetched, 2);
 }
 
-/// SNS signs fields line by line, so a line break within one would make others of them.
+/// SNS signs its fields line by line, so a line break inside a field could be reinterpreted as the start of another
+/// field.
 #[tokio::test]
 async fn what_sns_signs_line_by_line_holds_no_control_character() {
     let sns = Arc::new(Site::default());
@@ -305,7 +309,8 @@ async fn what_sns_signs_line_by_line_holds_no_control_character() {
     let (gateway, _directory) = gateway(&sns).await;
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
-    // Signed for a stranger's topic, who wrote the rest into his message, and cut so that it is one of ours.
+    // An attacker gets a message signed for their own topic, with the remaining fields embedded in its text, and then
+    // splits it so that it appears to come from our topic.
     let recut = [
         ("Message", "hello"),
         ("MessageId", "n-9"),
@@ -346,7 +351,8 @@ async fn what_sns_signs_line_by_line_holds_no_control_character() {
     gateway.terminate().await.unwrap();
 }
 
-/// Returns a push of Pub/Sub's with a token that Google signed for this account, as the audience that its owner chose.
+/// Returns a Pub/Sub push request with a token that Google signed for the account `email`. The account's owner chooses
+/// `audience`.
 fn push(id: &str, audience: &str, email: &str) -> Signed {
     let now = SystemClock.wall_ms() / 1000;
     let claims = json!({
@@ -366,8 +372,8 @@ fn push(id: &str, audience: &str, email: &str) -> Signed {
     Signed::post("acme/pubsub", &headers, body)
 }
 
-/// Anybody with a Google account gets a token for any audience. A source of 0.1.0 that names no account goes on, and says so
-/// wherever its operator may look.
+/// Anyone with a Google account can get a token for any audience. A source from 0.1.0 that names no account keeps
+/// working, but the risk is reported everywhere that an operator might look.
 #[tokio::test]
 async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_names_its_own_takes_no_other()
  {
@@ -399,7 +405,7 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
     let (own, stranger) = ("push@ours.example", "push@theirs.example");
     assert_eq!(send(push("1", "orders", stranger)).await, 202);
 
-    // `check`, the log of the start, readiness and the metric.
+    // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
     let mut command = gateway::command(directory.path());
     let checked = command.args(["check", "--offline"]).output().await.unwrap();
     let said = String::from_utf8_lossy(&checked.stdout).into_owned();
@@ -422,7 +428,7 @@ async fn a_source_that_takes_every_googles_customer_is_told_of_and_one_that_name
         1
     );
 
-    // With its own account named, nobody else's.
+    // Once the source names its own account, tokens for other accounts are rejected.
     let named = config(&format!("options.email = \"{own}\"\n"));
     fs::write(directory.path().join("hookgate.toml"), named).unwrap();
     world::until("the account counts", async || {

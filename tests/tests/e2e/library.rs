@@ -1,7 +1,8 @@
-//! Every provider of the library whose deliveries can be signed here, against the real gateway: its retry is a duplicate,
-//! and the nearest other event of the same resource is another event.
+//! Tests every shipped provider whose deliveries can be signed here against the real gateway. A retry must be a
+//! duplicate, and the most similar other event for the same resource must be a new event.
 //!
-//! Knows no scheme: each sample is signed as its plugin asks. What the signature covers is held by the tests of facts.
+//! The tests do not depend on any signature scheme: each sample is signed by observing what its plugin verifies.
+//! `gateway/tests/it/facts.rs` tests what each signature covers.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,10 +26,10 @@ use serde_json::Value;
 
 use crate::world;
 
-/// Reads as raw, hexadecimal and base64 alike.
+/// A secret that is valid as raw text, as hexadecimal and as base64.
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 
-/// Returns the options that some need beside their secret.
+/// Returns the options that a provider needs in addition to its secret.
 fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
     match name {
         "braintree" => &[("public_key", "a_public_key")],
@@ -37,7 +38,7 @@ fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// A provider, as a source of its own has it.
+/// A provider's plugin and the settings of a source that uses it.
 struct Provider {
     plugin: Arc<WasmPlugin>,
     setup: Arc<Setup>,
@@ -87,8 +88,8 @@ impl Provider {
         source
     }
 
-    /// Returns a delivery of the sample's event under this id, at this moment, with this body in the place of its own. `None`
-    /// where only the provider can sign it.
+    /// Signs the provider's sample event with this id and time, optionally with a different body. Returns `None` if
+    /// only the provider can sign it.
     fn sign(&self, id: &str, now_ms: u64, body: Option<Bytes>) -> Option<Request> {
         let draft = Draft {
             path: format!("/in/acme/{}", self.manifest().name),
@@ -100,7 +101,7 @@ impl Provider {
         sample::sign(&self.plugin, &self.setup, &draft).ok()
     }
 
-    /// Returns whether two events of one content are told from one another, by their ids.
+    /// Returns whether the provider's ids distinguish two events that have the same content.
     fn names_events(&self) -> bool {
         let manifest = self.manifest();
         if NONCES.contains(&manifest.name.as_str()) {
@@ -112,7 +113,8 @@ impl Provider {
         texts.any(|text| text.contains("{id}")) && !manifest.id_per_attempt
     }
 
-    /// Returns the provider's own retry of a delivery: with all that it changes, and signed as it signs.
+    /// Builds the provider's retry of a delivery, by changing every value that varies between attempts and signing it
+    /// as the provider would.
     fn retry(&self, first: &Request, id: &str, now_ms: u64) -> Request {
         if self.manifest().signed_time == Some(SignedTime::Event) {
             return first.clone();
@@ -121,7 +123,7 @@ impl Provider {
         if let Ok(json) = serde_json::from_slice::<Value>(&body) {
             let mut text = String::from_utf8_lossy(&body).into_owned();
             for at in &self.manifest().varying {
-                // In its place: all else of a retry's text is as it was.
+                // Replace the value in the text, so that the rest of the body stays byte for byte the same.
                 if let (Some(value), Some((_, name))) = (json.pointer(at), at.rsplit_once('/')) {
                     let other = format!("\"{name}\":{}", another(value));
                     text = text.replace(&format!("\"{name}\":{value}"), &other);
@@ -129,12 +131,13 @@ impl Provider {
             }
             body = text.into();
         }
-        // One whose body holds its signature is sent again as it was.
+        // A delivery whose signature is inside the body is resent unchanged.
         self.sign(id, now_ms, Some(body))
             .unwrap_or_else(|| first.clone())
     }
 
-    /// Returns the deliveries of other events that differ from this one in a single value of the body, that can be signed.
+    /// Returns deliveries of other events whose bodies differ from `first` in a single value, omitting any that cannot
+    /// be signed.
     fn siblings(&self, first: &Request, id: &str, now_ms: u64) -> Vec<(String, Request)> {
         let Ok(json) = serde_json::from_slice::<Value>(&first.body) else {
             return Vec::new();
@@ -159,7 +162,8 @@ fn secrets(manifest: &Manifest) -> impl Iterator<Item = &hookgate::plugin::manif
     all.filter(|spec| spec.kind != SecretKind::PublicKey)
 }
 
-/// Returns whether a pointer, in which `*` is any element, is to this value or to what it is in.
+/// Returns whether `pointer` refers to the value at `at` or to one of its ancestors. A `*` in the pointer matches any
+/// element.
 fn covers(pointer: &str, at: &str) -> bool {
     let mut parts = at.split('/');
     pointer
@@ -167,7 +171,7 @@ fn covers(pointer: &str, at: &str) -> bool {
         .all(|of| parts.next().is_some_and(|part| of == "*" || of == part))
 }
 
-/// Returns another value of the same kind.
+/// Returns a different value of the same JSON type.
 fn another(value: &Value) -> Value {
     match value {
         Value::String(text) => format!("{text}1").into(),
@@ -240,10 +244,10 @@ fn is_new(answer: &Answer) -> bool {
     answer.is_promise() && !answer.duplicate
 }
 
-/// What no signature covers makes no second event: providers that sign some values of the body, and not the others.
+/// The providers that sign only some values of the body. Changing an unsigned value does not create a second event.
 const SIGNED_VALUES: [&str; 2] = ["adyen", "mailgun"];
 
-/// Providers in whose samples an id stands for a nonce, which each attempt has its own of.
+/// The providers whose sample uses the id placeholder for a nonce, which differs for each attempt.
 const NONCES: [&str; 1] = ["sinch"];
 
 #[tokio::test]
@@ -275,7 +279,8 @@ async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
         let all = provider.siblings(&first, "evt_2", now);
         for (at, sibling) in renamed.into_iter().chain(all) {
             let answer = to.deliver(&sent(sibling)).await.unwrap();
-            // Of a value that means something to the scheme or the plugin another may be refused.
+            // A rejection is acceptable here, because the changed value may have a meaning to the signature scheme or
+            // the plugin.
             let is_swallowed = answer.is_promise() && answer.duplicate;
             if is_swallowed && !SIGNED_VALUES.contains(&name.as_str()) {
                 wrong.push(format!("{name}: {at}: {answer:?}"));

@@ -1,4 +1,5 @@
-//! What the log says of deliveries that are refused: enough to know why, too little to be flooded with, and no secret.
+//! Tests the log lines for rejected deliveries. They must explain the cause, must not flood the log, and must never
+//! contain a secret.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use tokio::time::timeout;
 
 use crate::world;
 
-/// Reads as hexadecimal too.
+/// A secret that is also valid hexadecimal.
 const SECRET: &str = "30313233343536373839616263646566";
 
-/// What may be said of no secret: its text, and what its text stands for.
+/// The strings that must never be logged: the secret and its decoded form.
 const SECRETS: [&str; 2] = [SECRET, "0123456789abcdef"];
 
 struct Rig {
@@ -53,7 +54,7 @@ impl Rig {
         answer.expect("an answer").status
     }
 
-    /// Delivers a body with a signature of another one.
+    /// Delivers `body` with a signature that was computed over `of`.
     async fn signed(&self, body: &str, of: &str, secret: &str) -> u16 {
         let signature = sign::hmac_sha256_hex(secret, &[of.as_bytes()]);
         let headers = [("X-Orders-Signature", signature.as_str())];
@@ -72,7 +73,7 @@ impl Rig {
     }
 }
 
-/// Returns the one line that holds this.
+/// Returns the only log line that contains `what`. Panics if there is not exactly one.
 fn line<'a>(log: &'a str, what: &str) -> &'a str {
     let mut found = log.lines().filter(|line| line.contains(what));
     match (found.next(), found.next()) {
@@ -143,7 +144,7 @@ async fn too_many_requests_at_once_are_told_with_their_limit() {
     let mut slow = TcpStream::connect(rig.gateway.ingress).await.unwrap();
     let head = b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\nexpect: 100-continue\r\n\r\n";
     slow.write_all(head).await.unwrap();
-    // Its body is waited for.
+    // The interim response shows that the gateway is waiting for the body.
     let mut goes_on = [0; 12];
     let read = slow.read_exact(&mut goes_on);
     timeout(Duration::from_secs(5), read)
@@ -231,7 +232,7 @@ async fn a_flood_of_strangers_does_not_fill_the_log_and_hides_nobody_else() {
 async fn closed_after(rig: &Rig, bytes: &[u8]) {
     let stream = TcpStream::connect(rig.gateway.ingress).await;
     let mut stream = stream.expect("a connection");
-    // A connection that is refused may be reset at any moment.
+    // The gateway may reset a rejected connection at any time.
     let _ = stream.write_all(bytes).await;
     let ended = timeout(world::DEADLINE, stream.read_to_end(&mut Vec::new()))
         .await
@@ -240,7 +241,7 @@ async fn closed_after(rig: &Rig, bytes: &[u8]) {
 }
 
 impl Rig {
-    /// Returns the one line that holds this, once there is one.
+    /// Waits until a log line contains `what`, and returns that line, which must be the only one.
     async fn awaited(&self, what: &str) -> String {
         let log = || std::fs::read_to_string(self.directory.path().join("log")).expect("a log");
         world::until(what, async || log().contains(what)).await;
@@ -298,7 +299,7 @@ async fn one_connection_too_many_of_an_address_leaves_a_line() {
 
 #[tokio::test]
 async fn what_a_stranger_sends_is_logged_harmless_redacted_and_bounded() {
-    // A terminal takes the first for the beginning of a command; the second turns the line round.
+    // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const OBEYED: &str = "\u{9b}2J\u{202e}";
     for format in ["text", "json"] {
         let directory = world::directory();

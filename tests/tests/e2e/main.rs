@@ -1,7 +1,8 @@
-//! The real binary, from outside: killed and stopped at every bad moment, beset, refused what it needs, told to stop.
+//! End-to-end tests that use the real binaries from outside. The binaries are killed and suspended at the worst
+//! moments, overloaded, deprived of their dependencies, and shut down.
 //!
-//! Nothing here sleeps to let something happen: what is waited for is polled, with a deadline that only a
-//! broken gateway meets.
+//! The tests do not sleep to wait for something to happen. They poll for each condition, with a deadline that only a
+//! broken gateway reaches.
 
 mod bodies;
 mod commands;

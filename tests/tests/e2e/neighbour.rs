@@ -1,6 +1,8 @@
-//! One tenant takes all it can get: a plugin that computes without end, bodies that trickle, keys by URL that never
-//! come, a flood, and a configuration that is loaded anew all the while. The other tenant is not refused once.
-//! `tests/bench/neighbour.sh` measures what it notices.
+//! Tests tenant isolation. One tenant uses as many resources as it can: a plugin with an infinite loop, slowly sent
+//! bodies, key URLs that never respond, a flood of deliveries, and constant configuration reloads. No delivery of the
+//! other tenant may be rejected.
+//!
+//! `tests/bench/neighbour.sh` measures the effect on the other tenant.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -20,7 +22,7 @@ use crate::world::{self, DEADLINE};
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 const HOST: &str = "sns.eu-west-1.amazonaws.com";
 
-/// Returns a plugin that computes without end.
+/// Returns a plugin that runs an infinite loop.
 fn endless() -> Vec<u8> {
     let manifest = r#"{"v":1,"name":"endless","version":"1"}"#;
     let text = include_str!("../../guests/world.wat")
@@ -30,7 +32,7 @@ fn endless() -> Vec<u8> {
     wat::parse_str(text).expect("a component")
 }
 
-/// Returns a message of SNS's with a certificate that nobody has seen before.
+/// Returns an SNS notification with a certificate URL that the gateway has not seen before.
 fn unknown_key(number: usize) -> Signed {
     let url = format!("https://{HOST}/SimpleNotificationService-{number}.pem");
     let body = serde_json::json!({
@@ -41,7 +43,7 @@ fn unknown_key(number: usize) -> Signed {
     Signed::post("greedy/sns", &[], body.to_string())
 }
 
-/// Delivers again and again, whatever comes of it.
+/// Sends deliveries in an endless loop and ignores the responses.
 async fn flood(gateway: std::net::SocketAddr, delivery: impl Fn(usize) -> Signed) {
     let mut connection = Connection::to(gateway);
     for number in 0.. {
@@ -53,7 +55,7 @@ async fn flood(gateway: std::net::SocketAddr, delivery: impl Fn(usize) -> Signed
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_that_takes_all_it_can_get_has_no_delivery_of_another_refused() {
-    // Takes connections, and says nothing.
+    // A key server that accepts connections and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = silent.local_addr().expect("its address");
     let directory = world::directory();

@@ -1,4 +1,5 @@
-//! Options of generic plugins: nonsense is found when a source is loaded, and costs no genuine delivery.
+//! Tests the validation of the generic plugins' options. An invalid option must be detected when the source is loaded,
+//! and must not cause a genuine delivery to be lost.
 
 use std::path::Path;
 
@@ -15,7 +16,7 @@ use crate::world;
 
 const SECRET: &str = "a secret that only this test knows";
 
-/// Returns what `check` prints, and its exit code.
+/// Runs `hookgate check --offline` and returns its exit code and output.
 async fn check(directory: &Path) -> (Option<i32>, String) {
     let mut command = gateway::command(directory);
     command.args(["check", "--offline"]).env("SECRET", SECRET);
@@ -31,7 +32,7 @@ async fn start(directory: &Path) -> Gateway {
     gateway.unwrap_or_else(|error| panic!("no start: {error}"))
 }
 
-/// Returns a source of `hmac` with one option as it is written here.
+/// Returns the configuration of an `hmac` source, with one option replaced or added by the line `option`.
 fn source(name: &str, option: &str) -> String {
     let plain = world::orders("acme", name, "SECRET");
     let key = option.split(" = ").next().unwrap_or_default();
@@ -45,7 +46,8 @@ fn source(name: &str, option: &str) -> String {
 
 #[tokio::test]
 async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
-    // What `check` says of each, and whether no delivery could ever be accepted with it.
+    // Each case has an option, the message from `check`, and whether the option makes it impossible to accept any
+    // delivery.
     let cases = [
         ("options.header = \"X Y\"", "it is no header's name", true),
         (
@@ -69,7 +71,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
             "it is not a number of seconds",
             true,
         ),
-        // Each is well formed, and they do not fit one another: only the plugin knows.
+        // These options are valid individually but inconsistent with each other, which only the plugin can detect.
         (
             "options.signed = \"{timestamp}.{body}\"",
             "but the option timestamp is not set",
@@ -120,7 +122,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
 /// The public key of RFC 8032's first test.
 const ED25519: &str = "11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 
-/// Returns a site with a source `s-N` for each plugin and its options, which have `; ` between them.
+/// Creates a site with a source `s-N` for each pair of plugin and options. Options are separated by `; `.
 fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
     let mut site = Site::new(&world::head()).expect("a site");
     for (number, (plugin, options)) in sources.enumerate() {
@@ -139,14 +141,15 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
     site
 }
 
-/// Returns the errors and warnings that `check` printed of the source `s-N`, each with its hint.
+/// Returns the errors and warnings that `check` printed for the source `s-N`, each with its hint.
 fn problems(said: &str, number: usize) -> Vec<&str> {
     let all = said.split("hookgate.toml:");
     let own = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
     own.filter(|part| !part.contains(" note: ")).collect()
 }
 
-/// A plugin, options with which nothing can pass, the key at fault, and what is said of it.
+/// Configurations that can never accept a delivery. Each has the plugin, its options, the offending key and the
+/// expected message.
 #[rustfmt::skip]
 const HOPELESS: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
@@ -201,7 +204,7 @@ async fn what_lets_nothing_pass_is_one_error_and_its_source_is_unavailable() {
 
 #[tokio::test]
 async fn what_works_in_spite_of_a_slip_is_a_warning_at_most() {
-    // Options of `hmac`, and whether they are warned of.
+    // Each case has options for `hmac`, and whether they cause a warning.
     let cases = [
         (
             "challenge = ''; answer = '{challenge}'; challenge_if = 'json:/state=s'",

@@ -1,6 +1,7 @@
-//! Situations that others reported in public: each report's own events, signed anew, against the real binary.
+//! Reproduces webhook problems that other projects have reported publicly, by signing each report's events again and
+//! sending them to the real binary.
 //!
-//! What stands in the queue afterwards is what the report's receivers would have needed.
+//! Afterwards, the queue must contain the events that the receivers in the report needed.
 
 #![allow(
     clippy::unwrap_used,
@@ -29,21 +30,21 @@ use serde_json::Value;
 
 use crate::world;
 
-/// A secret for whoever takes any.
+/// A secret for providers that accept any text as a secret.
 const KEY: &str = "a-key-of-more-than-16-bytes";
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
-/// A source of a provider's and what the provider sends to it.
+/// One test case: a source for a provider, and the deliveries that the provider sends to it.
 struct Row {
-    /// The public report that it stems from.
+    /// The public report that the case is based on.
     from: &'static str,
     /// The source's name.
     source: &'static str,
     plugin: &'static str,
     secrets: Vec<(&'static str, Vec<u8>)>,
     lines: &'static str,
-    /// Different events, each of which has to stand in the queue.
+    /// Deliveries of distinct events, each of which must end up in the queue.
     deliveries: Vec<Signed>,
 }
 
@@ -56,7 +57,7 @@ async fn start(site: &Site) -> Gateway {
     started.unwrap_or_else(|error| panic!("no start: {error}"))
 }
 
-/// Seconds since 1970, as text.
+/// Returns the current Unix time in seconds, as text.
 fn now() -> String {
     (SystemClock.wall_ms() / 1000).to_string()
 }
@@ -66,19 +67,19 @@ async fn deliver(gateway: &Gateway, delivery: &Signed) -> Answer {
     connection.deliver(delivery).await.unwrap()
 }
 
-/// Returns a POST of JSON to a source.
+/// Returns a JSON POST request to a source.
 fn post(source: &str, headers: &[(&str, &str)], body: &str) -> Signed {
     let headers = [&[JSON], headers].concat();
     Signed::post(&format!("acme/{source}"), &headers, body.to_owned())
 }
 
-/// Returns a POST of JSON with its HMAC in hexadecimal in a header.
+/// Returns a JSON POST request with the body's hexadecimal HMAC in the header `header`.
 fn post_hex(source: &str, header: &str, key: &str, body: &[u8]) -> Signed {
     let headers = [JSON, (header, &*hmac_sha256_hex(key, &[body]))];
     Signed::post(&format!("acme/{source}"), &headers, body.to_owned())
 }
 
-/// Returns a delivery of GitHub's with an id and this body.
+/// Returns a signed GitHub delivery with this id and body.
 fn github(source: &str, key: &str, id: &str, body: &str) -> Signed {
     let signature = format!("sha256={}", hmac_sha256_hex(key, &[body.as_bytes()]));
     let headers = [
@@ -97,13 +98,13 @@ async fn messages(gateway: &Gateway, source: &str) -> Vec<Value> {
         .collect()
 }
 
-/// Returns what a message says of its delivery.
+/// Returns the parsed `hookgate` attribute of a message.
 fn context(message: &Value) -> Value {
     let context = message["attributes"]["hookgate"].as_str();
     serde_json::from_str(context.unwrap_or_default()).unwrap()
 }
 
-/// Returns the body as the provider sent it.
+/// Decodes a message's body to the bytes that the provider sent.
 fn body(message: &Value) -> Vec<u8> {
     let text = message["body"].as_str().unwrap_or_default();
     match context(message)["encoding"].as_str() {
@@ -113,7 +114,8 @@ fn body(message: &Value) -> Vec<u8> {
     }
 }
 
-/// Delivers every row to one gateway. Panics with the rows of which an event is missing in the queue.
+/// Sends the deliveries of all rows to one gateway. Panics with a list of the rows whose events are not all in the
+/// queue.
 async fn each_is_in_the_queue(rows: &[Row]) {
     let mut site = site();
     for row in rows {

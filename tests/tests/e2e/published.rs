@@ -1,4 +1,4 @@
-//! Published signatures over HTTP through the real binary, and fresh ones with the real clock.
+//! Sends published example signatures, and new signatures with the current time, over HTTP to the real binary.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use hookgate_tests::published::{self, Published};
 
 use crate::world;
 
-/// Returns a path as TOML text.
+/// Formats a path as a TOML string.
 fn quoted(path: &Path) -> String {
     format!("\"{}\"", path.display())
 }

@@ -1,4 +1,5 @@
-//! What the README says is so: its configurations load, its first steps reach an application, and the demo prints its lines.
+//! Checks the README: its configurations must load, its quick start must deliver an event to an application, and the
+//! demo must print the lines that it shows.
 
 use std::path::Path;
 use std::process::{Output, Stdio};
@@ -37,13 +38,13 @@ async fn the_configurations_are_free_of_problems() {
     }
 }
 
-/// A shell in an empty folder, in which the README's commands are typed one by one.
+/// A shell in an empty directory that runs the README's commands one at a time.
 struct Shell {
     directory: tempfile::TempDir,
 }
 
 impl Shell {
-    /// Puts free ports in the place of those that `init` wrote.
+    /// Replaces the default ports that `init` wrote with free ports.
     fn free_ports(&self) {
         let file = self.directory.path().join("hookgate.toml");
         let mut config = std::fs::read_to_string(&file).expect("a file");
@@ -141,7 +142,7 @@ async fn the_first_steps_bring_a_refused_event_to_the_application_after_its_repa
     );
 }
 
-/// Runs the demo with its files in a directory.
+/// Runs the demo with `directory` as its temporary directory.
 async fn demo(program: &Path, plugins: &str, directory: &Path) -> (Output, String) {
     let mut demo = Command::new(program);
     demo.args(plugins.split(' '))
@@ -163,7 +164,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     assert!(output.status.success(), "{printed}");
     assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
 
-    // Counts depend on the moment of each kill. A line that ends in a status is compared whole.
+    // Ignore counts, which depend on the timing of each kill. A line that ends in a status code is compared exactly.
     let is_digit = |c: char| c.is_ascii_digit();
     let words = |text: &str| {
         let lines = text.lines().map(|line| match line.ends_with(is_digit) {
@@ -186,7 +187,8 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
 #[tokio::test]
 async fn a_demo_that_gets_a_wrong_answer_fails_and_keeps_its_logs() {
     let directory = world::directory();
-    // The demo runs the programs beside it. This gateway finds Stripe's plugin broken, and its source answers 503.
+    // The demo runs the binaries in its own directory. This wrapper gives the gateway a broken Stripe plugin, so that
+    // source responds with 503.
     let prepare = r#"cp "$0/demo" . && ln -s "$0/hookgate-worker" . &&
         printf '#!/bin/sh\nmkdir -p plugins; : >plugins/stripe.wasm; exec "%s/hookgate" "$@"\n' "$0" >hookgate &&
         chmod +x hookgate"#;

@@ -1,5 +1,7 @@
-//! Every refusal of the real binary is one message that says what to do. The snapshots are whole outputs,
-//! without what differs between machines and runs; `INSTA_UPDATE=always make test` writes them anew.
+//! Tests that every error from the real binary is a single message that says what to do.
+//!
+//! The snapshots contain the complete output, except for the parts that vary between machines and runs. Regenerate them
+//! with `INSTA_UPDATE=always make test`.
 
 mod backends;
 mod configuration;
@@ -21,10 +23,10 @@ use tokio::time::timeout;
 
 use crate::world::{self, DEADLINE};
 
-/// The secret of sources that have one.
+/// The secret of the correctly configured sources.
 const SECRET: &str = "a secret that only this test knows";
 
-/// What a gateway finds in its environment.
+/// The environment variables of every gateway in these tests.
 const ENVIRONMENT: [(&str, &str); 5] = [
     ("SECRET", SECRET),
     ("SHORT", "0123456789"),
@@ -33,14 +35,14 @@ const ENVIRONMENT: [(&str, &str); 5] = [
     ("AWS_EC2_METADATA_DISABLED", "true"),
 ];
 
-/// Returns a directory with this configuration.
+/// Creates a directory with this configuration.
 fn configured(config: &str) -> TempDir {
     let directory = world::directory();
     world::configure(directory.path(), config).expect("a configuration is written");
     directory
 }
 
-/// Returns a command line, its exit code, and all that it printed.
+/// Runs a `hookgate` command and returns a transcript with the command line, the exit code and all output.
 async fn said(directory: &Path, arguments: &[&str]) -> String {
     let mut command = gateway::command(directory);
     command.args(arguments);
@@ -71,7 +73,7 @@ async fn output_of(mut command: Command, directory: &Path) -> String {
     filtered(&text, directory)
 }
 
-/// Without this machine's paths, and without times and deliveries' ids.
+/// Removes machine-specific paths, timestamps and delivery ids from `text`.
 fn filtered(text: &str, directory: &Path) -> String {
     let mut text = text.to_owned();
     let canonical = directory
@@ -94,20 +96,21 @@ fn filtered(text: &str, directory: &Path) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns a running gateway of this directory.
+/// Starts a gateway in `directory`.
 async fn serving(directory: &Path) -> Gateway {
     let gateway = Gateway::start(directory, &ENVIRONMENT).await;
     gateway.unwrap_or_else(|error| panic!("no start: {error}"))
 }
 
-/// Stops a gateway and says what it logged.
+/// Stops a gateway and returns its exit status and its log.
 async fn stopped(gateway: Gateway, directory: &Path) -> String {
     let status = gateway.terminate().await.expect("the gateway ends");
     let log = std::fs::read_to_string(directory.join("log")).unwrap_or_default();
     format!("serve: {status}\n--- log\n{}", filtered(&log, directory))
 }
 
-/// Returns what `check` says of a source that cannot be served, and that `serve` serves the other one all the same.
+/// Returns a transcript for a configuration with one broken source. It shows the output of `check`, and that `serve`
+/// still serves the other source.
 async fn told_of_one_source(directory: &TempDir) -> String {
     let directory = directory.path();
     let mut text = said(directory, &["check"]).await;
@@ -125,7 +128,7 @@ async fn told_of_one_source(directory: &TempDir) -> String {
         .await
         .expect("an answer");
     let mut ready: serde_json::Value = serde_json::from_slice(&ready).expect("JSON");
-    // It holds the age of a message.
+    // Remove the `queue` field, because it contains a message's age, which varies.
     ready.as_object_mut().expect("an object").remove("queue");
     let ready = filtered(&ready.to_string(), directory);
     let _ = writeln!(text, "/readyz {status} {ready}");

@@ -1,4 +1,5 @@
-//! `hookgate rejects`: each refusal can be looked up with its cause, harmless, redacted and bounded.
+//! Tests `hookgate rejects`. Each rejected delivery can be looked up with its cause, and the output is escaped,
+//! redacted and limited in size.
 
 use std::fmt::Write as _;
 
@@ -11,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::world;
 
-/// Has neither a digit nor a long word: nothing but its value tells it from other text.
+/// This secret has no digits and no long word, so it can be recognized only by its exact value.
 const SECRET: &str = "only this test knows it";
 const ORDERS: &str = "/in/acme/orders";
 
@@ -20,7 +21,7 @@ struct Rig {
     gateway: Gateway,
 }
 
-/// Starts a gateway with the source `orders`, the source `broken`, and more of the configuration.
+/// Starts a gateway with the sources `orders` and `broken`, and with `more` added to its configuration.
 async fn rig(more: &str) -> Rig {
     let directory = world::directory();
     let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
@@ -37,7 +38,7 @@ async fn rig(more: &str) -> Rig {
 }
 
 impl Rig {
-    /// Sends a request that is refused with this status, and returns its delivery's id.
+    /// Sends a request that must be rejected with `status`, and returns its delivery id.
     async fn refused(&self, status: u16, request: &[u8]) -> String {
         let answer = raw::exchange(self.gateway.ingress, request).await;
         let answer = answer.expect("an answer");
@@ -68,7 +69,7 @@ impl Rig {
     }
 }
 
-/// Returns a request with a body, and a signature of another one.
+/// Returns a request with the body `body` and a signature that was computed over `of`.
 fn signed(target: &str, body: &str, of: &str) -> Vec<u8> {
     let signature = sign::hmac_sha256_hex(SECRET, &[of.as_bytes()]);
     let headers = [("X-Orders-Signature", &*signature), ("X-Event", "paid")];
@@ -183,7 +184,7 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
     );
     let unread = rig.text(&["show", &ids[2]]).await;
     assert!(unread.contains(" 300000 bytes, no digest\n"), "{unread}");
-    // A large body is hashed after its answer.
+    // A large body is hashed only after the response has been sent.
     let digest = HEXLOWER.encode(&sha256(large.as_bytes()));
     world::until("the digest", async || {
         rig.json(&["show", &ids[1]]).await["request"]["body_sha256"] == *digest
@@ -236,7 +237,7 @@ async fn no_credential_is_kept_wherever_it_stands() {
 
 #[tokio::test]
 async fn a_strangers_text_is_shown_harmless_and_cut() {
-    // A terminal takes the first for the beginning of a command; the second turns the line round.
+    // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
     const OBEYED: &str = "\u{9b}2J\u{202e}";
     let rig = rig("").await;
     let long = format!("{OBEYED}\t{}", "x".repeat(280));

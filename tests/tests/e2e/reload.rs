@@ -1,4 +1,4 @@
-//! Configuration, plugins and secrets that change under a running gateway.
+//! Tests changing the configuration, plugins and secrets while the gateway runs.
 
 #![allow(
     clippy::unwrap_used,
@@ -23,14 +23,14 @@ use tempfile::TempDir;
 
 use crate::world::{self, head, order, plugin, until, until_within};
 
-/// Swaps of the test under load, and how many connections deliver meanwhile.
+/// The number of reloads in the load test. `SENDERS` is the number of connections that deliver in the meantime.
 const SWAPS: usize = 200;
 const SENDERS: usize = 4;
 
 /// The number of different files that [`variant`] returns.
 const VARIANTS: usize = 7;
 
-/// The longest wait for a reload under load. It may compile for seconds, on a thread that gets a tenth of a busy core.
+/// The timeout for a reload under load. A reload may compile for seconds, on a thread that gets a tenth of a busy core.
 const COMPILING: Duration = Duration::from_mins(3);
 
 const KEYS: [&str; 2] = [
@@ -39,7 +39,7 @@ const KEYS: [&str; 2] = [
 ];
 const HEADERS: [&str; 2] = ["X-First-Signature", "X-Second-Signature"];
 
-/// Returns a source whose signature's header and key both change from one version to the other.
+/// Returns version `n` of the configuration. The source's signature header and its key both alternate between versions.
 fn version(n: usize, watch: &str) -> String {
     let (header, key) = (HEADERS[n % 2], n % 2);
     format!(
@@ -49,8 +49,8 @@ fn version(n: usize, watch: &str) -> String {
     )
 }
 
-/// Good under either version, or, with the signatures exchanged, under neither: a gateway that takes a header of
-/// one and a key of the other would accept it.
+/// Returns a delivery that is valid under both configuration versions. With `exchanged`, the two signatures are
+/// swapped, so that only a gateway that mixes the header of one version with the key of the other would accept it.
 fn signed(id: &str, exchanged: bool) -> Signed {
     let body = format!(r#"{{"id":"{id}"}}"#);
     let by = |n: usize| hmac_sha256_hex(KEYS[(n + usize::from(exchanged)) % 2], &[body.as_bytes()]);
@@ -58,8 +58,8 @@ fn signed(id: &str, exchanged: bool) -> Signed {
     Signed::post("acme/orders", &headers, body)
 }
 
-/// Returns the plugin with some bytes that mean nothing: another file than the one before it, that does the same. Seven in
-/// turn, so that most swaps find theirs compiled.
+/// Returns the `hmac` plugin with meaningless bytes appended, so that the file changes but its behaviour does not. The
+/// variants repeat after seven, so that most reloads find theirs already compiled.
 fn variant(n: usize) -> Vec<u8> {
     let mut bytes = fs::read(plugin("hmac")).unwrap();
     let text = format!("variant {}", n % VARIANTS);
@@ -69,14 +69,14 @@ fn variant(n: usize) -> Vec<u8> {
     bytes
 }
 
-/// Puts a file in the place of another, as editors do.
+/// Replaces a file by renaming a new file over it, as editors do.
 fn replace(path: &Path, content: impl AsRef<[u8]>) {
     let new = path.with_extension("new");
     fs::write(&new, content).unwrap();
     fs::rename(new, path).unwrap();
 }
 
-/// Returns a directory in which the plugins' own is behind a link, as Kubernetes mounts one.
+/// Creates a gateway directory whose plugin directory is a symbolic link, as in a Kubernetes volume mount.
 fn site(watch: &str) -> TempDir {
     let at = world::directory();
     for (n, key) in KEYS.iter().enumerate() {
@@ -87,7 +87,7 @@ fn site(watch: &str) -> TempDir {
     at
 }
 
-/// A new directory of plugins, and the link that leads to it.
+/// Creates a new plugin directory and points the symbolic link at it.
 fn directory(at: &Path, n: usize, hmac: &[u8]) {
     let name = format!("plugins{n}");
     fs::create_dir(at.join(&name)).unwrap();
@@ -113,7 +113,7 @@ async fn readyz(gateway: &Gateway) -> Value {
     serde_json::from_slice(&body).unwrap()
 }
 
-/// Waits until one more change came to this.
+/// Waits until the number of reloads with this `result` exceeds `before`.
 async fn reload(gateway: &Gateway, result: &str, before: i64) {
     reload_within(world::DEADLINE, gateway, result, before).await;
 }
@@ -124,7 +124,7 @@ async fn reload_within(patience: Duration, gateway: &Gateway, result: &str, befo
     until_within(patience, &what, is_counted).await;
 }
 
-/// Delivers until it is told to stop; how many were accepted.
+/// Sends deliveries until `stop` is set. Returns the number that were accepted.
 async fn deliver(
     to: Connection,
     sender: usize,
@@ -179,11 +179,11 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_judge_none_wrongly() 
             0 => replace(&path("plugins/hmac.wasm"), variant(n)),
             1 => replace(&path("hookgate.toml"), version(n / 5 + 1, "20ms")),
             2 => directory(at.path(), n, &variant(n)),
-            // Half written, in place, and mended by the next.
+            // Overwrite the plugin in place with a partial file. The next change repairs it.
             3 => fs::write(path("plugins/hmac.wasm"), &variant(n)[..4_000]).unwrap(),
             _ => fs::write(path("plugins/hmac.wasm"), variant(n)).unwrap(),
         }
-        // Some at once, the others when they are found.
+        // Trigger some reloads immediately with SIGHUP, and leave the others to the file watcher.
         if n % 3 == 0 {
             gateway.signal(Signal::HUP).unwrap();
         }
@@ -236,7 +236,7 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
 async fn a_plugin_that_is_in_use_and_goes_and_a_configuration_with_a_mistake_are_refused()
 -> io::Result<()> {
     let at = site("0s");
-    // Of a name that no shipped provider has, which would take over.
+    // Use a name that no shipped provider has, because a shipped provider would serve as the fallback.
     let (own, file) = (
         at.path().join("plugins/own.json"),
         at.path().join("hookgate.toml"),
@@ -301,7 +301,8 @@ async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -
     Ok(())
 }
 
-/// Before, the watch waited for a writer of the pipe: no change was ever seen again, and the process never ended.
+/// Opening a named pipe blocks until it has a writer. If the file watcher did that, it would miss all later changes and
+/// the process could never exit.
 #[tokio::test]
 async fn a_pipe_among_the_plugins_holds_up_neither_reloads_nor_the_end() {
     let at = site("20ms");

@@ -1,5 +1,5 @@
-//! Gateways that share a remote claim store and a queue of SQS: the real binary on real Redis servers and on
-//! the stand-in for AWS, told apart only by what a proxy between them breaks.
+//! Tests gateways that share a remote claim store and an SQS queue. The real binary runs against real Redis servers and
+//! the AWS emulator, and a proxy for each gateway injects faults.
 
 mod chaos;
 mod copies;

@@ -1,4 +1,4 @@
-//! `hookgate send` against a running gateway: both are the real binary, on one configuration.
+//! Tests `hookgate send` against a running gateway. Both are the real binary and use the same configuration.
 
 use std::path::Path;
 
@@ -36,14 +36,14 @@ public_url = "https://hooks.example/twilio"
 secrets.secret = ["env:SEND_SECRET"]
 "#;
 
-/// Returns a configuration of all of them.
+/// Creates a directory whose configuration has all the sources in `SOURCES`.
 fn configured() -> TempDir {
     let directory = world::directory();
     world::configure(directory.path(), &(world::head() + SOURCES)).expect("a configuration");
     directory
 }
 
-/// Returns whether it exited with 0, and what it said on both outputs.
+/// Runs `hookgate send`. Returns whether it succeeded, and its combined standard output and standard error.
 async fn send(directory: &Path, arguments: &[&str]) -> (bool, String) {
     let mut command = gateway::command(directory);
     command.arg("send").args(arguments).envs([SECRET, PUBLIC]);
@@ -111,7 +111,8 @@ async fn what_cannot_be_sent_is_said_with_a_reason() {
     }
 }
 
-/// A certificate for a name that nobody looks up, and its key, in files of these names.
+/// Writes a self-signed certificate and its key to files named after `name`. The certificate's host name is never
+/// resolved.
 fn certificate(directory: &Path, name: &str) {
     let made = rcgen::generate_simple_self_signed(["hooks.example".to_owned()]);
     let made = made.expect("a certificate");
@@ -145,7 +146,7 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
         "{said}"
     );
     assert_eq!(gateway.events().await.unwrap().len(), 1);
-    // By another's configuration this gateway is nobody: no sample is given to it.
+    // Under a configuration with a different certificate, `send` does not trust this gateway and sends it no sample.
     let elsewhere = configured();
     for end in ["pem", "key"] {
         let name = format!("other.{end}");

@@ -1,5 +1,5 @@
-//! What others on the machine learn of a gateway: no core dump, no look into its memory, and nothing from its admin
-//! listener without the token.
+//! Tests that other users of the machine cannot extract data from a gateway: it writes no core dump, its memory cannot
+//! be read, and its admin listener requires the token.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,7 +17,7 @@ use crate::world;
 
 const TOKEN: &str = "a-token-of-the-tests-0123456789";
 
-/// A user that is not root, so that what belongs to root tells.
+/// The id of a non-root user, for checking that only root has access.
 const NOBODY: u32 = 65534;
 
 #[tokio::test]
@@ -32,23 +32,24 @@ async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
         .unwrap();
     let words: Vec<_> = core.split_whitespace().collect();
     assert_eq!(words[4..6], ["0", "0"], "{core}");
-    // Of who is not dumpable, even its own user may not read these: where it may be tried.
+    // The `/proc` files of a non-dumpable process are unreadable even for its own user. Root can read them anyway, so
+    // test with another user in that case.
     if rustix::process::geteuid().is_root() {
         return not_even_its_own_user();
     }
     let (environ, owner) = match gateway.shown("environ") {
         Ok(found) => found,
-        // It is root's now.
+        // The file now belongs to root.
         Err(error) => return assert_eq!(error.kind(), std::io::ErrorKind::PermissionDenied),
     };
     panic!("environ of {} bytes belongs to {owner}", environ.len());
 }
 
-/// Works as root: the same gateway, run by somebody else.
+/// The variant of the test for running as root. It starts the gateway as an unprivileged user.
 fn not_even_its_own_user() {
     let at = world::directory();
     world::configure(at.path(), &(world::head() + "watch = \"0s\"\n")).unwrap();
-    // Its compiled plugins are elsewhere, and its directory is its own.
+    // That user has no access to the shared plugin cache and needs its own directory.
     let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
     let text: Vec<_> = text
         .lines()
@@ -73,7 +74,7 @@ fn not_even_its_own_user() {
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    // It says `ready` once all is set.
+    // The gateway prints `ready` after it has applied all protections.
     let mut said = String::new();
     let mut from = std::io::BufReader::new(child.stdout.take().unwrap());
     std::io::BufRead::read_line(&mut from, &mut said).unwrap();
@@ -119,7 +120,7 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     let (code, said) = run(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;
     assert_eq!(code, Some(1), "{said}");
     assert!(said.contains("is neither env:NAME nor file:PATH"), "{said}");
-    // With the configuration, that says where both are.
+    // A command can also take both the admin address and the token from the configuration.
     let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
     let port = format!("token = \"file:token\"\nlisten = \"{admin}\"");
     let text = text.replacen("token = \"file:token\"\nlisten = \"127.0.0.1:0\"", &port, 1);
@@ -136,7 +137,8 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     );
 }
 
-/// Anybody can send a handshake with a secret of his own, and forge with it once an operator takes it from the log.
+/// An attacker can send a handshake with a secret of their choice. If an operator copied that secret from the log, the
+/// attacker could forge deliveries.
 #[tokio::test]
 async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_it() {
     const PROOF: &str = "4f9c1e7a2b6d8350";

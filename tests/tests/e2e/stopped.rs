@@ -1,5 +1,6 @@
-//! The process is stopped (SIGSTOP) with a delivery in its hands, as a paused machine is, and continues when
-//! the provider has long given up and come again. The event is in the queue once, and its retry is told so.
+//! Suspends the gateway (SIGSTOP) during a delivery, as happens when a virtual machine is paused, and resumes it after
+//! the provider has timed out and retried. The event must be in the queue once, and the retry must be reported as a
+//! duplicate.
 
 use std::fs;
 use std::path::Path;
@@ -14,10 +15,11 @@ use tokio::time::timeout;
 
 use crate::world::{self, DEADLINE};
 
-/// How long the provider waits for an answer; the gateway gives up at seven tenths of it.
+/// The provider's timeout. The gateway gives up after 70% of it.
 const PROVIDER_WAITS: Duration = Duration::from_millis(400);
 
-/// Returns a guest that accepts every delivery by its header `x-id`, of a provider that does not wait long.
+/// Returns a plugin that accepts every delivery, takes the event id from the `x-id` header, and declares a short
+/// provider timeout.
 fn impatient() -> Vec<u8> {
     let manifest = format!(
         r#"{{"v":1,"name":"impatient","version":"1","timeout_ms":{}}}"#,
@@ -30,7 +32,7 @@ fn impatient() -> Vec<u8> {
     wat::parse_str(text).expect("a component")
 }
 
-/// Returns a gateway that stops the first time it comes by a fail point, or never.
+/// Starts a gateway that suspends itself the first time it reaches the fail point `place`, if one is given.
 async fn gateway(directory: &Path, place: Option<&str>) -> Gateway {
     let failpoints = place.map(|place| format!("{place}=1*return(stop)"));
     let environment = [("FAILPOINTS", failpoints.as_deref().unwrap_or_default())];
@@ -43,8 +45,8 @@ async fn deliver(gateway: &Gateway, signed: &Signed) -> Answer {
     answer.expect("an answer in time").expect("an answer")
 }
 
-/// Stops with the delivery at a fail point for longer than anybody waits, the provider's retry on its way.
-/// What the first attempt and the retry were told.
+/// Keeps the gateway suspended at its fail point for longer than any timeout, while the provider retries. Returns the
+/// responses to the first attempt and to the retry.
 async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
     let retried = async {
         world::until("the gateway has stopped", async || {
@@ -53,7 +55,7 @@ async fn told(gateway: &Gateway, signed: &Signed) -> [Answer; 2] {
         .await;
         let retry = deliver(gateway, signed);
         let continued = async {
-            // No event to wait for: that nothing happens for so long is what is tried.
+            // This sleep is deliberate: the test is about time passing while the gateway is suspended.
             tokio::time::sleep(2 * PROVIDER_WAITS).await;
             assert!(gateway.is_stopped().expect("the process is there"));
             gateway.signal(Signal::CONT).expect("the process is there");

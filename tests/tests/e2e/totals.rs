@@ -1,4 +1,4 @@
-//! The example of a projection, as its manual has it run.
+//! Runs the `totals` projection example as its documentation describes.
 
 use hookgate_tests::gateway::built;
 use tokio::process::Command;

@@ -1,4 +1,4 @@
-//! Gateway, worker and destination together. This file sets them up.
+//! Tests the gateway, the worker and a destination together. This file contains the shared setup.
 
 mod commands;
 mod destinations;
@@ -25,9 +25,9 @@ use crate::remote::site::stand_in;
 use crate::world::{self, port, until};
 
 const TABLE: &str = "parking";
-/// What the destination's keys begin with.
+/// The prefix of the event names that the mock destination records.
 const SOURCE: &str = "/acme/orders ";
-/// Where what failed is kept.
+/// The store in which the worker parks failed events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Parking {
     File,
@@ -35,14 +35,14 @@ enum Parking {
     Database,
 }
 
-/// A worker's directory beside a gateway.
+/// A gateway, a mock destination, and a directory for workers that connect the two.
 struct Site {
     consumed: Consumed,
     destination: Destination,
     /// The destination's URL.
     url: String,
     directory: tempfile::TempDir,
-    /// An account of the stand-in for AWS.
+    /// The account id in the AWS emulator.
     account: String,
 }
 
@@ -61,7 +61,7 @@ impl Site {
         site
     }
 
-    /// Makes one whose parking tables, if any, are not there yet.
+    /// Creates a site for this gateway, without creating any tables that the parking store needs.
     async fn beside(consumed: Consumed, parking: Parking) -> Self {
         let account = Aws::account();
         let parking = match parking {
@@ -147,14 +147,14 @@ to = ["effects"]
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
-    /// Runs a worker that passes a fail point so many times, and is killed there the next time.
+    /// Runs a worker that passes the fail point `place` `passes` times and is killed there the next time.
     async fn killed_at(&self, place: &str, passes: usize) {
         let doomed =
             std::cell::RefCell::new(self.worker(&format!("{place}={passes}*off->return")).await);
         until(place, || async { doomed.borrow_mut().has_ended() }).await;
     }
 
-    /// Changes `worker.toml`.
+    /// Replaces the text `from` with `to` in `worker.toml`.
     fn configure(&self, from: &str, to: &str) {
         replace(&self.path().join("worker.toml"), from, to);
     }
@@ -176,15 +176,15 @@ to = ["effects"]
         std::fs::read_to_string(self.path().join("worker.log")).unwrap_or_default()
     }
 
-    /// Returns the effects of one customer's events, in their order.
+    /// Returns the ids of one customer's processed events, in processing order.
     fn effects_of(&self, customer: &str) -> Vec<String> {
         let all = self.destination.effects().into_iter();
         let ids = all.filter_map(|id| Some(id.strip_prefix(SOURCE)?.to_owned()));
         ids.filter(|id| id.starts_with(customer)).collect()
     }
 
-    /// Returns whether so many events had their effect and the queue is empty. The gateway is asked last: many stories
-    /// at once that ask their gateways all the time leave their workers no core.
+    /// Returns whether `effects` events have been processed and the queue is empty. The gateway is queried last,
+    /// because many concurrent tests that constantly poll their gateways would starve the workers of CPU.
     async fn is_consumed(&self, effects: usize) -> bool {
         let gateway = &self.consumed.gateway;
         self.destination.effects().len() == effects
@@ -246,7 +246,7 @@ async fn said(directory: &Path, arguments: &str, code: i32) -> String {
     String::from_utf8([ran.stdout, ran.stderr].concat()).expect("text")
 }
 
-/// Returns a page of the admin listener.
+/// Returns the body of a response from the worker's admin listener.
 async fn page(worker: &Worker, path: &str) -> String {
     let answer = hookgate::http::client::get(worker.admin, path).await;
     String::from_utf8_lossy(&answer.expect("an answer").1).into()

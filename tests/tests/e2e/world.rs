@@ -1,4 +1,5 @@
-//! What the tests' gateways live in: a directory with a configuration, and plugins that are compiled once.
+//! Shared helpers for the end-to-end tests: temporary directories, configurations, a plugin cache that avoids
+//! recompiling, and polling.
 
 use std::fs::OpenOptions;
 use std::future::Future;
@@ -12,7 +13,7 @@ use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use tempfile::TempDir;
 
-/// Generous: only a gateway that never gets there meets it.
+/// The timeout for waits. It is generous, so that it expires only if the condition never becomes true.
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Cargo's target directory for the plugin crates that tests build, so that their dependencies are compiled once.
@@ -26,7 +27,7 @@ pub const PLUGIN_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/compiled-p
 const MIN_POLL: Duration = Duration::from_millis(5);
 const MAX_POLL: Duration = Duration::from_millis(100);
 
-/// Returns a directory of the tests' own.
+/// Creates a temporary directory for a test.
 pub fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory for the test")
 }
@@ -36,7 +37,7 @@ pub fn port() -> u16 {
     hookgate_backends::process::free_port().expect("a free port")
 }
 
-/// Returns a page's blocks of code in one language.
+/// Returns the fenced code blocks of a Markdown page that have the given language.
 pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
     let fenced = page.split("```").skip(1).step_by(2);
     fenced
@@ -44,14 +45,14 @@ pub fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// Returns the built plugin of that name.
+/// Returns the path of the built plugin called `name`.
 pub fn plugin(name: &str) -> PathBuf {
     let file = gateway::plugins().join(name).with_extension("wasm");
     file.canonicalize()
         .unwrap_or_else(|_| panic!("{} is missing: `make plugins`", file.display()))
 }
 
-/// Listeners on free ports, no drain delay, and plugins that are compiled by the first start alone.
+/// Returns the base configuration: listeners on free ports, no drain delay, and the shared cache of compiled plugins.
 pub fn head() -> String {
     format!(
         "[server]\nlisten = \"127.0.0.1:0\"\ndrain_delay = \"0s\"\n\n[admin]\nlisten = \"127.0.0.1:0\"\n\n\
@@ -59,7 +60,7 @@ pub fn head() -> String {
     )
 }
 
-/// Returns a source that signs as the plugin `hmac` is told to, with its secret in the environment.
+/// Returns the configuration of an `hmac` source for orders, with its secret in the environment variable `variable`.
 pub fn orders(tenant: &str, name: &str, variable: &str) -> String {
     format!(
         "\n[tenants.{tenant}.sources.{name}]\nplugin = \"hmac\"\nsecrets.secret = [\"env:{variable}\"]\n\
@@ -68,21 +69,21 @@ pub fn orders(tenant: &str, name: &str, variable: &str) -> String {
     )
 }
 
-/// Returns a source of GitHub's, with its secret in the environment.
+/// Returns the configuration of a GitHub source, with its secret in the environment variable `variable`.
 pub fn github(tenant: &str, variable: &str) -> String {
     format!(
         "\n[tenants.{tenant}.sources.github]\nplugin = \"github\"\nsecrets.secret = [\"env:{variable}\"]\n"
     )
 }
 
-/// Returns an order's delivery.
+/// Returns a signed delivery for a source that [`orders`] configured.
 pub fn order(source: &str, secret: &str, id: &str, customer: &str, note: &str) -> Signed {
     let body = format!(r#"{{"id":"{id}","customer":"{customer}","note":"{note}"}}"#);
     let signature = sign::hmac_sha256_hex(secret, &[body.as_bytes()]);
     Signed::post(source, &[("X-Orders-Signature", &signature)], body)
 }
 
-/// Writes `hookgate.toml`, and puts the plugins beside it that the tests' sources use.
+/// Writes `hookgate.toml` and links the plugins that the tests' sources use into the same directory.
 pub fn configure(directory: &Path, config: &str) -> io::Result<()> {
     let plugins = directory.join("plugins");
     std::fs::create_dir(&plugins)?;
@@ -92,12 +93,13 @@ pub fn configure(directory: &Path, config: &str) -> io::Result<()> {
     std::fs::write(directory.join("hookgate.toml"), config)
 }
 
-/// For whoever adds up the runs of several tests: how many deliveries, and how many were lost and doubled.
+/// Reports the numbers of deliveries, lost events and duplicated events to `make chaos`, which totals them over several
+/// tests.
 pub fn tell_tally([deliveries, lost, doubled]: [usize; 3]) {
     tell(&format!("{deliveries} {lost} {doubled}"));
 }
 
-/// Adds a line to the tally of `make chaos`.
+/// Appends a line to the totals file of `make chaos`, if `CHAOS_TALLY` names one.
 pub fn tell(line: &str) {
     let Some(file) = std::env::var_os("CHAOS_TALLY") else {
         return;
@@ -109,12 +111,12 @@ pub fn tell(line: &str) {
     told.expect("the tally can be written");
 }
 
-/// Waits until something holds.
+/// Polls until `holds` returns true. Panics after [`DEADLINE`].
 pub async fn until<F: Future<Output = bool>>(what: &str, holds: impl FnMut() -> F) {
     until_within(DEADLINE, what, holds).await;
 }
 
-/// Waits until something holds, for so long at most.
+/// Polls until `holds` returns true. Panics after `limit`.
 pub async fn until_within<F: Future<Output = bool>>(
     limit: Duration,
     what: &str,

@@ -57,23 +57,23 @@ pub fn write_json(file: &Path, value: &Value) {
     fs::write(file, format!("{value:#}\n")).expect("a fixture is written");
 }
 
-/// Returns the name by which a [`Destination`] knows an event.
+/// Returns the name under which a [`Destination`] records an event.
 pub fn event(id: &str) -> String {
     format!("/acme/orders {id}")
 }
 
 pub struct Deployment {
     pub gateway: Gateway,
-    /// Accepts every event.
+    /// The first destination, which accepts every event.
     pub ledger: Destination,
-    /// Is called after the ledger, with signed requests.
+    /// The second destination, which is called after the ledger and receives signed requests.
     pub mailer: Destination,
     pub database: Sql,
     dynamodb: aws_sdk_dynamodb::Client,
     store: ParkingStore,
     fixtures: PathBuf,
     directory: TempDir,
-    /// An account of the AWS emulator.
+    /// The account id in the AWS emulator.
     account: String,
 }
 
@@ -212,7 +212,7 @@ impl Deployment {
         match self.store {
             ParkingStore::File => {
                 let parking = self.directory.path().join("parking");
-                // It names a port that will belong to some other process.
+                // Remove the saved admin address, because its port may later belong to another process.
                 fs::remove_file(parking.join("admin-address")).expect("the address");
                 copy(&parking, &self.fixtures.join("parking"));
             }
@@ -243,7 +243,7 @@ impl Deployment {
     pub async fn kill_and_save_data(self) {
         self.gateway.kill().await.expect("it is killed");
         let data = self.directory.path().join("data");
-        // It only reserves disk space, and the next start creates it again.
+        // The `RESERVE` file only reserves disk space, and the next start creates it again.
         fs::remove_file(data.join("RESERVE")).expect("the reserve");
         copy(&data, &self.fixtures.join("data"));
     }

@@ -1,4 +1,4 @@
-//! The names that users depend on: commands, flags, metrics and providers.
+//! Collects the names that users depend on: commands, flags, metrics and providers.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! This build takes over from the killed gateway and worker of an earlier release, with each parking store.
+//! Tests that this build can take over the data of an earlier release's killed gateway and worker, with each parking
+//! store.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::world::until;
 /// The directories of `tests/compatibility` that `record.rs` wrote.
 const RELEASES: [&str; 1] = ["af32e6d"];
 
-/// Returns whether a value has all that it had. Objects may gain members, and message attributes have no order.
+/// Returns whether `now` contains everything in `before`. Objects may gain members, and the order of message attributes
+/// is ignored.
 fn keeps(now: &Value, before: &Value) -> bool {
     match (now, before) {
         (Value::Object(now), Value::Object(before)) => {
@@ -57,7 +59,8 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     assert_keeps(&deployment.json("parked audit").await, &state["audit"]);
     deployment.run("check", 0).await;
 
-    // The queued key is delivered. The event of the parked key joins those that are parked.
+    // The events of the `queued` key are delivered. The queued event of the `parked` key is parked after the earlier
+    // ones.
     let worker = deployment.worker().await;
     let is_empty = || async { deployment.queued().await.is_empty() };
     until("the queue is empty", is_empty).await;
@@ -69,7 +72,7 @@ async fn takes_over(release: &str, store: ParkingStore) -> Deployment {
     deployment.run("replay --all", 1).await;
     assert_keeps(&deployment.latest_request(), &state["request"]);
 
-    // The ledger had `parked-1` from the old worker, and does not get it again.
+    // The old worker already delivered `parked-1` to the ledger, so the ledger must not get it again.
     deployment.mailer.heal();
     deployment.run("replay --all", 0).await;
     let ledger = ["queued-1", "queued-2", "parked-2", "parked-3"];

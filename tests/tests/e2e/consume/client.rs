@@ -1,4 +1,4 @@
-//! The AWS SDK for Rust on one queue, without retries, so that a test sees every answer.
+//! An AWS SDK client for one queue. Retries are disabled so that a test sees every response.
 
 use std::net::SocketAddr;
 
@@ -17,7 +17,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Makes a consumer of `events.fifo`.
+    /// Creates a consumer of `events.fifo`.
     pub fn new(at: SocketAddr, id: &str, secret: &str) -> Self {
         let config = Config::builder()
             .behavior_version(BehaviorVersion::latest())
@@ -40,7 +40,7 @@ impl Consumer {
         }
     }
 
-    /// Prepares a receive with all attributes, whose messages stay hidden for longer than a test runs.
+    /// Prepares a receive request that asks for all attributes and uses a visibility timeout longer than any test.
     pub fn receiving(&self, max: i32) -> ReceiveMessageFluentBuilder {
         let receive = self.sqs.receive_message().queue_url(&self.url);
         receive
@@ -50,12 +50,12 @@ impl Consumer {
             .message_system_attribute_names(MessageSystemAttributeName::All)
     }
 
-    /// Receives what is there now.
+    /// Receives up to `max` messages without waiting.
     pub async fn receive(&self, max: i32) -> Vec<Message> {
         messages(self.receiving(max)).await
     }
 
-    /// Receives by a long poll.
+    /// Receives messages with a long poll.
     pub async fn wait(&self) -> Vec<Message> {
         messages(self.receiving(10).wait_time_seconds(20)).await
     }
@@ -66,7 +66,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Deletes in one batch, whose entries are numbered from 0. Returns the entries that failed, as `ID CODE`.
+    /// Deletes the messages in one batch, numbering its entries from 0. Returns the failed entries as `ID CODE`.
     pub async fn delete_all(&self, messages: &[Message]) -> Result<Vec<String>, Error> {
         let entries = messages.iter().enumerate();
         let entries = entries.map(|(n, message)| entry(&n.to_string(), receipt(message)));
@@ -84,7 +84,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Receives and deletes until nothing is visible. Returns the ids in their order.
+    /// Receives and deletes messages until none is visible. Returns their event ids in order.
     pub async fn drain(&self) -> Vec<String> {
         let mut all = Vec::new();
         loop {
@@ -98,7 +98,7 @@ impl Consumer {
         }
     }
 
-    /// Reads attributes of the queue, all at one moment.
+    /// Reads queue attributes in a single call, so that they are consistent with each other.
     async fn attributes<const N: usize>(&self, names: [&str; N]) -> [String; N] {
         let asked = self.sqs.get_queue_attributes().queue_url(&self.url);
         let told = asked
@@ -141,12 +141,12 @@ pub fn receipt(message: &Message) -> &str {
     message.receipt_handle().expect("a receipt handle")
 }
 
-/// Returns a message with a receipt handle that no queue gave out.
+/// Returns a message with a receipt handle that no queue issued.
 pub fn made_up() -> Message {
     Message::builder().receipt_handle("AQEB").build()
 }
 
-/// Returns a system attribute.
+/// Returns the value of one of a message's system attributes.
 pub fn system<'a>(message: &'a Message, name: &str) -> &'a str {
     let attributes = message.attributes().expect("attributes");
     attributes.get(&name.into()).expect(name)
@@ -161,7 +161,7 @@ pub fn ids(messages: &[Message]) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the code of a refusal, or `ok`.
+/// Returns the AWS error code of a failed call, or `ok`.
 pub fn code<T>(answer: Result<T, impl ProvideErrorMetadata>) -> String {
     match answer {
         Ok(_) => "ok".into(),

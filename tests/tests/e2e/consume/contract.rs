@@ -1,7 +1,8 @@
-//! The contract of a FIFO queue with its consumers, as AWS documents it. Each case runs against the embedded queue and
-//! against the stand-in for AWS.
+//! Tests the behaviour that AWS documents for consumers of a FIFO queue. Each case runs against both the embedded queue
+//! and the AWS emulator.
 //!
-//! A case that the stand-in gets wrong says how. That is printed, and the case must fail there, so the list stays true.
+//! Where the emulator differs from AWS, the case describes the difference. The description is printed, and the case
+//! must fail on the emulator, so that the list of differences stays accurate.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -68,7 +69,7 @@ fn judge(holds: bool, wrong: &[&str]) {
         "the stand-in is listed as wrong in: {wrong:?}"
     );
     for how in wrong {
-        // Not by `eprintln!`, which shows only where a test fails.
+        // Write to stderr directly, because the output of `eprintln!` is shown only when a test fails.
         let _ = writeln!(std::io::stderr(), "unlike AWS, the stand-in {how}");
     }
 }
@@ -322,7 +323,7 @@ async fn unknown_queues_and_receipts_have_typed_errors(_: &Consumed, queue: &Con
     );
 }
 
-/// Receives the next message three times and gives it back each time. Returns the last receive.
+/// Receives the next message three times and releases it each time. Returns the message from the last receive.
 async fn fail_thrice(queue: &Consumer) -> Message {
     let mut last = made_up();
     for _ in 0..3 {

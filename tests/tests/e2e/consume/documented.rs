@@ -1,4 +1,4 @@
-//! The consumers of `docs/guides/consuming.md`, run against the embedded queue and the stand-in for AWS.
+//! Runs the example consumers from `docs/guides/consuming.md` against the embedded queue and the AWS emulator.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -22,11 +22,12 @@ const TYPESCRIPT: &str = concat!(
 );
 const RUST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../consumer/examples/sdk.rs");
 
-/// A source that takes any bytes.
+/// The configuration of a source that accepts arbitrary bytes as the body.
 const BYTES: &str = "[tenants.acme.sources.bytes]\nplugin = \"hmac\"\nsecrets.secret = [\"env:SECRET\"]\n\
     options.header = \"X-Signature\"\noptions.id = \"header:X-Id\"\n";
 
-/// Runs a consumer on each queue until that is empty, and expects a key's events in order. Returns what it printed.
+/// Runs a consumer on each queue until the queue is empty, and checks that each key's events arrive in order. Returns
+/// the consumer's output.
 async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
     let mut printed = Vec::new();
     for consumed in [
@@ -65,7 +66,7 @@ async fn consumed_by(program: &Path, arguments: &[&str]) -> Vec<String> {
     printed
 }
 
-/// Expects a short consumer to print each event once, with its bytes decoded.
+/// Checks that an example consumer is short and prints each event once, with its body decoded.
 async fn does_what_the_page_says(source: &str, program: &Path, arguments: &[&str]) {
     let lines = std::fs::read_to_string(source)
         .expect(source)
@@ -96,7 +97,7 @@ async fn the_consumer_on_the_library_handles_each_order_once() {
     }
 }
 
-/// Copies the consumer beside the packages that the test setup installs, where node finds them.
+/// Copies the TypeScript consumer next to the installed `node_modules`, so that Node finds its packages.
 fn typescript() -> (PathBuf, String) {
     let packages = installed("node/node_modules");
     let beside = packages.with_file_name("consume.mts");

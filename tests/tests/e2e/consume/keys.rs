@@ -1,4 +1,4 @@
-//! `hookgate queue keys new`, and access keys that change under a running gateway.
+//! Tests `hookgate queue keys new`, and changing access keys while the gateway runs.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,7 +16,7 @@ fn exported(lines: &str) -> BTreeMap<&str, &str> {
     pairs.collect()
 }
 
-/// Returns what a consumer with these lines in its shell is told.
+/// Calls the queue with the credentials that the shell lines `lines` export, and returns the result.
 async fn told(gateway: &Consumed, lines: &str) -> String {
     let of = exported(lines);
     let consumer = Consumer::new(

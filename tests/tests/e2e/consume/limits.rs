@@ -1,4 +1,5 @@
-//! Depth, water marks and retention of the embedded queue: when they begin, and where an operator reads them.
+//! Tests the embedded queue's depth, high and low water marks, and retention: when each limit takes effect and where an
+//! operator can see it.
 
 use std::path::Path;
 
@@ -129,7 +130,8 @@ async fn check_says_what_becomes_of_messages() {
     }
 }
 
-/// Copies a directory that release 0.1.0 left, and adds messages of the year 2020 in its format until it holds `count`.
+/// Copies a data directory from release 0.1.0, and adds messages dated 2020 in that release's format until the queue
+/// has `count` messages.
 fn old_directory(data: &Path, count: u64) -> Result<(), Box<dyn std::error::Error>> {
     copy(&Path::new(RELEASE).join("drained/data"), data);
     let database = redb::Database::open(data.join("hookgate.redb"))?;

@@ -1,4 +1,5 @@
-//! The embedded queue consumed by boto3, whose own checks of digests, signatures and shapes are the test.
+//! Consumes the embedded queue with boto3, relying on boto3's own validation of digests, signatures and response
+//! shapes.
 
 use std::path::{Path, PathBuf};
 
@@ -70,7 +71,7 @@ except ClientError as error:
     assert "(SignatureDoesNotMatch)" in str(error) and "Signature expired: 2020" in str(error), error
 "#;
 
-/// Returns what the test setup installs here, beside what cargo builds.
+/// Finds a path that `make backends` installed, by searching the directories above the test binary.
 pub fn installed(at: &str) -> PathBuf {
     let program = std::env::current_exe().expect("this program");
     let mut above = program.ancestors();
@@ -78,12 +79,12 @@ pub fn installed(at: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("{at} is not installed: `make backends`"))
 }
 
-/// Returns the Python in which the test setup installs boto3.
+/// Returns the Python interpreter of the virtual environment that has boto3.
 pub fn python() -> PathBuf {
     installed("venv/bin/python")
 }
 
-/// Returns the command of a consumer that has an access key.
+/// Returns a command that runs a consumer program with the queue's endpoint and access key.
 pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Command {
     let endpoint = format!("http://{}", consumed.queue());
     let mut command = Command::new(program);
@@ -101,7 +102,7 @@ pub fn command(consumed: &Consumed, program: &Path, arguments: &[&str]) -> Comma
     command
 }
 
-/// Runs a consumer to its end: what it printed.
+/// Runs a consumer program to completion and returns its output.
 pub async fn run(consumed: &Consumed, program: &Path, arguments: &[&str]) -> String {
     let output = command(consumed, program, arguments)
         .output()

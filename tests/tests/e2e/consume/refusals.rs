@@ -1,4 +1,5 @@
-//! Requests that the listener refuses, in the codes of AWS. The stand-in checks none of these.
+//! Tests the requests that the queue listener rejects, and their AWS error codes. The AWS emulator does not validate
+//! these requests.
 
 use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use hookgate_tests::provider::{Connection, Signed};
@@ -103,7 +104,7 @@ async fn a_receipt_of_another_queue_or_gateway_is_refused() {
     let queue = one.consumer();
     assert_eq!(code(queue.delete(foreign).await), "ReceiptHandleIsInvalid");
 
-    // From here on it names a sequence that this queue has given out too.
+    // After this event, the foreign receipt handle refers to a sequence number that this queue has also issued.
     one.accept(&["a1"]).await;
     let own = &queue.receive(1).await[0];
     assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");

@@ -1,5 +1,5 @@
-//! The gateway killed at each fail point of a receive, a delete and a redrive: nothing acknowledged comes back, and
-//! nothing else is missing.
+//! Kills the gateway at each fail point of a receive, a delete and a redrive. No acknowledged message may reappear, and
+//! no other message may be lost.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::time::{Duration, Instant};
@@ -11,14 +11,15 @@ use super::Consumed;
 use super::client::{code, ids, messages, system};
 use crate::world::{DEADLINE, until};
 
-/// The fail points of the one transaction that each operation is, and whether it is durable there.
+/// The fail points of the single transaction that each operation uses, and whether the change is durable at that point.
 const POINTS: [(&str, bool); 3] = [
     (BEFORE_COMMIT, false),
     (INSIDE_COMMIT, false),
     (AFTER_COMMIT, true),
 ];
 
-/// Returns a gateway whose `a0` is deleted and whose `a1` and `a2` are in flight, with their receipts. `a3` waits.
+/// Returns a gateway in which `a0` is deleted, `a1` and `a2` are in flight, and `a3` is waiting. Also returns the two
+/// in-flight messages.
 async fn at_work(max_receives: u32) -> (Consumed, Vec<Message>) {
     let gateway = Consumed::start(&format!(
         "[queue.embedded]\nmax_receives = {max_receives}\n"
@@ -33,7 +34,7 @@ async fn at_work(max_receives: u32) -> (Consumed, Vec<Message>) {
     (gateway, taken)
 }
 
-/// Returns the same with `a1` and `a2` given back.
+/// Like [`at_work`], but `a1` and `a2` have been released to the queue.
 async fn given_back(max_receives: u32) -> Consumed {
     let (gateway, taken) = at_work(max_receives).await;
     for message in &taken {
@@ -43,13 +44,13 @@ async fn given_back(max_receives: u32) -> Consumed {
 }
 
 impl Consumed {
-    /// Starts the gateway anew, to be killed at a fail point after it has passed that so many times.
+    /// Restarts the gateway so that it passes the fail point `passes` times and is killed there the next time.
     async fn doomed(self, point: &str, passes: u32) -> Self {
         let points = format!("{point}={passes}*off->return");
         self.restart_with(&[("FAILPOINTS", &points)]).await
     }
 
-    /// Waits for the kill, and starts the gateway again.
+    /// Waits until the gateway has been killed, and restarts it.
     async fn revived(mut self) -> Self {
         let ended = tokio::time::timeout(DEADLINE, self.gateway.ended()).await;
         assert_eq!(ended.expect("a kill").expect("a status").signal(), Some(9));
@@ -161,11 +162,11 @@ async fn a_move_task_killed_half_way_is_finished_by_the_next() {
                 .sqs
                 .start_message_move_task()
                 .source_arn(&arn);
-            // One message a transaction.
+            // At this rate, each transaction moves one message.
             task.max_number_of_messages_per_second(10).send()
         };
         let gateway = gateway.doomed(point, 1).await;
-        // The kill may come before the answer.
+        // The gateway may be killed before it responds.
         let _ = start(&gateway).await;
         let gateway = gateway.revived().await;
         let queue = gateway.consumer();

@@ -1,4 +1,4 @@
-//! What must hold once the storm is over: the queue against the journal.
+//! Checks the queue after a crash run against the journal of responses that the providers saw.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::plan::Event;
 use super::provider::Seen;
 
-/// A message of the queue, as far as it matters here.
+/// The fields of a queue message that these checks need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     source: String,
@@ -20,7 +20,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// Makes one of the admin listener's JSON.
+    /// Parses a message from the admin listener's JSON.
     pub fn of(event: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let attributes = &event["attributes"];
@@ -29,7 +29,7 @@ impl Message {
         let id = provider_id(attributes);
         Self {
             source: source.rsplit('/').next().unwrap_or_default().to_owned(),
-            // Behind it may stand the body's digest.
+            // The id may be followed by `~` and the body's digest.
             id: id.split('~').next().unwrap_or_default().to_owned(),
             group: text(&event["group_id"]),
             delivery: text(&head["delivery"]),
@@ -37,13 +37,13 @@ impl Message {
         }
     }
 
-    /// Returns whether it is this event's.
+    /// Returns whether this message belongs to `event`.
     pub fn is_of(&self, event: &Event) -> bool {
         (self.source.as_str(), self.id.as_str()) == (event.source, event.id.as_str())
     }
 }
 
-/// Returns everything that is not as promised.
+/// Returns a description of every violated guarantee.
 pub fn violations(events: &[Event], seen: &[Seen], queue: &[Message]) -> Vec<String> {
     let mut places: HashMap<(&str, &str), Vec<usize>> = HashMap::new();
     for (place, message) in queue.iter().enumerate() {
@@ -85,7 +85,7 @@ fn miscounted(event: &Event, seen: &Seen, times: usize) -> Option<String> {
     }
 }
 
-/// Checks that the message is of the delivery that every answer names, and holds its bytes.
+/// Checks that the message has the event's original body and comes from the delivery that every response names.
 fn altered(event: &Event, seen: &Seen, message: &Message) -> Option<String> {
     if message.body.as_bytes() != &event.signed.body[..] {
         return Some(format!("{} has another body in the queue", name(event)));
@@ -100,7 +100,7 @@ fn altered(event: &Event, seen: &Seen, message: &Message) -> Option<String> {
     })
 }
 
-/// Checks that every 2xx of an event has the first one's body, and only the first is no duplicate's.
+/// Checks that all 2xx responses for an event have the same body, and that all but the first are marked as duplicates.
 fn inconsistent(event: &Event, seen: &Seen) -> Option<String> {
     let bodies: HashSet<_> = seen.promises.iter().map(|answer| &answer.body).collect();
     let fits = |answer: &Answer| answer.status == if answer.duplicate { 200 } else { 202 };
@@ -139,7 +139,8 @@ fn mixed_groups(events: &[Event], places: &[Option<usize>], queue: &[Message]) -
         .collect()
 }
 
-/// Checks that an event whose 2xx was read before another's first request began stands before it in their group.
+/// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the first
+/// event precedes the second in their message group.
 fn out_of_order(events: &[Event], seen: &[Seen], places: &[Option<usize>]) -> Vec<String> {
     let mut wrong = Vec::new();
     for (a, first) in events.iter().enumerate() {
@@ -161,7 +162,8 @@ fn out_of_order(events: &[Event], seen: &[Seen], places: &[Option<usize>]) -> Ve
     wrong
 }
 
-/// Returns how many ordered pairs the journal speaks of: a test of order that has none shows nothing.
+/// Counts the pairs of events to which the ordering guarantee applies. With no such pairs, the order check proves
+/// nothing.
 pub fn promised_pairs(events: &[Event], seen: &[Seen]) -> usize {
     let all = || events.iter().zip(seen);
     let follows = |(a, first): (&Event, &Seen), (b, second): (&Event, &Seen)| {
@@ -213,7 +215,8 @@ mod tests {
         }
     }
 
-    /// Returns what is said of two events, of which `a` was acknowledged before `b` was sent.
+    /// Returns the violations that are reported for this queue, given that event `a` was acknowledged before `b` was
+    /// sent.
     fn said(queue: &[Message]) -> String {
         let events = [event("a"), event("b")];
         let seen = [seen(0, 1, "d-a"), seen(2, 3, "d-b")];

@@ -1,6 +1,7 @@
-//! What one seed chooses: the events, who delivers them and how, and how the gateway dies.
+//! Derives a crash run's plan from its seed: the events, how each provider delivers them, and how the gateway is
+//! killed.
 //!
-//! A seed repeats the plan, not the machine's timing: a failure may need several runs of its seed.
+//! A seed reproduces the plan but not the machine's timing, so reproducing a failure may take several runs of its seed.
 
 use fastrand::Rng;
 use hookgate::failpoint;
@@ -9,7 +10,7 @@ use hookgate_tests::sign;
 
 use crate::world;
 
-/// Where the gateway kills itself.
+/// The fail points at which the gateway kills itself.
 pub const FAIL_POINTS: [&str; 5] = [
     failpoint::BEFORE_COMMIT,
     failpoint::INSIDE_COMMIT,
@@ -21,60 +22,62 @@ pub const FAIL_POINTS: [&str; 5] = [
 /// The secret of all sources.
 pub const SECRET: &str = "a secret that only this test knows";
 
-/// How a gateway's life ends.
+/// The way in which a gateway is killed.
 #[derive(Debug, Clone)]
 pub enum Death {
-    /// By its own hand, after it has passed the place so many times.
+    /// The gateway kills itself at this fail point, after passing it this many times.
     At(&'static str, usize),
-    /// By another's, once providers have read so many more answers.
+    /// The test kills the gateway after the providers have read this many more responses.
     AfterAnswers(usize),
-    /// Twice: as before, and again so many microseconds into the next start, which repairs the database.
+    /// Like `AfterAnswers`, followed by a second kill this many microseconds into the next start, which repairs the
+    /// database.
     WhileOpening(usize, u64),
 }
 
-/// Something that happened at a provider.
+/// An event that a provider will deliver.
 #[derive(Debug)]
 pub struct Event {
     /// The source's name.
     pub source: &'static str,
-    /// Its id; a github event and an order may share one.
+    /// The event's id. A GitHub event and an order may have the same id.
     pub id: String,
-    /// What its group is known by: the customer or the repository.
+    /// The ordering key: the customer or the repository.
     pub group: String,
-    /// The delivery.
+    /// The signed request that delivers the event.
     pub signed: Signed,
 }
 
-/// What a provider does next.
+/// One action of a provider.
 #[derive(Debug, Clone)]
 pub enum Step {
-    /// Delivers an event so many times at once, each until a 2xx was read whole.
+    /// Delivers an event in this many concurrent copies, retrying each until a complete 2xx response is read.
     Deliver(usize, usize),
-    /// Delivers an event once, and does not care what comes of it.
+    /// Delivers an event once and ignores the result.
     Once(usize),
     /// Delivers an acknowledged event again.
     Again(usize),
-    /// Delivers what it could not sign.
+    /// Delivers a request with an invalid signature.
     Forged(Signed),
 }
 
-/// Everything that a seed chooses.
+/// All the random choices of one run.
 #[derive(Debug)]
 pub struct Plan {
-    /// The tenant. Its own: a port may have another run's gateway behind it by the time of a retry.
+    /// A tenant name that is unique to this run, because a retry may reach another run's gateway that has reused the
+    /// port.
     pub tenant: String,
-    /// All events.
+    /// The events of all providers.
     pub events: Vec<Event>,
-    /// What each provider does.
+    /// The steps of each provider.
     pub providers: Vec<Vec<Step>>,
-    /// How the gateways die, in order. One that lives longer than its providers deliver is stopped.
+    /// How each successive gateway is killed. A gateway that is still running when the providers finish is stopped.
     pub deaths: Vec<Death>,
-    /// Whether the last gateway of the storm is told to stop, or killed.
+    /// Whether the last gateway is stopped gracefully rather than killed.
     pub stops: bool,
 }
 
 impl Plan {
-    /// Makes the plan of a seed.
+    /// Generates the plan for a seed.
     pub fn of(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let mut plan = Self {
@@ -88,7 +91,7 @@ impl Plan {
             let steps = plan.provider(&mut rng);
             plan.providers.push(steps);
         }
-        // The first death goes round, so that no place is left out.
+        // The first kill cycles through all kinds as the seed increases, so that every fail point is covered.
         let kinds = FAIL_POINTS.len() as u64 + 1;
         let first = usize::try_from(seed % kinds).unwrap_or_default();
         plan.deaths.push(death(first, &mut rng));
@@ -99,7 +102,7 @@ impl Plan {
         plan
     }
 
-    /// Returns the environment of a gateway that is to die so.
+    /// Returns the environment variables for a gateway that is to be killed in this way.
     pub fn environment(death: Option<&Death>) -> Vec<(&'static str, String)> {
         let mut environment = vec![("SECRET", SECRET.to_owned())];
         if let Some(Death::At(place, passes)) = death {
@@ -108,7 +111,7 @@ impl Plan {
         environment
     }
 
-    /// Returns the configuration of all its gateways.
+    /// Returns the configuration that all gateways of this run use.
     pub fn config(&self) -> String {
         let orders = world::orders(&self.tenant, "orders", "SECRET");
         world::head() + &orders + &world::github(&self.tenant, "SECRET")
@@ -141,7 +144,7 @@ impl Plan {
     }
 
     fn event(&mut self, rng: &mut Rng) -> usize {
-        // Few groups, so that events of several providers meet in each.
+        // Use few groups, so that each group gets events from several providers.
         let group = rng.u8(1..=3);
         let number = self.events.len();
         // Some bodies are larger than a page of the database.
@@ -175,7 +178,7 @@ impl Plan {
         number
     }
 
-    /// Returns a delivery like this event's, of an id that nobody ever signed.
+    /// Returns a forged delivery that resembles this event's, with an id that was never validly signed.
     fn forged(&self, event: usize) -> Signed {
         let path = format!("{}/orders", self.tenant);
         let id = format!("forged-{event}");
@@ -190,7 +193,7 @@ impl Plan {
 }
 
 fn death(kind: usize, rng: &mut Rng) -> Death {
-    // A batch may hold what all providers wait for: a run has fewer commits than answers.
+    // One commit may include the events of all providers, so a run has fewer commits than responses.
     match FAIL_POINTS.get(kind) {
         Some(place) if place.ends_with("commit") => Death::At(place, rng.usize(0..6)),
         Some(place) => Death::At(place, rng.usize(0..10)),

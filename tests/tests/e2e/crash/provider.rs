@@ -1,7 +1,8 @@
-//! Providers that deliver and retry while the gateway dies, and the journal of what they saw.
+//! Simulated providers that deliver and retry while the gateway is being killed, and the journal of the responses they
+//! saw.
 //!
-//! The journal's time is a counter: a whole answer that was read before a request was begun has the smaller
-//! number. That is all that the promised order speaks of.
+//! The journal's timestamps come from a counter. If a response was read completely before a request started, the
+//! response has the smaller number. The ordering guarantee depends on nothing else.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -16,27 +17,27 @@ use tokio::task::JoinSet;
 
 use super::plan::{Plan, Step};
 
-/// The most attempts at one event. A gateway is back after a few hundred.
+/// The maximum number of attempts for one event. A gateway restarts within a few hundred attempts.
 const ATTEMPTS: usize = 10_000;
 
-/// What providers saw of an event.
+/// The journal entry for one event.
 #[derive(Debug, Clone, Default)]
 pub struct Seen {
-    /// When its first request began.
+    /// The journal time at which the event's first request started.
     pub first_sent: Option<u64>,
-    /// When its first 2xx had been read whole.
+    /// The journal time at which the event's first 2xx had been read completely.
     pub acknowledged: Option<u64>,
-    /// Every 2xx that was read whole.
+    /// Every 2xx response that was read completely.
     pub promises: Vec<Answer>,
 }
 
-/// The world as providers see it.
+/// The state that all simulated providers share.
 pub struct Providers {
-    /// What is delivered.
+    /// The plan that lists the events to deliver.
     pub plan: Plan,
-    /// Where the gateway is, or was last.
+    /// The address of the current or most recent gateway.
     pub address: watch::Sender<SocketAddr>,
-    /// How many answers were read whole.
+    /// The number of responses that were read completely.
     pub answers: watch::Sender<usize>,
     time: AtomicU64,
     seen: Mutex<HashMap<usize, Seen>>,
@@ -44,7 +45,7 @@ pub struct Providers {
 }
 
 impl Providers {
-    /// Providers that have not begun.
+    /// Creates the providers without starting them.
     pub fn new(plan: Plan) -> Self {
         Self {
             plan,
@@ -56,7 +57,7 @@ impl Providers {
         }
     }
 
-    /// Lets every provider do what it does, at once.
+    /// Starts all providers concurrently.
     pub fn begin(self: &Arc<Self>) -> JoinSet<()> {
         let mut all = JoinSet::new();
         for (number, steps) in self.plan.providers.iter().enumerate() {
@@ -71,13 +72,13 @@ impl Providers {
         all
     }
 
-    /// Returns what was seen of an event.
+    /// Returns the journal entry for an event.
     pub fn seen(&self, event: usize) -> Seen {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.get(&event).cloned().unwrap_or_default()
     }
 
-    /// Returns what no gateway may do, alive or dying.
+    /// Returns the observed violations, which are not allowed even from a gateway that is being killed.
     pub fn wrong(&self) -> Vec<String> {
         self.wrong
             .lock()
@@ -102,7 +103,7 @@ impl Providers {
         }
     }
 
-    /// Each copy has a connection of its own and retries by itself.
+    /// Delivers concurrent copies of an event. Each copy has its own connection and retries independently.
     async fn deliver(self: &Arc<Self>, event: usize, copies: usize, line: &mut Line) {
         let mut others = JoinSet::new();
         for copy in 1..copies {
@@ -128,7 +129,7 @@ impl Providers {
     }
 }
 
-/// A provider's connection, which follows the gateway from life to life.
+/// A provider's connection, which follows the gateway to its new address after each restart.
 pub struct Line {
     providers: Arc<Providers>,
     open: Option<(SocketAddr, Connection)>,
@@ -136,7 +137,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// Makes a connection that is opened when it is needed.
+    /// Creates a connection that is opened on first use.
     pub fn new(providers: Arc<Providers>, seed: u64) -> Self {
         Self {
             providers,
@@ -145,7 +146,7 @@ impl Line {
         }
     }
 
-    /// Delivers until a 2xx was read whole.
+    /// Retries an event until a complete 2xx response is read.
     async fn persist(&mut self, event: usize) {
         for _ in 0..ATTEMPTS {
             if self
@@ -155,14 +156,14 @@ impl Line {
             {
                 return;
             }
-            // How a provider spaces its retries, only faster.
+            // Pause between retries like a real provider, but for a much shorter time.
             tokio::time::sleep(Duration::from_millis(self.rng.u64(1..10))).await;
         }
         self.providers
             .accuse(format!("event {event} was refused {ATTEMPTS} times"));
     }
 
-    /// Delivers an event once; `None` where no whole answer came.
+    /// Delivers an event once. Returns `None` if no complete response arrived.
     pub async fn attempt(&mut self, event: usize) -> Option<Answer> {
         let providers = Arc::clone(&self.providers);
         let sent = providers.now();
@@ -176,7 +177,7 @@ impl Line {
                 seen.acknowledged = Some(seen.acknowledged.unwrap_or(read));
                 seen.promises.push(answer.clone());
             }),
-            // 404: another run's gateway, which got the port of one that died.
+            // A 404 comes from another run's gateway that has reused the killed gateway's port.
             404 | 409 | 503 => {}
             _ => providers.accuse(format!("event {event} was answered {answer:?}")),
         }

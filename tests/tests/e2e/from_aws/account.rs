@@ -1,4 +1,4 @@
-//! An account at the stand-in for AWS, and gateways that reach it through a proxy that can break.
+//! An account in the AWS emulator, and gateways that reach it through a fault-injecting proxy.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub const OBJECT: &str = "s3://gateways/eu/hookgate.toml";
 pub struct Account {
     pub proxy: FaultProxy,
     pub directory: TempDir,
-    /// Where what the test puts is kept.
+    /// The region in which the test stores its data.
     pub region: &'static str,
     address: SocketAddr,
     id: String,
@@ -44,7 +44,8 @@ impl Account {
         account
     }
 
-    /// Sends a request past the proxy. The stand-in reads account and service from the signature, and checks none.
+    /// Sends a request directly to the emulator, bypassing the proxy. The emulator reads the account and the service
+    /// from the signature but does not verify it.
     async fn ask(
         &self,
         service: &str,
@@ -76,7 +77,7 @@ impl Account {
         reply.headers
     }
 
-    /// Puts the object, and returns its ETag.
+    /// Uploads the configuration object and returns its ETag.
     pub async fn upload(&self, text: &str) -> String {
         let headers = self.ask("s3", Method::PUT, &OBJECT[4..], None, text).await;
         headers["etag"].to_str().unwrap().to_owned()
@@ -99,7 +100,7 @@ impl Account {
         self.ask("ssm", Method::POST, "/", target, &body).await;
     }
 
-    /// Returns a command of `hookgate` on the configuration in S3.
+    /// Returns a `hookgate` command that uses the configuration in S3.
     pub fn command(&self, words: &str) -> Command {
         let mut command = gateway::command(self.directory.path());
         command
@@ -123,7 +124,7 @@ impl Account {
         started.await.unwrap()
     }
 
-    /// Runs a command that must end with this code, and say this.
+    /// Runs a command that must exit with `code` and print `text`.
     pub async fn expect(&self, words: &str, code: i32, text: &str) {
         let output = self.command(words).output().await.unwrap();
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -135,12 +136,13 @@ impl Account {
         fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 
-    /// Waits until the log says this.
+    /// Waits until the log contains `text`.
     pub async fn logs(&self, text: &str) {
         world::until(text, async || self.log().contains(text)).await;
     }
 
-    /// Waits until the log and this field of `/readyz` say this, and returns whether the gateway is ready then.
+    /// Waits until both the log and the `/readyz` field `field` contain `text`. Returns whether the gateway is ready at
+    /// that point.
     pub async fn tells(&self, gateway: &Gateway, field: &str, text: &str) -> bool {
         let is_told = async || readyz(gateway).await[field].to_string().contains(text);
         world::until(text, async || is_told().await && self.log().contains(text)).await;

@@ -1,4 +1,5 @@
-//! Frames of HTTP/2 (RFC 9113) by hand, since no client library sends what is tried here.
+//! Builds and parses HTTP/2 frames (RFC 9113) manually, because no client library sends the sequences that these tests
+//! need.
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -10,10 +11,10 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 const CANCEL: u32 = 8;
-/// The code by which a client is told that it makes too much work.
+/// The error code that tells a client that it is generating excessive load.
 pub const ENHANCE_YOUR_CALM: u32 = 11;
 
-/// A frame that was read.
+/// A frame received from the gateway.
 pub struct Frame {
     kind: u8,
     flags: u8,
@@ -29,16 +30,16 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Returns what a client begins with: the preface and settings.
+/// Returns the client's connection preface and its initial SETTINGS frame.
 pub fn opening() -> Vec<u8> {
     let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     bytes.extend(frame(SETTINGS, 0, 0, &[]));
     bytes
 }
 
-/// Writes the head by HPACK (RFC 7541): static names, literal values, nothing for the table.
+/// Encodes a header with HPACK (RFC 7541), using a name from the static table and a literal value, without indexing.
 fn literal(name: u8, value: &str) -> Vec<u8> {
-    // A name's index above 14 goes on in another byte.
+    // A name index above 14 continues in a second byte.
     let mut bytes = match name.checked_sub(15) {
         None => vec![name],
         Some(rest) => vec![15, rest],
@@ -49,7 +50,8 @@ fn literal(name: u8, value: &str) -> Vec<u8> {
 }
 
 fn post(path: &str) -> Vec<u8> {
-    // `:method: POST` and `:scheme: http` as they are; `:path` and `:authority` by their names.
+    // `:method: POST` and `:scheme: http` are static table entries. `:path` and `:authority` have indexed names and
+    // literal values.
     [vec![0x83, 0x86], literal(4, path), literal(1, "gateway")].concat()
 }
 
@@ -58,7 +60,7 @@ pub fn request(stream: u32, path: &str) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | END_STREAM, stream, &post(path))
 }
 
-/// Returns the head of a request with so many bytes to come, and the first of them.
+/// Returns the headers of a request that declares a body of `length` bytes, followed by the first byte of that body.
 pub fn upload(stream: u32, path: &str, length: usize) -> Vec<u8> {
     let head = [post(path), literal(28, &length.to_string())].concat();
     [
@@ -68,12 +70,12 @@ pub fn upload(stream: u32, path: &str, length: usize) -> Vec<u8> {
     .concat()
 }
 
-/// Returns the end of a stream that its client no longer wants.
+/// Returns a RST_STREAM frame that cancels the stream.
 pub fn reset(stream: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &CANCEL.to_be_bytes())
 }
 
-/// Returns every whole frame.
+/// Parses all complete frames in `bytes`.
 pub fn read(mut bytes: &[u8]) -> Vec<Frame> {
     let mut frames = Vec::new();
     while let Some((head, rest)) = bytes.split_first_chunk::<9>() {
@@ -97,7 +99,7 @@ fn length(head: [u8; 9]) -> usize {
 }
 
 impl Frame {
-    /// Returns the last stream that was begun, and the reason, where this closes the connection.
+    /// Returns the last stream id and the error code if this is a GOAWAY frame.
     pub fn goaway(&self) -> Option<(u32, u32)> {
         let number = |at: usize| {
             let bytes = self.payload.get(at..at + 4)?.try_into().ok()?;

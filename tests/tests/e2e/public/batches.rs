@@ -1,4 +1,4 @@
-//! Deliveries of several events, and ids that are not unique.
+//! Tests deliveries that contain several events, and ids that are not unique.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair as _
 
 use super::{JSON, KEY, body, deliver, messages, now, post, post_hex, site, start};
 
-/// What precedes the point of a key on P-256 in its DER (RFC 5480).
+/// The DER prefix that precedes the point in a P-256 public key (RFC 5480).
 const P256: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a,
     0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
@@ -36,7 +36,8 @@ fn gocardless(ids: &[&str]) -> Signed {
     post_hex("gocardless", "Webhook-Signature", KEY, body.as_bytes())
 }
 
-/// From line/line-openapi webhook.yml (an id is of one event of several) and GoCardless' page on retrying webhooks.
+/// From line/line-openapi webhook.yml (an id identifies one event in a batch) and GoCardless' page on retrying
+/// webhooks.
 #[tokio::test]
 async fn a_new_event_in_a_batch_after_a_known_one_is_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
@@ -88,7 +89,7 @@ async fn batches_of_ten_thousand_that_differ_in_the_last_item_are_both_in_the_qu
     gateway.terminate().await.unwrap();
 }
 
-/// Returns an event of HubSpot's; `attempt` counts its deliveries.
+/// Returns a HubSpot event. `attempt` is its retry counter.
 fn contact(id: usize, attempt: u8, property: &str) -> String {
     format!(
         r#"{{"eventId":{id},"subscriptionId":1,"portalId":2,"occurredAt":1700000000000,"subscriptionType":"contact.propertyChange","attemptNumber":{attempt},"objectId":3,"propertyName":"{property}"}}"#
@@ -139,14 +140,14 @@ async fn events_of_hubspot_with_one_event_id_are_both_in_the_queue() {
         let holds = |body: &&Vec<u8>| String::from_utf8_lossy(body).contains(event);
         found.iter().filter(holds).count()
     };
-    // The retry's attemptNumber may make it another message, never swallow one.
+    // A retry's different `attemptNumber` may produce an extra message, but must never cause one to be lost.
     assert!((1..=2).contains(&has(r#""propertyName":"a""#)), "{found:?}");
     assert_eq!(has(r#""propertyName":"b""#), 1, "{found:?}");
     assert_eq!(has(r#""eventId":99,"#), 1, "{found:?}");
     gateway.terminate().await.unwrap();
 }
 
-/// From komoju/komoju-woocommerce#107: one endpoint takes the events of test and of live mode.
+/// From komoju/komoju-woocommerce#107: one endpoint receives events from both test mode and live mode.
 #[tokio::test]
 async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
     const URL: &str = "https://hooks.example.test/in/acme/square";
@@ -172,7 +173,7 @@ async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// From PipedreamHQ/pipedream#1184: two invitees of one event of Calendly's.
+/// From PipedreamHQ/pipedream#1184: two invitees of the same Calendly event.
 #[tokio::test]
 async fn events_that_share_an_object_are_each_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];

@@ -1,4 +1,5 @@
-//! Set-ups that refuse every genuine delivery: each works, or `check` or the log names its cause.
+//! Tests configurations that commonly cause every genuine delivery to be rejected. Each must either work, or have its
+//! cause named by `check` or the log.
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate::clock::{Clock as _, SystemClock};
@@ -15,7 +16,7 @@ use crate::world;
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const BODY: &str = r#"{"id":"e1","event_id":"e1","action":{"id":"a1"}}"#;
 
-/// Returns a site of these sources, each by name, plugin and lines, with one secret for all.
+/// Creates a site with these sources, each given as name, plugin and configuration lines. All use the same secret.
 fn sources(all: &[(&str, &str, &str)]) -> Site {
     let add = |site: Site, (name, plugin, lines): &(&str, &str, &str)| {
         site.source(name, plugin, &[("secret", KEY.as_bytes())], lines)
@@ -24,7 +25,7 @@ fn sources(all: &[(&str, &str, &str)]) -> Site {
     all.iter().fold(site(), add)
 }
 
-/// The lines of a site's log that tell of refused deliveries, in their order.
+/// Reads the log lines about rejected deliveries from a site's log, in order.
 pub(super) struct Refusals<'a> {
     site: &'a Site,
     seen: usize,
@@ -35,7 +36,7 @@ impl<'a> Refusals<'a> {
         Self { site, seen: 0 }
     }
 
-    /// Waits for the next one.
+    /// Waits for the next rejection to be logged and returns its line.
     pub(super) async fn next(&mut self) -> String {
         let (site, seen) = (self.site, self.seen);
         let line = || {
@@ -59,7 +60,8 @@ fn hmac_sha1(text: &str) -> Vec<u8> {
     hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
 }
 
-/// Returns what a provider sends that signs `url`, to a source's name with what follows it.
+/// Returns a delivery from a provider that signs `url`. `to` is the source's name, followed by the rest of the request
+/// target.
 fn signing(plugin: &str, url: &str, to: &str) -> Signed {
     let sha1 = |text: String| BASE64.encode(&hmac_sha1(&text));
     let square = hmac_sha256_base64(KEY.as_bytes(), &[url.as_bytes(), BODY.as_bytes()]);
@@ -90,7 +92,8 @@ fn signing(plugin: &str, url: &str, to: &str) -> Signed {
 /// From anymail/django-anymail#48 and Twilio's page on connection overrides.
 #[tokio::test]
 async fn a_public_url_is_used_as_the_provider_was_told_it() {
-    // What ends the told URL, what ends the called one, and what ends the request's target.
+    // Each case has the suffix of the configured `public_url`, of the URL that the provider signs, and of the request
+    // target that arrives.
     let ends = [
         ("/", "/", "/"),
         ("/", "/", ""),
@@ -148,7 +151,8 @@ async fn a_replay_with_the_told_query_in_another_order_is_a_duplicate() {
 /// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
 #[tokio::test]
 async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
-    // The source's URL, what follows its name in the request, the signed URL; the tried and the fitting one as logged.
+    // Each row has the source's URL, the request path after the source's name, the signed URL, and the attempted and
+    // matching URLs as they are logged.
     let rows = [
         (
             "http://h.test/a",
@@ -218,7 +222,8 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_fits() {
     assert!(!log.contains("hush"), "{log}");
 }
 
-/// From openabdev/openab#1283 (a stage's name before the path) and matrix-org/matrix-hookshot#183 (a part is taken).
+/// From openabdev/openab#1283 (a stage name is prepended to the path) and matrix-org/matrix-hookshot#183 (part of the
+/// path is removed).
 #[tokio::test]
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
@@ -241,7 +246,7 @@ async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     }
 }
 
-/// From slackapi/bolt-python#195: the clock is what people look at last.
+/// From slackapi/bolt-python#195: a wrong clock is the last cause that people check.
 #[tokio::test]
 async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
     let timed = "options.header = \"X-Sig\"\noptions.timestamp = \"header:X-Time\"\noptions.signed = \"{timestamp}.{body}\"\n";
@@ -285,7 +290,7 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         let token = format!("{signed}.{}", BASE64URL_NOPAD.encode(mac.as_ref()));
         post("jwt", &[("X-Sig", &token)], BODY)
     };
-    // The test has 50 s before a number begins otherwise.
+    // The logged differences start with `36` as long as the test takes less than 50 s.
     for (delivery, says) in [
         (stripe(now + 3650), ["signed 36", " s ahead of this clock"]),
         (stripe(now - 3650), ["signed 36", " s ago"]),
@@ -368,7 +373,7 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     }
 }
 
-/// From supabase/cli#3031: the dashboard shows `v1,whsec_…`, and several of them with `|` between.
+/// From supabase/cli#3031: the dashboard shows a secret as `v1,whsec_…`, and separates several secrets with `|`.
 #[tokio::test]
 async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     let shown = format!("v1,whsec_{}", BASE64.encode(KEY.as_bytes()));
@@ -426,7 +431,7 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     assert!(!all.contains(&shown["v1,whsec_".len()..]), "{all}");
 }
 
-/// From Patreon/patreon-php#20: Patreon signs with HMAC-MD5. The signature is by `openssl dgst -md5 -hmac`.
+/// From Patreon/patreon-php#20: Patreon signs with HMAC-MD5. The signature was computed with `openssl dgst -md5 -hmac`.
 #[tokio::test]
 async fn an_hmac_with_md5_is_verified() {
     let options = "options = { header = 'X-Patreon-Signature', algorithm = 'hmac-md5' }";
@@ -457,7 +462,7 @@ async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
     );
 }
 
-/// From opensearch-project/notifications#219 and baserow/baserow#351: people choose a webhook's method.
+/// From opensearch-project/notifications#219 and baserow/baserow#351: users can choose a webhook's HTTP method.
 #[tokio::test]
 async fn put_and_patch_are_taken_like_post() {
     let site = sources(&[(
@@ -497,7 +502,8 @@ async fn put_and_patch_are_taken_like_post() {
     assert!(line.contains("refused with 405 method=DELETE"), "{line}");
 }
 
-/// From webhooksite/webhook.site#134: a header is dropped or renamed on its way, or is another provider's.
+/// From webhooksite/webhook.site#134: the signature header is dropped or renamed in transit, or belongs to a different
+/// provider.
 #[tokio::test]
 async fn a_missing_header_is_named_beside_those_that_came() {
     let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
@@ -549,13 +555,14 @@ async fn a_missing_header_is_named_beside_those_that_came() {
     }
 }
 
-/// A signature of the right bytes that is made or written otherwise, and a body that was changed on its way.
+/// Covers signatures of the right bytes with a different algorithm or encoding, and bodies that were modified in
+/// transit.
 #[tokio::test]
 async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
     let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
     let (plain, coded) = (r#"{"a":"é/b"}"#, BASE64.encode(BODY.as_bytes()));
-    // The signature, the body as it comes, its content coding, and what the log says.
+    // Each row has the signature, the body as received, its content encoding, and the expected log text.
     let rows = [
         (
             HEXLOWER.encode(&hmac_sha1(BODY)),

@@ -1,4 +1,5 @@
-//! Checks of a URL, which are never queued, and events whose providers take only one answer for success.
+//! Tests URL verification requests (handshakes), which are never queued, and providers that accept only one specific
+//! response as success.
 
 use data_encoding::{BASE64, HEXLOWER};
 use hookgate_tests::provider::{Answer, Signed};
@@ -11,14 +12,14 @@ use crate::world;
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 const SECRET: [(&str, &[u8]); 1] = [("secret", KEY.as_bytes())];
 
-/// Returns a site with a source for each provider, under its name and with these lines.
+/// Creates a site with one source per provider, named after the provider and with the given configuration lines.
 fn site_of(providers: &[(&str, &str)]) -> Site {
     providers.iter().fold(site(), |site, (name, lines)| {
         site.source(name, name, &SECRET, lines).unwrap()
     })
 }
 
-/// Returns a site with a source `s-N` of `hmac` for each text of options, which have `; ` between them.
+/// Creates a site with an `hmac` source `s-N` for each string of options. Options are separated by `; `.
 fn site_with(options: impl IntoIterator<Item = String>) -> Site {
     options
         .into_iter()
@@ -37,7 +38,7 @@ fn unsigned(method: &str, source: &str, body: &str) -> Signed {
     request
 }
 
-/// Returns status and body as the manual writes them.
+/// Formats a response's status and body as they appear in `docs/guides/handshakes.md`.
 fn shown(answer: &Answer) -> String {
     let both = format!(
         "{} {}",
@@ -277,7 +278,7 @@ async fn the_manuals_examples_do_what_it_says_and_lose_no_event() {
 #[tokio::test]
 async fn mistakes_about_answers_are_warned_of() {
     const LOST: &str = "such events get 200 and are lost";
-    // Options, the warning about the first, and what a signed event gets.
+    // Each case has the options, the warning about the first option, and the status that a signed event gets.
     let cases = [
         ("challenge_if = 'method=POST'", Some(LOST), 200),
         ("challenge_if = '!header:x-sig'", Some(LOST), 202),

@@ -1,4 +1,4 @@
-//! Ids that are not the event's: of an object, of a subscription, of whatever set the event off.
+//! Tests ids that do not identify the event itself, but an object, a subscription or the trigger of the event.
 
 use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER};
 use hookgate_tests::provider::Signed;
@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 
 use super::{Row, each_is_in_the_queue, now, post, post_hex};
 
-/// Returns a row whose one secret is `secret`.
+/// Returns a test case whose source has the single secret `secret`.
 fn row(from: &'static str, name: &'static str, secret: &str, deliveries: Vec<Signed>) -> Row {
     Row {
         from,
@@ -178,7 +178,7 @@ fn stripe() -> Row {
     row(from, "stripe", KEY, kinds.map(test).into())
 }
 
-/// Two endpoints for one address, as Stripe's guide has it for an upgrade: the event comes in each version of the API.
+/// Stripe's upgrade guide uses two endpoints with the same URL, so each event arrives once per API version.
 fn stripe_upgrade() -> Row {
     const KEYS: [&str; 2] = [
         "whsec_of_the_old_endpoint_0123",
@@ -214,7 +214,7 @@ fn stripe_upgrade() -> Row {
     }
 }
 
-/// Each row names its public report.
+/// Each row cites the public report that it is based on.
 #[tokio::test]
 async fn different_events_that_share_an_id_all_stand_in_the_queue() {
     let rows = [

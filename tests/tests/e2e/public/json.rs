@@ -1,4 +1,4 @@
-//! Bodies and ids that JSON allows, nearly allows, or says in two ways.
+//! Tests bodies and ids that are unusual JSON, almost valid JSON, or equivalent JSON in different encodings.
 
 use hookgate_tests::gateway::{Gateway, provider_id};
 use hookgate_tests::provider::{Answer, Signed};
@@ -6,7 +6,7 @@ use hookgate_tests::sign::hmac_sha256_hex;
 
 use super::{JSON, KEY, body, deliver, messages, post, post_hex, site, start};
 
-/// Returns a gateway with a source of the plugin `hmac`, whose ids are in `/id`.
+/// Starts a gateway with an `hmac` source that reads event ids from the JSON pointer `/id`.
 async fn hmac(lines: &str) -> (hookgate_tests::site::Site, Gateway) {
     let lines = format!("options.header = \"X-Sig\"\noptions.id = \"json:/id\"\n{lines}");
     let site = site().source("s", "hmac", &[("secret", KEY.as_bytes())], &lines);
@@ -15,7 +15,7 @@ async fn hmac(lines: &str) -> (hookgate_tests::site::Site, Gateway) {
     (site, gateway)
 }
 
-/// Returns a body's name, its bytes, and the id that is readable in it.
+/// Returns bodies that other systems reject. Each has a name, its bytes, and the id that can be read from it.
 fn refused_elsewhere() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
     let deep = format!(
         r#"{{"d":{}{},"id":"u14"}}"#,
@@ -105,7 +105,7 @@ async fn bytes_that_queues_and_strict_readers_refuse_are_kept_and_their_ids_are_
     gateway.terminate().await.unwrap();
 }
 
-/// From neuvector/neuvector#1750: `level` comes twice, with different values.
+/// From neuvector/neuvector#1750: the key `level` appears twice, with different values.
 #[tokio::test]
 async fn a_label_that_comes_twice_costs_no_event() {
     let rows = [
@@ -133,7 +133,7 @@ async fn a_label_that_comes_twice_costs_no_event() {
     gateway.terminate().await.unwrap();
 }
 
-/// Delivers a body with this id, written as JSON.
+/// Delivers a body whose `id` field is the JSON text `id`.
 async fn with_id(gateway: &Gateway, id: &str) -> Answer {
     let body = format!(r#"{{"id":{id}}}"#);
     deliver(gateway, &post_hex("s", "X-Sig", KEY, body.as_bytes())).await
@@ -159,7 +159,7 @@ async fn ids_that_differ_are_different_events_and_an_unreadable_one_is_none() {
         "\"a\"",
         "18446744073709551616",
         "\"\\u0065vt_u\"",
-        // No ids: known by their content.
+        // These values are not usable ids, so the events are identified by their content.
         "null",
         "\"\"",
         "[\"a\"]",
@@ -175,7 +175,7 @@ async fn ids_that_differ_are_different_events_and_an_unreadable_one_is_none() {
         let answer = with_id(&gateway, id).await;
         assert!(answer.is_promise(), "{id}: {answer:?}");
     }
-    // The same id in other bytes: nobody can tell that it is no other event.
+    // The id is the same but the body's bytes differ, so the gateway cannot rule out a different event.
     let unescaped = with_id(&gateway, "\"evt_u\"").await;
     assert_eq!((unescaped.status, unescaped.duplicate), (202, false));
     gateway.terminate().await.unwrap();
@@ -205,7 +205,8 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
     gateway.terminate().await.unwrap();
 }
 
-/// From RFC 9110, 5.5 (space around a value is no part of it), and proxies that repeat a header.
+/// From RFC 9110, 5.5 (whitespace around a header value is not part of the value), and from proxies that repeat a
+/// header.
 #[tokio::test]
 async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_are_no_event() {
     let secret = [("secret", KEY.as_bytes())];
@@ -216,7 +217,7 @@ async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_ar
     let upper = format!("sha256={}", digest.to_uppercase());
     let bad = format!("sha256={}", "0".repeat(64));
     let spaced = format!(" {good} ");
-    // 200 is a duplicate's.
+    // Status 200 means a duplicate.
     let rows: [(&str, &[&str], &[&str], u16); 6] = [
         ("spaces", &["  d1  "], &[&spaced], 202),
         ("twice equal", &["d1", "d1"], &[&good, &good], 200),

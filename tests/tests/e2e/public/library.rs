@@ -1,5 +1,5 @@
-//! Genuine deliveries that a wrong fact about a provider would refuse: old retries, test modes, compressed bodies, URLs
-//! that are signed in another spelling.
+//! Tests genuine deliveries that would be rejected if Hookgate had a detail about the provider wrong: old retries, test
+//! modes, compressed bodies, and URLs that are signed in a different form.
 
 use std::io::Write as _;
 
@@ -137,7 +137,7 @@ fn recharge() -> Row {
 }
 
 fn polar() -> Row {
-    // The last character has bits to spare, which are not zero.
+    // The last base64 character has unused bits, which are not zero here.
     let secret = format!("whsec_{}", "B".repeat(43));
     let decoded = BASE64
         .decode(format!("{}A=", "B".repeat(42)).as_bytes())
@@ -267,7 +267,7 @@ async fn the_id_of_cursors_delivery_names_no_event_unless_the_source_says_so() {
     gateway.terminate().await.unwrap();
 }
 
-/// Compresses, with this time in gzip's header.
+/// Compresses `bytes` with gzip, writing the timestamp `at` into the gzip header.
 fn gzip(bytes: &[u8], at: u32) -> Vec<u8> {
     let mut coded = flate2::GzBuilder::new()
         .mtime(at)

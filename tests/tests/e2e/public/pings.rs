@@ -1,4 +1,4 @@
-//! Notifications that say only that something changed: two changes are two events of the same bytes.
+//! Tests notifications that report only that something changed. Two changes produce identical bytes but are two events.
 
 use hookgate_tests::provider::Signed;
 
@@ -6,7 +6,7 @@ use super::{Row, each_is_in_the_queue, post, post_hex, site};
 
 const CLIENT_STATE: &str = "client-state-of-mine-0123";
 
-/// Returns a row of the same delivery twice, with the one secret of its source.
+/// Returns a test case that sends the same delivery twice to a source with a single secret.
 fn twice(from: &'static str, name: &'static str, secret: &str, delivery: Signed) -> Row {
     Row {
         from,
@@ -76,7 +76,7 @@ fn mollie_classic() -> Row {
     }
 }
 
-/// Each row names its public report.
+/// Each row cites the public report that it is based on.
 #[tokio::test]
 async fn pings_of_the_same_bytes_are_each_in_the_queue() {
     let rows = [
@@ -90,7 +90,7 @@ async fn pings_of_the_same_bytes_are_each_in_the_queue() {
     each_is_in_the_queue(&rows).await;
 }
 
-/// From prometheus/alertmanager#3370 and #3326: a watchdog's alert comes every minute, and no field of it changes.
+/// From prometheus/alertmanager#3370 and #3326: a watchdog alert is sent every minute with identical fields.
 #[tokio::test]
 async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() {
     const KEY: &str = "a-bearer-token-0123456789";
@@ -123,7 +123,7 @@ async fn check_says_that_heartbeats_count_as_one_and_what_makes_each_an_event() 
     each_is_in_the_queue(&[switch]).await;
 }
 
-/// From prismatic.io's example payload of Dropbox: a setting that means nothing here does no harm.
+/// From prismatic.io's example Dropbox payload. A setting that has no effect for this provider must be harmless.
 #[tokio::test]
 async fn a_content_ttl_of_a_second_is_taken() {
     let key: &[u8] = b"app-secret-of-0123456789";

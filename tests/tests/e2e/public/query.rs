@@ -1,4 +1,4 @@
-//! What a delivery says by its method, path and query.
+//! Tests deliveries that carry information in their method, path and query.
 
 use hookgate_tests::provider::Signed;
 use hookgate_tests::raw;
@@ -20,7 +20,8 @@ fn is_about(message: &Value, what: &str) -> bool {
     context(message).to_string().contains(what)
 }
 
-/// From Vonage's documentation of inbound SMS, and twilio/twilio-node#1068: webhooks by GET say all in the query.
+/// From Vonage's documentation of inbound SMS, and twilio/twilio-node#1068: a GET webhook carries all its data in the
+/// query.
 #[tokio::test]
 async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() {
     let token = "options.token = \"query:secret\"";
@@ -42,7 +43,7 @@ async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() 
         let signature = hmac_sha1_base64(TWILIO.as_bytes(), &[url.as_bytes(), query.as_bytes()]);
         let headers = [("X-Twilio-Signature", &*signature)];
         let delivery = get(&format!("acme/twilio{query}"), &headers);
-        // Twilio is answered 200 with instructions, whatever is new.
+        // Twilio gets a 200 response with instructions even for a new event.
         let answer = deliver(&gateway, &delivery).await;
         assert!(
             answer.is_promise() && !answer.duplicate,
@@ -90,7 +91,7 @@ async fn a_query_of_thirty_kib_is_in_the_message_whole() {
     gateway.terminate().await.unwrap();
 }
 
-/// From mercadopago/devsite-docs#674: an empty body, the query is the notification.
+/// From mercadopago/devsite-docs#674: the body is empty, and the query contains the notification.
 #[tokio::test]
 async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue() {
     let secret = [("secret", KEY.as_bytes())];
@@ -115,7 +116,8 @@ async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue
     gateway.terminate().await.unwrap();
 }
 
-/// From microsoftgraph/microsoft-graph-docs#21160 and #9660: the token comes encoded and is answered decoded, as text.
+/// From microsoftgraph/microsoft-graph-docs#21160 and #9660: the token arrives URL-encoded and must be returned
+/// decoded, as plain text.
 #[tokio::test]
 async fn a_validation_token_of_graph_is_answered_decoded() {
     const TOKEN: &str =

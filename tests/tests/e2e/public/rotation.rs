@@ -1,4 +1,4 @@
-//! Redeliveries that somebody asked for, and secrets that change while retries are under way.
+//! Tests manually requested redeliveries, and secrets that are rotated while the provider is still retrying.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ const OLD: &str = "the-old-secret-0123456789";
 const NEW: &str = "the-new-secret-0123456789";
 const BODY: &str = r#"{"zen":"x"}"#;
 
-/// Returns a site that looks for changes soon.
+/// Creates a site that checks for configuration changes every 100 ms.
 fn watching() -> Site {
     Site::new(&(world::head() + "watch = \"100ms\"\n")).unwrap()
 }
@@ -22,7 +22,8 @@ async fn send(gateway: &Gateway, source: &str, id: &str, key: &str) -> Answer {
     deliver(gateway, &github(source, key, id, BODY)).await
 }
 
-/// From bytedance/deer-flow#4274 and devops-thiago/ThrillhouseBot#89: a redelivery has the old id and was dropped.
+/// From bytedance/deer-flow#4274 and devops-thiago/ThrillhouseBot#89: a redelivery reuses the original id and was
+/// dropped as a duplicate.
 #[tokio::test]
 async fn a_redelivery_is_told_as_a_duplicate_or_sent_again_where_that_is_asked_for() {
     let secret = [("secret", OLD.as_bytes())];
@@ -58,14 +59,15 @@ async fn reloads(gateway: &Gateway, result: &str) -> i64 {
     gateway.metric(&name).await.unwrap_or(0)
 }
 
-/// Changes something and waits until the gateway has made this of it.
+/// Applies `change` and waits until the gateway counts one more reload with this `result`.
 async fn reload(gateway: &Gateway, result: &str, change: impl FnOnce()) {
     let before = reloads(gateway, result).await;
     change();
     until(result, || async { reloads(gateway, result).await > before }).await;
 }
 
-/// From TabaPay's documentation at Hookdeck (both secrets sign for 48 hours): old, then both, then new.
+/// From TabaPay's documentation at Hookdeck (both secrets sign for 48 hours). The source has the old secret, then both,
+/// then the new one.
 #[tokio::test]
 async fn no_delivery_is_refused_while_a_secret_is_rotated() {
     let secret = [("secret", OLD.as_bytes())];

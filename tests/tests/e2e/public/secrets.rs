@@ -1,4 +1,4 @@
-//! Secrets as people write them down, signed times as providers keep them, and answers without a body.
+//! Tests secrets in the formats in which users save them, signed timestamps in retries, and responses without a body.
 
 use data_encoding::{BASE64, BASE64_NOPAD, BASE64URL, HEXLOWER};
 use hookgate_tests::gateway::Gateway;
@@ -8,7 +8,7 @@ use hookgate_tests::sign::hmac_sha256_base64;
 use super::causes::Refusals;
 use super::{JSON, KEY, deliver, github, now, post, site, start};
 
-/// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells write more than the secret.
+/// From millw14/merrymen#80 and navali-creations/soothsayer#139: editors and shells add extra bytes to a secret file.
 #[tokio::test]
 async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     const SECRET: &str = "an-ordinary-secret-0123456789";
@@ -49,7 +49,7 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     gateway.terminate().await.unwrap();
 }
 
-/// Returns what a delivery of Svix' is answered, signed with this key.
+/// Sends a Svix delivery signed with `key` and returns the response status.
 async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
     let at = now();
     let id = format!("m{}", fastrand::u64(..));
@@ -64,7 +64,8 @@ async fn svix(gateway: &Gateway, source: &str, key: &[u8]) -> u16 {
     deliver(gateway, &post(source, &headers, body)).await.status
 }
 
-/// From polarsource/polar#13522 and standard-webhooks#235: people derive three keys from one `whsec_` string.
+/// From polarsource/polar#13522 and standard-webhooks#235: implementations derive three different keys from the same
+/// `whsec_` string.
 #[tokio::test]
 async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
     let bytes: Vec<u8> = (1..25).collect();

@@ -1,4 +1,4 @@
-//! Bodies larger than usual, and HTTP as unusual senders write it.
+//! Tests unusually large bodies and unusual forms of HTTP requests.
 
 use std::net::SocketAddr;
 
@@ -66,7 +66,7 @@ fn event(id: &str) -> String {
     format!(r#"{{"id":"{id}"}}"#)
 }
 
-/// Returns a request's first line and headers, with the body's signature and these further lines.
+/// Returns a request line and headers, including the body's signature and the extra header `lines`.
 fn head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     let signature = hmac_sha256_hex(KEY, &[body.as_bytes()]);
     let mut head = format!(
@@ -80,7 +80,7 @@ fn head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     head.into_bytes()
 }
 
-/// Returns a request whose length is told, with a body after its head.
+/// Returns a complete request with a `Content-Length` header and a body.
 fn whole(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     let length = format!("Content-Length: {}", body.len());
     let lines = [lines, &[&*length]].concat();
@@ -90,7 +90,8 @@ fn whole(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
 const POST: &str = "POST /in/acme/s HTTP/1.1";
 const HOST: &str = "Host: hooks.example.test";
 
-/// Returns three chunks with extensions, and trailers of which one repeats the signature's name.
+/// Returns a request with three chunks that have chunk extensions, and with trailers, one of which has the signature
+/// header's name.
 fn chunked() -> Vec<u8> {
     let body = event("chunked");
     let lines = [HOST, "Transfer-Encoding: chunked", "Trailer: X-Sig"];
@@ -102,7 +103,7 @@ fn chunked() -> Vec<u8> {
     request
 }
 
-/// Makes one request over HTTP/2 in clear, with two cookies; returns its status.
+/// Sends one cleartext HTTP/2 request with two cookies and returns the response status.
 async fn http2(to: SocketAddr, body: String) -> u16 {
     let stream = TcpStream::connect(to).await.unwrap();
     let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
@@ -183,7 +184,7 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
     gateway.terminate().await.unwrap();
 }
 
-/// From reports of senders in PHP and .NET, whose clients send the body only when they are told to go on.
+/// From reports about PHP and .NET senders, whose clients send the body only after receiving `100 Continue`.
 #[tokio::test]
 async fn a_sender_that_waits_for_100_continue_is_told_to_go_on() {
     let (_site, gateway) = hmac().await;

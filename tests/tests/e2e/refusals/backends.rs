@@ -1,5 +1,5 @@
-//! Backends that are there and are not what the gateway needs. `check` and `serve` refuse them alike; `serve`
-//! waits only for what may come by itself.
+//! Tests backends that are reachable but do not meet the gateway's requirements. `check` and `serve` reject them in the
+//! same way. `serve` waits only for problems that may resolve by themselves.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
@@ -16,14 +16,14 @@ use super::{ENVIRONMENT, configured, said, serving, stopped};
 use crate::world;
 use hookgate_tests::gateway;
 
-/// Returns the stand-in that tests share, each with names of its own.
+/// Returns the address of the shared AWS emulator. Each test uses its own table and queue names.
 fn stand_in() -> SocketAddr {
     static AWS: OnceLock<Aws> = OnceLock::new();
     let aws = AWS.get_or_init(|| Aws::start().unwrap_or_else(|error| panic!("{error}")));
     SocketAddr::from((Ipv4Addr::LOCALHOST, aws.port()))
 }
 
-/// Calls the stand-in's API.
+/// Calls an operation of the emulator's JSON API.
 async fn call(target: &str, body: Value) -> Value {
     let mut headers = HeaderMap::new();
     for (name, value) in [
@@ -57,7 +57,8 @@ async fn table(name: &str, key: &str) {
     call("DynamoDB_20120810.UpdateTimeToLive", body).await;
 }
 
-/// A FIFO queue whose messages stay for so many days, and in the dead-letter queue for so many more.
+/// Creates a FIFO queue that retains messages for `days` days, with a dead-letter queue that retains them for
+/// `dead_days` days.
 async fn queue(name: &str, days: u64, dead_days: u64) {
     let seconds = |days: u64| (days * 86_400).to_string();
     let body = json!({
@@ -82,7 +83,7 @@ async fn queue(name: &str, days: u64, dead_days: u64) {
     call("AmazonSQS.CreateQueue", body).await;
 }
 
-/// Claims in that table and events to that queue, at this address.
+/// Returns a configuration that stores claims in `table` and sends events to `queue`, at the AWS endpoint `at`.
 fn config(at: SocketAddr, table: &str, queue: &str, more: &str) -> String {
     let source = world::orders("acme", "good", "SECRET");
     let head = world::head();
@@ -93,7 +94,7 @@ fn config(at: SocketAddr, table: &str, queue: &str, more: &str) -> String {
     )
 }
 
-/// Returns what `check` and `serve` say of it, without the port.
+/// Returns the output of `check` and `serve` for this configuration, with the address replaced by a placeholder.
 async fn refused(config: &str, at: SocketAddr) -> String {
     let directory = configured(config);
     let check = said(directory.path(), &["check"]).await;
@@ -101,7 +102,7 @@ async fn refused(config: &str, at: SocketAddr) -> String {
     (check + &serve).replace(&at.to_string(), "AT")
 }
 
-/// Returns the stand-in behind a proxy that answers such calls with this error.
+/// Starts a proxy to the emulator that responds to `operations` with the AWS error `code`.
 async fn denying(operations: &[&str], code: &str) -> FaultProxy {
     let plan = Plan::always(Fault::aws(400, code));
     let plan = operations
@@ -227,7 +228,7 @@ async fn backends_out_of_reach_are_waited_for() {
     assert_eq!(troubles.len(), 2, "{ready}");
     let log = stopped(gateway, directory).await;
     assert!(log.contains("Connection refused"), "{log}");
-    // `check` is asked about now.
+    // Unlike `serve`, `check` does not wait. It reports the current state as an error.
     let check = said(directory, &["check"]).await;
     assert!(check.contains("exit code 78"), "{check}");
 }

@@ -1,4 +1,4 @@
-//! What the operator wrote, and what it refers to.
+//! Tests the errors for mistakes in the configuration file and in the files and secrets that it refers to.
 
 use insta::assert_snapshot;
 
@@ -8,7 +8,7 @@ use hookgate_tests::site::Site;
 use super::{SECRET, configured, output_of, said, told_of_one_source};
 use crate::world;
 
-/// `check` and `serve`, which refuse a malformed file alike.
+/// Returns the output of `check` and `serve`, which both reject a malformed configuration.
 async fn refused(config: &str) -> String {
     let directory = configured(config);
     let check = said(directory.path(), &["check"]).await;
@@ -71,7 +71,7 @@ async fn a_good_file_has_no_problems() {
     assert_snapshot!(said(directory.path(), &["check"]).await);
 }
 
-/// Returns a good source, and a bad one.
+/// Returns a configuration with one valid source, followed by `bad`.
 fn beside_a_good_one(bad: &str) -> String {
     world::head() + &world::orders("acme", "good", "SECRET") + bad
 }
@@ -94,8 +94,8 @@ async fn a_short_key_stops_only_its_source() {
     assert_snapshot!(told_of_one_source(&configured(&beside_a_good_one(&bad))).await);
 }
 
-/// Mistakes of all stages: a key that is none, a value of another type, a table that stands twice, a certificate that is
-/// not there, a store's path below a file, plugins and secrets that are not there, options of no use.
+/// Covers mistakes from every loading stage: an unknown key, a value of the wrong type, a duplicate table, a missing
+/// certificate, a store path inside a regular file, missing plugins and secrets, and invalid options.
 #[tokio::test]
 async fn every_problem_is_told_at_once_whatever_the_stage() {
     let tls = "tls_certificate = \"none.pem\"\ntls_key = \"none.key\"\nmax_body = \"2MiB\"\nmax_headers = \"many\"\n";
@@ -119,7 +119,8 @@ async fn a_mistake_among_the_plugins_limits_hides_no_sources_problem() {
     let sources = world::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
         + &world::orders("acme", "unset", "NO_SUCH_VARIABLE");
     let mut text = String::new();
-    // With the second it is not known which plugins there are, but a shipped name is plainly misspelt.
+    // With `fuel = 0`, the list of available plugins is unknown, but a misspelling of a shipped plugin's name is still
+    // reported.
     for mistake in ["fuel = \"lots\"", "fuel = 0"] {
         let head = world::head().replace("[plugins]\n", &format!("[plugins]\n{mistake}\n"));
         let all = said(configured(&(head + &sources)).path(), &["check"]).await;
@@ -149,7 +150,7 @@ async fn more_mistakes_than_are_told_are_said_to_be_there() {
 
 #[tokio::test]
 async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
-    // A token's verification alone is charged more.
+    // Verifying a token alone costs more fuel than this.
     let head = world::head().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
     let (secret, url) = (
         [("secret", SECRET.as_bytes())],

@@ -1,4 +1,5 @@
-//! Databases that cannot be used: never a smaller one, never an empty one, and never changed by the refusal.
+//! Tests the errors for unusable databases. The gateway must never continue with a partial or empty database, and must
+//! not modify a database that it rejects.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -32,7 +33,7 @@ fn database(directory: &Path) -> PathBuf {
     directory.join("data/hookgate.redb")
 }
 
-/// Returns the refusal of a database that was changed while nobody had it.
+/// Applies `change` to the database while no gateway has it open, and returns the resulting startup error.
 async fn refused(change: impl FnOnce(&Path)) -> String {
     let (directory, gateway) = used().await;
     gateway.terminate().await.expect("the gateway ends");
@@ -50,7 +51,8 @@ async fn refused(change: impl FnOnce(&Path)) -> String {
     without_reason(&refusal)
 }
 
-/// Returns the file without the header's flags, where an attempt at opening is noted.
+/// Returns the database file's contents with the header flags cleared, because any attempt to open the file changes
+/// them.
 fn contents(database: &Path) -> Option<Vec<u8>> {
     let mut bytes = fs::read(database).ok()?;
     if let Some(flags) = bytes.get_mut(9) {
@@ -59,7 +61,7 @@ fn contents(database: &Path) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Leaves out the database's own word for its damage, which depends on where its pages happened to lie.
+/// Replaces the database library's description of the damage with a placeholder, because it depends on the page layout.
 fn without_reason(refusal: &str) -> String {
     match refusal.split_once(" is damaged: ") {
         Some((before, after)) => {
@@ -73,7 +75,7 @@ fn without_reason(refusal: &str) -> String {
 fn flip(database: &Path, id: &str) {
     let mut bytes = fs::read(database).expect("the database is readable");
     let body = format!(r#""id":"{id}""#).into_bytes();
-    // Pages that were given back may hold older copies.
+    // Freed pages may contain older copies of the message, so corrupt every copy.
     let size = body.len();
     let places = (0..bytes.len() - size).filter(|at| bytes[*at..at + size] == body[..]);
     for place in places.collect::<Vec<_>>() {

@@ -1,7 +1,8 @@
-//! A full disk: nothing is promised that cannot be kept, nothing promised is lost, and room mends it.
+//! Tests a full disk. The gateway must not acknowledge an event that it cannot store, must not lose an acknowledged
+//! event, and must recover when space becomes available.
 //!
-//! The room is a small tmpfs, and the shell's limit on the size of files, which the kernel reports as another
-//! error. Where mounting is not permitted that is printed, and the limit stands in for it.
+//! Space is limited in two ways: by a small tmpfs, and by the shell's file size limit, which the kernel reports as a
+//! different error. If mounting is not permitted, the test prints a notice and uses the file size limit instead.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,17 +18,17 @@ use super::{ENVIRONMENT, SECRET, configured, serving};
 use crate::consume::client::{Consumer, code};
 use crate::world;
 
-/// Room for some hundred orders, in KiB: the fresh database takes most of it.
+/// The available space in KiB. An empty database takes most of it, and the rest holds a few hundred orders.
 const ROOM: usize = 4096;
 
-/// The most orders that may fit.
+/// An upper bound on the number of orders that fit.
 const ORDERS: usize = 2000;
 
-/// What keeps the database small.
+/// The mechanism that limits the database's size.
 enum Room {
-    /// A file system of its own, unmounted at the end.
+    /// A dedicated file system, which is unmounted after the test.
     Mount(PathBuf),
-    /// A limit of the process.
+    /// The process's file size limit.
     Limit,
 }
 
@@ -49,7 +50,7 @@ impl Room {
         }
     }
 
-    /// Returns a gateway that has no more than the room.
+    /// Starts a gateway with this space limit.
     async fn serve(&self, directory: &Path) -> Gateway {
         let started = self.start(directory).await;
         started.unwrap_or_else(|error| panic!("no start: {error}"))
@@ -60,7 +61,7 @@ impl Room {
             return Gateway::start(directory, &ENVIRONMENT).await;
         }
         let mut command = Command::new("sh");
-        // Its unit is 512 bytes.
+        // `ulimit -f` counts blocks of 512 bytes.
         let limit = format!("trap '' XFSZ; ulimit -f {}; exec \"$0\" serve", ROOM * 2);
         command.arg("-c").arg(limit).arg(gateway::built("hookgate"));
         command
@@ -71,7 +72,7 @@ impl Room {
         Gateway::spawn(command, directory).await
     }
 
-    /// Makes room under a running gateway, where that can be done.
+    /// Adds space while the gateway runs. Returns `false` if that is not possible.
     async fn grow(&self) -> bool {
         match self {
             Self::Mount(data) => mount(&["-o", "remount,size=256m"], data).await,
@@ -101,7 +102,7 @@ fn large(id: &str) -> Signed {
     world::order("acme/orders", SECRET, id, "c-1", &"n".repeat(10_000))
 }
 
-/// Delivers orders until one is refused, and says which were accepted.
+/// Delivers orders until one is rejected. Returns the ids of the accepted orders and the rejection.
 async fn fill(connection: &mut Connection) -> (Vec<String>, Answer) {
     let mut accepted = Vec::new();
     for number in 0..ORDERS {
@@ -132,7 +133,8 @@ async fn held(gateway: &Gateway) -> BTreeMap<String, usize> {
     held
 }
 
-/// A start without room: all that was acknowledged is there, or the refusal says what to do.
+/// Starts the gateway on a full disk. Either all acknowledged events must be present, or the startup error must say
+/// what to do.
 async fn start_again(room: &Room, directory: &Path, accepted: &[String]) {
     match room.start(directory).await {
         Ok(gateway) => {
@@ -170,14 +172,14 @@ async fn a_file_that_may_not_grow_refuses_deliveries_and_keeps_what_was_acknowle
     fills_up(directory.path(), &Room::Limit, false).await;
 }
 
-/// Lets consumers in, whose secret is the source's.
+/// Enables the queue listener for consumers, with the source's secret as their access key secret.
 fn listen(directory: &Path) {
     let listen = "[queue]\npressure.poll = \"50ms\"\nlisten.address = \"127.0.0.1:0\"\n\
         listen.access_keys.worker = \"env:SECRET\"\n";
     std::fs::write(directory.join("hookgate.toml"), config() + listen).expect("a file");
 }
 
-/// Consumes all that was accepted, without one failed call, and waits until new events are accepted again.
+/// Consumes all accepted events without any failed call, and waits until new events are accepted again.
 async fn empties(gateway: &Gateway, accepted: &[String]) {
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
     let duplicate = Connection::to(gateway.ingress)
@@ -208,7 +210,7 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
         })
         .await;
         if let Room::Mount(data) = &room {
-            // Another program takes every byte but the reserve's.
+            // Another program fills all the space that the `RESERVE` file does not occupy.
             let reserve = || {
                 std::fs::metadata(data.join("RESERVE"))
                     .expect("a reserve")
@@ -252,7 +254,8 @@ async fn with_room() -> (TempDir, Room) {
     (directory, room.unwrap_or(Room::Limit))
 }
 
-/// Fills the room, makes more of it while the gateway runs or behind it, and compares.
+/// Fills the disk, adds space while the gateway runs (if `mends`) or after killing it, and checks that every accepted
+/// event is in the queue exactly once.
 async fn fills_up(directory: &Path, room: &Room, mends: bool) {
     let gateway = room.serve(directory).await;
     let (mut accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;

@@ -1,4 +1,5 @@
-//! The first commands in an empty folder: what `init` writes works, and what is in its way is told.
+//! Tests the first commands in an empty directory. The files that `init` writes must work, and anything that prevents
+//! `init` from writing them must be reported.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -21,9 +22,9 @@ async fn worker_said(directory: &Path, arguments: &[&str]) -> String {
     line + &output_of(command, directory).await
 }
 
-/// Returns what a program says whose user is held to the modes of files.
+/// Runs a program as a user who is subject to file permissions, and returns its output.
 async fn unprivileged(at: &Path, program: &str, arguments: &[&str]) -> String {
-    // By a descriptor, since another user may not reach the build's directory.
+    // Run the binary through a file descriptor, because another user may not have access to the build directory.
     let binary = fs::File::open(gateway::built(program)).expect("it is built");
     let mut command = std::process::Command::new("/proc/self/fd/0");
     command.args(arguments).current_dir(at).stdin(binary);

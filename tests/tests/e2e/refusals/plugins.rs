@@ -1,4 +1,4 @@
-//! Plugin files that are none, and directories that hold none.
+//! Tests the errors for invalid plugin files and unusable plugin directories.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::{configured, said, told_of_one_source};
 use crate::world;
 
-/// Returns a gateway with this file among its plugins, which `acme/bad` asks for.
+/// Creates a gateway directory in which `file` is the plugin that the source `acme/bad` uses.
 fn with_plugin(file: &[u8]) -> TempDir {
     let good = world::orders("acme", "good", "SECRET");
     let bad = world::orders("acme", "bad", "SECRET").replace("\"hmac\"", "\"shop\"");
@@ -17,7 +17,7 @@ fn with_plugin(file: &[u8]) -> TempDir {
     directory
 }
 
-/// Returns the listeners, and plugins in this directory.
+/// Returns a base configuration whose plugin directory is `plugins`.
 fn in_directory(plugins: &str) -> String {
     world::head().replace("\"plugins\"", &format!("{plugins:?}"))
 }

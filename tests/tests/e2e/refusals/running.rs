@@ -1,4 +1,5 @@
-//! Listeners that are taken, and commands that need a running gateway; and the help of every command.
+//! Tests the errors for ports that are in use and for commands that need a running gateway, and the help text of every
+//! command.
 
 use std::net::TcpListener;
 
@@ -12,7 +13,7 @@ use serde_json::Value;
 use super::{SECRET, configured, output_of, said, serving};
 use crate::world;
 
-/// Returns the refusal of a gateway one of whose listeners another process has.
+/// Returns the startup error of a gateway whose listener in `section` has a port that is already in use.
 async fn refused_port(section: &str) -> String {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = taken.local_addr().expect("its address");
@@ -41,7 +42,8 @@ async fn events_without_a_gateway_say_where_it_was_looked_for() {
     assert_snapshot!(text.replace(&address, "ADDRESS"));
 }
 
-/// A gateway that is ready, then one that drains, then none; and one that another program stands for.
+/// Runs `hookgate health` against a ready gateway, a draining gateway, a listener that is not the admin listener, and
+/// no gateway.
 #[tokio::test]
 async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
     let head = world::head().replace("drain_delay = \"0s\"", "drain_delay = \"1h\"");
@@ -60,7 +62,7 @@ async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
     })
     .await;
     text += &ask().await;
-    // Deliveries are served on at the other listener, which knows no such path.
+    // The delivery listener is still serving, but it has no health endpoint.
     let ingress = gateway.ingress.to_string();
     let other = said(directory.path(), &["health", "--admin", &ingress]).await;
     text += &other.replace(&ingress, "INGRESS");

@@ -1,8 +1,10 @@
-//! Gateways that share a claim store and a queue are killed at every step and at any moment, each with faults
-//! of its own between it and its backends, while providers deliver, give up, come again and go elsewhere.
+//! Chaos tests for gateways that share a claim store and a queue. Gateways are killed at every step and at random
+//! times, and each has its own faults injected between it and the backends. Meanwhile, providers deliver, time out,
+//! retry and switch gateways.
 //!
-//! A run lasts seconds and the queue remembers for 300, so exactly once means exactly once. A run is one seed:
-//! `CHAOS_REMOTE_SEEDS=50 CHAOS_REMOTE_FROM=1000` runs others than the everyday ones.
+//! A run lasts seconds and the queue's deduplication window is 300 s, so every event must be in the queue exactly once.
+//! Each run is determined by one seed. `CHAOS_REMOTE_SEEDS=50 CHAOS_REMOTE_FROM=1000` selects other seeds than the
+//! default ones.
 
 mod plan;
 mod providers;
@@ -24,16 +26,16 @@ use plan::{Death, FAIL_POINTS, Plan};
 use providers::Providers;
 use verdict::Verdict;
 
-/// Everyday runs: each fail point kills first in one of them.
+/// The default number of runs. Each fail point causes the first kill in one of them.
 const SEEDS: u64 = 10;
 
-/// Runs at once: most of a run's time is waiting.
+/// The number of concurrent runs. A run spends most of its time waiting.
 const AT_ONCE: usize = 6;
 
-/// How long one run may take.
+/// The timeout for one run.
 const DEADLINE: Duration = Duration::from_mins(3);
 
-/// What happened, over all runs.
+/// Totals over all runs.
 #[derive(Debug, Default)]
 struct Tally {
     events: usize,
@@ -108,13 +110,13 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
     assert!(tally.faults.len() >= 5, "too little was broken: {tally:?}");
     for place in FAIL_POINTS {
         let killed = tally.deaths.contains_key(place);
-        // A step that is rare may be missed by a few runs.
+        // A small number of runs may never reach a rare fail point.
         assert!(killed || seeds < 30, "{place} never killed: {tally:?}");
     }
     assert!(!tally.deaths.is_empty(), "nobody died: {tally:?}");
 }
 
-/// Returns a run, and what went wrong in it with how to repeat it.
+/// Performs one run. Returns its totals and, if it failed, a description that explains how to reproduce it.
 async fn reported(seed: u64) -> (Tally, Option<String>) {
     let plan = Plan::of(seed);
     let deaths = format!("{:?} {:?}", plan.kind, plan.deaths);
@@ -171,7 +173,7 @@ async fn run(plan: Plan, tally: &mut Tally) -> Vec<String> {
     wrong
 }
 
-/// Delivers everything once more to a gateway that nothing is wrong with, and looks into the queue.
+/// Delivers every event again to a gateway without faults, and then checks the queue.
 async fn judge(site: &Site, providers: &Arc<Providers>, tally: &mut Tally) -> Vec<String> {
     let last = site.member(&site.direct(), "").await;
     let mut wrong = providers.deliver_again(last.gateway.ingress).await;
@@ -198,7 +200,7 @@ async fn judge(site: &Site, providers: &Arc<Providers>, tally: &mut Tally) -> Ve
     wrong
 }
 
-/// A place where one gateway lives after the other, behind proxies of its own.
+/// A position in the cluster that is filled by one gateway process after another, with its own proxies.
 struct Slot {
     site: Arc<Site>,
     providers: Arc<Providers>,
@@ -208,7 +210,7 @@ struct Slot {
     directory: TempDir,
 }
 
-/// What became of them.
+/// The results of all gateways that ran in one slot.
 struct Lived {
     tally: Tally,
     wrong: Option<String>,
@@ -271,7 +273,7 @@ impl Slot {
         Ok(())
     }
 
-    /// Half of the last ones are told to stop, the others are killed.
+    /// Ends a slot's last gateway, gracefully for even seeds and with SIGKILL for odd seeds.
     async fn end(&self, gateway: Gateway) -> Result<(), String> {
         let is_told = self.seed.is_multiple_of(2);
         let ended = match is_told {
@@ -279,7 +281,7 @@ impl Slot {
             false => gateway.kill().await,
         };
         let status = ended.map_err(|error| error.to_string())?;
-        // At a fail point that was not reached before it may still fall.
+        // The gateway may still be killed by a fail point that it had not reached before.
         match status.success() || status.signal() == Some(9) {
             true => Ok(()),
             false => Err(format!("told to stop, the gateway ended with {status}")),
@@ -287,7 +289,7 @@ impl Slot {
     }
 }
 
-/// Waits for it, and holds no lock afterwards.
+/// Waits until the channel's value satisfies `is_it`, and releases the channel's lock before returning.
 async fn reaches<T>(channel: &mut watch::Receiver<T>, is_it: impl FnMut(&T) -> bool) {
     let _ = channel.wait_for(is_it).await;
 }

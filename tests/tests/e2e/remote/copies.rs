@@ -1,5 +1,5 @@
-//! Copies of one event at two gateways at once: one message, one 202, and nobody is told anything else than
-//! that the event is known or being worked on.
+//! Sends concurrent copies of one event to two gateways. There must be one message and one 202, and every other
+//! response must say that the event is a duplicate or is in flight.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::site::{Kind, Site, deliver};
 
-/// At each of two gateways half of them.
+/// The total number of copies. Each of the two gateways gets half.
 const COPIES: usize = 32;
 
 async fn copies(kind: Kind) {

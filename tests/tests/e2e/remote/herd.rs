@@ -1,7 +1,8 @@
-//! More than the queue takes: what is acknowledged is queued, known events are answered as ever, everybody else
-//! is told to come later, memory stays bounded, and afterwards all is as before.
+//! Tests overload, where providers send more than the queue can take. Acknowledged events must be queued, duplicates
+//! must get their usual response, and all other deliveries must be told to retry later. Memory must stay bounded, and
+//! the gateway must recover afterwards.
 //!
-//! `HERD_SECONDS=60` runs longer than every day.
+//! Set `HERD_SECONDS=60` for a longer run than the default.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::SocketAddr;
@@ -23,19 +24,19 @@ use tokio::time::timeout;
 use super::site::{Kind, Message, Paths, Site};
 use crate::world;
 
-/// Connections that are never idle.
+/// The number of connections, each of which sends continuously.
 const CONNECTIONS: usize = 100;
 
-/// What a gateway may take beyond what it has when it is warm.
+/// The amount by which a gateway's memory may grow after warm-up.
 const MORE_MEMORY: usize = 64 << 20;
 
 const PRESSURE: &str = "\n[queue.pressure]\nhigh_water = 300\nlow_water = 200\npoll = \"100ms\"\n";
 
-/// What deliveries were told, by status.
+/// The number of responses for each status code.
 type Told = BTreeMap<u16, usize>;
 
-/// When the herd has run for long enough: so long, and more than ten times was offered of
-/// what was accepted.
+/// Tracks when the overload can end: the minimum duration has passed, and more than ten times as many deliveries were
+/// offered as were accepted.
 struct Run {
     until: Instant,
     offered: AtomicUsize,
@@ -55,7 +56,8 @@ impl Run {
     }
 }
 
-/// Consumes slowly, however slow the machine is: what it takes makes room now and then, while far more is offered.
+/// Consumes much more slowly than deliveries are offered, whatever the machine's speed, so that the queue only
+/// occasionally has capacity.
 async fn consume(site: Arc<Site>, run: Arc<Run>) -> Vec<Message> {
     let mut taken = Vec::new();
     while run.goes_on() {
@@ -67,7 +69,7 @@ async fn consume(site: Arc<Site>, run: Arc<Run>) -> Vec<Message> {
     taken
 }
 
-/// What one connection saw.
+/// The responses that one connection received.
 #[derive(Default)]
 struct Herd {
     new: Told,
@@ -95,7 +97,7 @@ fn narrow(site: &Site, paths: &Paths) -> TempDir {
     directory
 }
 
-/// Delivers without a pause: events that nobody knows, and now and then one that was accepted.
+/// Sends deliveries continuously: mostly new events, and occasionally one that was already accepted.
 async fn stampede(site: Arc<Site>, gateway: SocketAddr, number: usize, run: Arc<Run>) -> Herd {
     let (mut herd, mut connection) = (Herd::default(), Connection::to(gateway));
     let mut rng = Rng::with_seed(number as u64);
@@ -115,7 +117,7 @@ async fn stampede(site: Arc<Site>, gateway: SocketAddr, number: usize, run: Arc<
         let fits = match answer.status {
             202 => known.is_none(),
             200 => known.is_some() && answer.duplicate,
-            // Nobody who is known is overload.
+            // A duplicate must never be rejected because of overload.
             429 => known.is_none() && answer.retry_after.is_some(),
             503 => answer.retry_after.is_some(),
             _ => false,
@@ -225,10 +227,10 @@ fn queued_once<'a>(accepted: &[String], held: impl Iterator<Item = &'a str>) {
     assert!(doubled.is_empty(), "doubled: {doubled:?}");
 }
 
-/// Events of each kind.
+/// The number of events of each kind.
 const EVENTS: usize = 60;
 
-/// Deliveries of each event that come at once when the queue is back.
+/// The number of concurrent copies of each event after the queue has recovered.
 const COPIES: usize = 3;
 
 async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
@@ -250,7 +252,7 @@ async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
     }
 }
 
-/// Returns all of them at once; whether each answer was a duplicate's.
+/// Delivers all events concurrently until each gets a 2xx. Returns each id and whether its response marked a duplicate.
 async fn all_at_once(site: &Arc<Site>, to: SocketAddr, ids: &[String]) -> Vec<(String, bool)> {
     let mut all = JoinSet::new();
     for id in ids {
@@ -261,7 +263,7 @@ async fn all_at_once(site: &Arc<Site>, to: SocketAddr, ids: &[String]) -> Vec<(S
 }
 
 async fn herd_after_an_outage(kind: Kind) {
-    // Not the emulator that other tests share: the herd would make their requests time out.
+    // Use a separate emulator, because this load would make other tests' requests to the shared one time out.
     static AWS: LazyLock<Aws> = LazyLock::new(|| Aws::start().expect("the emulator starts"));
     let site = Arc::new(Site::at(kind, &AWS).await);
     let proxies = site.proxies().await;
@@ -270,7 +272,7 @@ async fn herd_after_an_outage(kind: Kind) {
     let (settled, lapsed) = (ids("settled"), ids("lapsed"));
     all_at_once(&site, member.gateway.ingress, &settled).await;
 
-    // Half of what is sent now arrives, and nobody learns which.
+    // Half of the sends now reach the queue, and the gateway cannot tell which.
     let outage = [(0.5, Fault::CutBefore), (0.5, Fault::CutAfter)];
     proxies.break_queue(Plan::random(7, outage));
     let mut all = JoinSet::new();

@@ -1,5 +1,5 @@
-//! A source by Standard Webhooks, `letters`: its provider comes again after 5 s, so that its leases are short,
-//! and a delivery in flight is told to come again.
+//! The test source `letters`, which uses Standard Webhooks. Its provider retries after 5 s, so its leases are short,
+//! and a copy of an in-flight event is told to retry.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -12,7 +12,7 @@ use hookgate_tests::sign;
 use super::site::SECRET;
 use crate::world;
 
-/// Returns its part of a tenant's configuration.
+/// Returns the source's section of a tenant's configuration.
 pub fn source(tenant: &str) -> String {
     format!(
         "\n[tenants.{tenant}.sources.letters]\nplugin = \"standard-webhooks\"\n\
@@ -20,19 +20,19 @@ pub fn source(tenant: &str) -> String {
     )
 }
 
-/// Returns its secret as its provider shows it.
+/// Returns the source's secret in the `whsec_` format in which the provider displays it.
 pub fn secret() -> String {
     format!("whsec_{}", BASE64.encode(SECRET.as_bytes()))
 }
 
-/// Puts its plugin into a gateway's directory.
+/// Links the source's plugin into a gateway's plugin directory.
 pub fn add_plugin(directory: &Path) {
     let name = "standard-webhooks";
     let link = directory.join("plugins").join(name).with_extension("wasm");
     symlink(world::plugin(name), link).expect("a link");
 }
 
-/// Returns a delivery to it, signed now.
+/// Returns a delivery to this source, signed with the current time.
 pub fn letter(tenant: &str, id: &str, contact: &str) -> Signed {
     let body =
         format!(r#"{{"type":"contact.created","data":{{"id":"{contact}"}},"event":"{id}"}}"#);

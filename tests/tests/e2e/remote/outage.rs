@@ -1,5 +1,5 @@
-//! A backend is gone, slow of speech or tells everybody to come later: what deliveries are told meanwhile, and
-//! that all is well once it is back.
+//! Tests backends that are down, slow or throttling: the responses that deliveries get during the outage, and the
+//! recovery afterwards.
 
 use hookgate::http::client;
 use hookgate_backends::proxy::{Fault, Plan};
@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::site::{Kind, Member, Proxies, Site};
 use crate::world;
 
-/// Returns a gateway behind proxies, with these lines more in the source `letters`.
+/// Starts a gateway that reaches its backends through proxies, with the lines `letters` added to the source of that
+/// name.
 async fn behind(site: &Site, letters: &str) -> (Member, Proxies) {
     let proxies = site.proxies().await;
     let directory = site.directory(&proxies.paths(), "");
@@ -84,7 +85,8 @@ async fn where_the_source_says_so_events_are_forwarded_without_the_claim_store_a
     every_kind(store_is_down_and_forwarded).join_all().await;
 }
 
-/// Returns the queue is broken like this for one delivery; the state of its claim once it has given up.
+/// Applies the fault plan to the queue during one delivery. Returns the state of the event's claim after the gateway
+/// has given up.
 async fn queue_is_broken(kind: Kind, plan: Plan) -> Option<String> {
     let site = Site::new(kind).await;
     let (member, proxies) = behind(&site, "").await;
@@ -95,7 +97,7 @@ async fn queue_is_broken(kind: Kind, plan: Plan) -> Option<String> {
         refused.status == 503 && refused.retry_after.is_some(),
         "{kind:?} {plan:?}: {refused:?}"
     );
-    // The task goes on after the answer, until it knows or its lease ends.
+    // The gateway keeps working after the response, until it knows the result of the send or its lease expires.
     world::until("nothing is at work any more", async || {
         let running = member.gateway.metric("hookgate_running_deliveries").await;
         running.expect("the metric") == 0
@@ -118,7 +120,7 @@ async fn queue_is_down(kind: Kind) {
         Plan::always(cut.clone()),
         Plan::always(Fault::Blackhole),
         Plan::always(Fault::aws(500, "InternalFailure")),
-        // A refusal says nothing of the attempt before it.
+        // A rejected retry does not reveal whether the earlier attempt succeeded.
         Plan::script([cut, refusal]),
     ];
     let mut all = tokio::task::JoinSet::new();
@@ -144,7 +146,7 @@ async fn store_is_throttled(kind: Kind) {
         Kind::DynamoDb => Fault::aws(400, "ProvisionedThroughputExceededException"),
         _ => Fault::redis("LOADING Redis is loading the dataset in memory"),
     };
-    // Twice is nothing to speak of.
+    // Two busy replies in a row must not fail the delivery.
     proxies.break_store(Plan::script([busy.clone(), busy.clone()]));
     assert_eq!(
         member.deliver(&site.letter("l-1", "c-1")).await.status,
@@ -174,7 +176,8 @@ async fn ready(member: &Member) -> Value {
     serde_json::from_slice(&answer.expect("an answer").1).expect("JSON")
 }
 
-/// Starts with this broken; tells of it, and of nothing once it is mended.
+/// Starts a gateway with a broken backend. The gateway must report the problem, and must stop reporting it once the
+/// backend is fixed.
 async fn starts_in_trouble(kind: Kind, breaks: fn(&Proxies)) {
     let site = Site::new(kind).await;
     let proxies = site.proxies().await;
@@ -224,7 +227,8 @@ async fn a_connection_that_is_cut_while_the_store_is_tried_refuses_no_start() {
     every_kind(store_fails_its_trial).join_all().await;
 }
 
-/// The store claims, its answer is lost, and the claim that is sent again is known as the delivery's own.
+/// The store grants a claim, but its response is lost. The retried claim must be recognized as belonging to the same
+/// delivery.
 async fn claims_answer_is_lost(kind: Kind) {
     let site = Site::new(kind).await;
     let (member, proxies) = behind(&site, "").await;

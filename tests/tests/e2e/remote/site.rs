@@ -1,4 +1,4 @@
-//! A site: a claim store and a FIFO queue of one's own, the gateways that share them, and the proxies between.
+//! A test site: a private claim store and FIFO queue, the gateways that share them, and the proxies in between.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -24,31 +24,32 @@ use crate::world::{self, DEADLINE};
 /// The secret of the source `orders`.
 pub const SECRET: &str = "a secret that only this test knows";
 
-/// What keeps the claims.
+/// The kind of claim store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A table of the stand-in.
+    /// A DynamoDB table in the AWS emulator.
     DynamoDb,
-    /// One server.
+    /// A single Redis server.
     Redis,
-    /// A cluster of three.
+    /// A three-node Redis cluster.
     RedisCluster,
 }
 
 impl Kind {
-    /// All of them.
+    /// Every kind of claim store.
     pub const ALL: [Self; 3] = [Self::DynamoDb, Self::Redis, Self::RedisCluster];
-    /// Those that a proxy can stand in front of: a cluster names its servers itself.
+    /// The kinds that work through a proxy. A cluster does not, because it redirects clients to its nodes' own
+    /// addresses.
     pub const PROXIED: [Self; 2] = [Self::DynamoDb, Self::Redis];
 }
 
-/// Returns the stand-in for AWS that tests share, an account each.
+/// Returns the AWS emulator that tests share. Each site uses its own account.
 pub fn stand_in() -> &'static Aws {
     static AWS: OnceLock<Aws> = OnceLock::new();
     AWS.get_or_init(|| Aws::start().unwrap_or_else(|error| panic!("{error}")))
 }
 
-/// Returns the server that tests share, a prefix each.
+/// Returns the Redis server that tests share. Each site uses its own key prefix.
 fn redis() -> &'static Redis {
     static REDIS: OnceLock<Redis> = OnceLock::new();
     REDIS.get_or_init(|| Redis::start(&[]).unwrap_or_else(|error| panic!("{error}")))
@@ -59,27 +60,27 @@ fn cluster() -> &'static RedisCluster {
     CLUSTER.get_or_init(|| RedisCluster::start().unwrap_or_else(|error| panic!("{error}")))
 }
 
-/// Where a gateway finds its backends.
+/// The addresses at which a gateway reaches its backends.
 #[derive(Debug, Clone)]
 pub struct Paths {
-    /// AWS's endpoint.
+    /// The AWS endpoint URL.
     pub aws: String,
-    /// The Redis server, or one of the cluster's.
+    /// The URL of the Redis server or of one cluster node.
     pub redis: String,
 }
 
 /// Proxies between one gateway and its backends.
 pub struct Proxies {
-    /// In front of AWS: the queue, and the table where there is one.
+    /// The proxy for AWS, which carries the calls to the queue and, if it is used, to the DynamoDB table.
     pub aws: FaultProxy,
-    /// In front of Redis.
+    /// The proxy for Redis.
     pub redis: FaultProxy,
-    /// What keeps the claims.
+    /// The kind of claim store.
     pub kind: Kind,
 }
 
 impl Proxies {
-    /// Returns the way through them.
+    /// Returns the backend addresses that lead through these proxies.
     pub fn paths(&self) -> Paths {
         Paths {
             aws: format!("http://{}", self.aws.address()),
@@ -87,7 +88,7 @@ impl Proxies {
         }
     }
 
-    /// Breaks what goes to the claim store.
+    /// Applies a fault plan to the calls to the claim store.
     pub fn break_store(&self, plan: Plan) {
         const CALLS: [&str; 4] = ["PutItem", "UpdateItem", "GetItem", "DeleteItem"];
         match self.kind {
@@ -96,37 +97,37 @@ impl Proxies {
         }
     }
 
-    /// Breaks what is sent to the queue.
+    /// Applies a fault plan to the sends to the queue.
     pub fn break_queue(&self, plan: Plan) {
         self.aws.set(plan.on("SendMessageBatch"));
     }
 
-    /// Breaks nothing any more.
+    /// Stops injecting faults.
     pub fn heal(&self) {
         self.aws.set(Plan::healthy());
         self.redis.set(Plan::healthy());
     }
 }
 
-/// A message of the queue.
+/// A message received from the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
-    /// Its place in the queue.
+    /// The message's position in the queue.
     pub place: u128,
-    /// The group.
+    /// The message group id.
     pub group: String,
-    /// The event.
+    /// The event id.
     pub id: String,
     /// The source's name.
     pub source: String,
-    /// The attribute `hookgate`.
+    /// The parsed `hookgate` attribute.
     pub head: Value,
-    /// The body.
+    /// The message body.
     pub body: String,
 }
 
 impl Message {
-    /// Returns whether it says that it may be a second one.
+    /// Returns whether the message has the `possible-duplicate` flag.
     pub fn is_flagged(&self) -> bool {
         let flags = self.head["flags"].as_array();
         flags.is_some_and(|flags| flags.iter().any(|flag| flag == "possible-duplicate"))
@@ -137,18 +138,18 @@ impl Message {
 pub struct Site {
     kind: Kind,
     aws: SocketAddr,
-    /// The account, which is the access key too.
+    /// The emulator account id, which is also the access key.
     pub account: String,
     client: aws_sdk_sqs::Client,
 }
 
 impl Site {
-    /// Makes a new one: an account, a table or a prefix, queues.
+    /// Creates a site with a new account, a new table or key prefix, and new queues.
     pub async fn new(kind: Kind) -> Self {
         Self::at(kind, stand_in()).await
     }
 
-    /// Returns the same on a stand-in that nobody else uses.
+    /// Like [`Self::new`], but uses the given emulator instead of the shared one.
     pub async fn at(kind: Kind, aws: &Aws) -> Self {
         let account = Aws::account();
         let settings = AwsSettings {
@@ -173,7 +174,7 @@ impl Site {
         site
     }
 
-    /// Leads straight to the backends.
+    /// Returns the backends' direct addresses, without proxies.
     pub fn direct(&self) -> Paths {
         let redis = match self.kind {
             Kind::RedisCluster => cluster().url(),
@@ -185,7 +186,7 @@ impl Site {
         }
     }
 
-    /// Proxies for one gateway, which break nothing yet.
+    /// Starts the proxies for one gateway, initially without faults.
     pub async fn proxies(&self) -> Proxies {
         let aws = FaultProxy::start(self.aws, Protocol::Http, Plan::healthy());
         let redis = FaultProxy::start(redis().address(), Protocol::Redis, Plan::healthy());
@@ -196,7 +197,7 @@ impl Site {
         }
     }
 
-    /// Returns a gateway's directory: both sources, and these lines more before them.
+    /// Creates a gateway directory whose configuration has the lines `more`, followed by both sources.
     pub fn directory(&self, paths: &Paths, more: &str) -> TempDir {
         let store = match self.kind {
             Kind::DynamoDb => {
@@ -224,18 +225,19 @@ impl Site {
         directory
     }
 
-    /// Returns the tenant. Its own: a port may have another site's gateway behind it by the time of a retry.
+    /// Returns a tenant name that is unique to this site, because a retry may reach another site's gateway that has
+    /// reused the port.
     pub fn tenant(&self) -> String {
         format!("t{}", self.account)
     }
 
-    /// Returns an order's delivery: a source where deliveries take over what is in flight.
+    /// Returns a delivery to the source `orders`, where a copy of an in-flight event takes over the claim.
     pub fn order(&self, id: &str, customer: &str) -> Signed {
         let source = format!("{}/orders", self.tenant());
         world::order(&source, SECRET, id, customer, "note")
     }
 
-    /// Returns a letter's delivery, signed now.
+    /// Returns a delivery to the source `letters`, signed with the current time.
     pub fn letter(&self, id: &str, contact: &str) -> Signed {
         letters::letter(&self.tenant(), id, contact)
     }
@@ -244,7 +246,7 @@ impl Site {
         format!("http://{}/{}/events.fifo", self.aws, self.account)
     }
 
-    /// Returns what a gateway of this site finds in its environment.
+    /// Returns the environment variables for this site's gateways.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         vec![
             ("AWS_ACCESS_KEY_ID", self.account.clone()),
@@ -265,20 +267,20 @@ impl Site {
         Gateway::start(directory, &environment).await
     }
 
-    /// Returns a gateway in a directory of its own, on this way to the backends.
+    /// Starts a gateway in a new directory that reaches the backends through `paths`.
     pub async fn member(&self, paths: &Paths, failpoints: &str) -> Member {
         let directory = self.directory(paths, "");
         self.member_in(directory, failpoints).await
     }
 
-    /// Returns the same in a directory that is there.
+    /// Like [`Self::member`], but uses an existing directory.
     pub async fn member_in(&self, directory: TempDir, failpoints: &str) -> Member {
         let started = self.serve(directory.path(), failpoints).await;
         let gateway = started.unwrap_or_else(|error| panic!("no start: {error}"));
         Member { directory, gateway }
     }
 
-    /// Returns all that a command of the binary prints, with its exit code first.
+    /// Runs a `hookgate` command and returns its exit code followed by all its output.
     pub async fn run(&self, directory: &Path, arguments: &[&str]) -> String {
         let mut command = gateway::command(directory);
         command.args(arguments).envs(self.environment());
@@ -292,7 +294,7 @@ impl Site {
         )
     }
 
-    /// Returns the state of an event's claim, as `claims show` tells it; `None` where nothing is known.
+    /// Returns the state of an event's claim as `claims show` reports it, or `None` if there is no claim.
     pub async fn state(&self, directory: &Path, event: &str) -> Option<String> {
         let event = format!("{}/{event}", self.tenant());
         let text = self
@@ -303,7 +305,7 @@ impl Site {
         claim["claim"]["state"].as_str().map(str::to_owned)
     }
 
-    /// Takes every message out of the queue, in its order.
+    /// Removes all messages from the queue and returns them in order.
     pub async fn messages(&self) -> Vec<Message> {
         let mut all = Vec::new();
         loop {
@@ -316,7 +318,7 @@ impl Site {
         }
     }
 
-    /// Takes a few messages out of the queue, ten at the most.
+    /// Removes up to `at_most` messages from the queue. The SQS limit is ten.
     pub async fn take(&self, at_most: i32) -> Vec<Message> {
         let received = self
             .client
@@ -359,7 +361,7 @@ fn read(message: &aws_sdk_sqs::types::Message) -> Message {
             .parse()
             .expect("a sequence number"),
         group: system[&MessageSystemAttributeName::MessageGroupId].clone(),
-        // Behind it may stand the body's digest.
+        // The id may be followed by `~` and the body's digest.
         id: id.split('~').next().unwrap_or_default().to_owned(),
         source: source.to_owned(),
         head,
@@ -369,20 +371,20 @@ fn read(message: &aws_sdk_sqs::types::Message) -> Message {
 
 /// A gateway and its directory.
 pub struct Member {
-    /// Where its configuration and its log are.
+    /// The directory that contains the gateway's configuration and log.
     pub directory: TempDir,
-    /// The process.
+    /// The gateway process.
     pub gateway: Gateway,
 }
 
 impl Member {
-    /// Delivers once on a connection of its own.
+    /// Sends a delivery once, on a new connection.
     pub async fn deliver(&self, signed: &Signed) -> Answer {
         deliver(self.gateway.ingress, signed).await
     }
 
-    /// Delivers as a provider does until it has a 2xx. It may be a duplicate's: what was told to come again may
-    /// have gone on meanwhile.
+    /// Retries a delivery like a provider until it gets a 2xx. That response may mark a duplicate, because an attempt
+    /// that was told to retry may have completed in the background.
     pub async fn deliver_until_promised(&self, signed: &Signed) -> Answer {
         let (mut last, started) = (self.deliver(signed).await, tokio::time::Instant::now());
         while !last.is_promise() {
@@ -395,7 +397,7 @@ impl Member {
     }
 }
 
-/// Delivers once on a connection of its own.
+/// Sends a delivery once, on a new connection.
 pub async fn deliver(to: SocketAddr, signed: &Signed) -> Answer {
     let answer = timeout(DEADLINE, Connection::to(to).deliver(signed)).await;
     answer.expect("an answer in time").expect("an answer")

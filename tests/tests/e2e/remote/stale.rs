@@ -1,5 +1,6 @@
-//! An owner is stopped (SIGSTOP) past its lease while another gateway takes its event over, and continued.
-//! It sends nothing late, gives up nobody else's claim, and the event is in the queue once.
+//! Suspends the gateway that owns a claim (SIGSTOP) until its lease has expired and another gateway has taken over the
+//! event, and then resumes it. The resumed gateway must not send late or release the other gateway's claim, and the
+//! event must be in the queue once.
 
 use std::time::Duration;
 
@@ -9,16 +10,16 @@ use rustix::process::Signal;
 use super::site::{Kind, Member, Proxies, Site, deliver};
 use crate::world;
 
-/// What the stopped owner meets once it goes on.
+/// The point at which the claim's owner is suspended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// Its message is not sent, and must not be any more.
+    /// The message has not been sent, and must not be sent after the gateway resumes.
     BeforeSend,
-    /// Its message is in the queue, and it has still to say so.
+    /// The message is in the queue, but the gateway has not yet responded or settled the claim.
     AfterSend,
-    /// The same, with its sender told.
+    /// The message is in the queue and the gateway has responded, but it has not settled the claim.
     BeforeSettle,
-    /// It was refused, and is about to give up a claim that is another's by now.
+    /// The send was rejected, and the gateway is about to release a claim that another gateway will own by then.
     BeforeRelease,
 }
 
@@ -40,7 +41,7 @@ impl Place {
     }
 }
 
-/// Returns a gateway that stops at the place, and what stands between it and the backends.
+/// Starts a gateway that suspends itself at `place`. Returns it with its proxies.
 async fn stopping(site: &Site, place: Place) -> (Member, Proxies) {
     let proxies = site.proxies().await;
     let failpoints = format!("{}=1*return(stop)", place.name());
@@ -65,7 +66,7 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     })
     .await;
     let stopped = Moment::now();
-    // Told to come again for as long as the lease runs.
+    // The other gateway tells the provider to retry until the lease expires.
     let taken = other.deliver_until_promised(&signed).await;
     world::until("the claim is settled", async || {
         site.state(other.directory.path(), "letters/l-1")
@@ -75,7 +76,7 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     })
     .await;
 
-    // Whatever it sends from here on is late, and seen.
+    // Any send from now on is late. A zero-delay fault makes the proxy record it.
     let late = Plan::always(Fault::Delay(Duration::ZERO));
     proxies.break_queue(late);
     let before = proxies.aws.fired().len();
@@ -87,20 +88,21 @@ async fn stopped_past_its_lease(kind: Kind, place: Place) {
     let first = first.await.expect("an answer");
     let expected = match place {
         Place::BeforeSend | Place::BeforeRelease => [503, 503],
-        // It stands for a message that is in the queue.
+        // A 202 is correct here, because the message is in the queue.
         Place::AfterSend | Place::BeforeSettle => [202, 503],
     };
     assert!(
         expected.contains(&first.status),
         "{kind:?} {place:?}: {first:?}"
     );
-    // Its own answer until it has settled, and then the one that was settled first.
+    // The resumed gateway returns its own response until it has settled, and from then on the response that was settled
+    // first.
     world::until("the first settlement wins", async || {
         stale.deliver_until_promised(&signed).await.body == taken.body
     })
     .await;
     assert!(stale.gateway.terminate().await.expect("an end").success());
-    // With all clocks: a lease that a jump of one has made longer or shorter is no fault of the gateway's.
+    // The failure message shows all clocks, because a clock jump that changed the lease's length is not a gateway bug.
     let sent = proxies.aws.fired();
     assert_eq!(
         sent.len(),
@@ -128,10 +130,11 @@ async fn a_stopped_owner_sends_nothing_late_and_gives_up_nobody_elses_claim() {
     all.join_all().await;
 }
 
-/// Longer than SQS remembers.
+/// Slightly longer than the five-minute deduplication window of SQS.
 const WINDOW_AND_MORE: Duration = Duration::from_secs(302);
 
-/// Killed between send and settle; its successor cannot know, so its message says so.
+/// The gateway is killed between sending and settling. Its successor cannot know about the send, so it flags its own
+/// message as a possible duplicate.
 async fn killed_then_taken_over_after_the_window(kind: Kind) {
     let site = Site::new(kind).await;
     let mut killed = site.member(&site.direct(), "after-send=return").await;
@@ -154,7 +157,8 @@ async fn killed_then_taken_over_after_the_window(kind: Kind) {
     assert_eq!(flags, [("l-1", false), ("l-1", true)], "{kind:?}");
 }
 
-/// Stopped before its send for longer than the window: its successor's message is the only one.
+/// The gateway is suspended before sending, for longer than the deduplication window. Its successor's message must be
+/// the only one.
 async fn stopped_for_longer_than_the_window(kind: Kind) {
     let site = Site::new(kind).await;
     let (stale, proxies) = stopping(&site, Place::BeforeSend).await;

@@ -1,5 +1,5 @@
-//! One event's whole life on remote backends: delivered, delivered again, looked at, forgotten, sent once
-//! more.
+//! Tests the full lifecycle of one event on remote backends: it is delivered, delivered again, inspected, forgotten by
+//! an operator, and sent once more.
 
 use super::site::{Kind, Site};
 

@@ -1,4 +1,4 @@
-//! `check`, `health`, `run --to`, signals, and exit codes.
+//! Tests the worker's `check`, `health` and `run --to` commands, its signal handling and its exit codes.
 
 use std::time::{Duration, Instant};
 
@@ -106,7 +106,7 @@ async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_js
     assert_eq!(lines.last().unwrap()["fields"]["message"], "stopped");
 }
 
-/// Starts a gateway whose `hookgate.toml` says where its embedded queue listens.
+/// Starts a gateway and writes the actual port of its queue listener into its `hookgate.toml`.
 async fn with_its_port_written() -> Consumed {
     let embedded = Consumed::start("").await;
     let address = format!("address = \"{}", embedded.queue());

@@ -1,4 +1,4 @@
-//! Destinations that are gone, or have a certificate that is not good.
+//! Tests destinations that are unreachable or have an invalid certificate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,8 @@ async fn a_410_pauses_its_destination_and_events_stay_hidden_until_it_is_resumed
     }
 }
 
-/// Puts TLS before the site's destination, with a certificate that ends in this year. Writes it to `trusted.pem`.
+/// Puts a TLS proxy in front of the site's destination, with a certificate that expires in `year`. Writes the
+/// certificate to `trusted.pem`.
 async fn secure(site: &Site, year: i32) {
     let (key, mut params) = (
         KeyPair::generate().expect("a key"),

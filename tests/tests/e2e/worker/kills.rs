@@ -1,4 +1,5 @@
-//! SIGKILL at each fail point of a delivery, amid 1,000 events, on both queues; and a worker that stalls beside another.
+//! Kills the worker at each fail point of a delivery while it processes 1,000 events, on both kinds of queue. Also
+//! tests a worker that stalls while another takes over.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use super::*;
 const KEYS: usize = 20;
 const OF_EACH: usize = 50;
 
-/// Each place, and how often the worker passes it alive.
+/// Each fail point, and the number of times that the worker passes it before it is killed.
 const PLACES: [(&str, usize); 5] = [
     (failpoint::AFTER_RECEIVE, 30),
     (failpoint::BEFORE_EFFECT, 300),
@@ -20,7 +21,8 @@ const PLACES: [(&str, usize); 5] = [
     (failpoint::AFTER_ACKNOWLEDGE, 300),
 ];
 
-/// Expects every event of a key in order, and at most one of them twice in a row. Returns the number of repeats.
+/// Asserts that all events of a key arrived in order, with at most one of them repeated back to back. Returns the
+/// number of repeats.
 fn repeats(site: &Site, key: &str, count: usize) -> usize {
     let (mut called, key) = (site.destination.called(), format!("{SOURCE}{key}"));
     called.retain(|event| event.starts_with(&key));
@@ -77,7 +79,7 @@ async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_the_embedded_qu
 #[tokio::test]
 async fn a_kill_repeats_at_most_the_event_at_work_of_each_key_on_sqs() {
     let consumed = Consumed::at_stand_in("").await;
-    // The count that infra/ sets for a worker.
+    // Use the `maxReceiveCount` that the Terraform in infra/ sets for a worker.
     let queue = consumed.consumer();
     let policy = serde_json::json!({ "deadLetterTargetArn": queue.dead().arn().await, "maxReceiveCount": 100 });
     let set = queue.sqs.set_queue_attributes().queue_url(queue.url);
@@ -105,7 +107,7 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     site.emptied().await;
     stalled.signal(Signal::CONT).unwrap();
     site.logs("it comes again").await;
-    // Time for one more attempt at its rate.
+    // Leave enough time for one more attempt under the rate limit.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     until("it holds nothing", || async {
         page(&stalled, "/metrics").await.contains("in_flight 0")

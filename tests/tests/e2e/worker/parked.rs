@@ -1,4 +1,4 @@
-//! `parked …` and `replay` as an operator sees them.
+//! Tests the `parked` and `replay` commands from the operator's point of view.
 
 use super::*;
 use crate::consume::hookgate;
@@ -17,7 +17,7 @@ async fn three_keys() -> (Site, Worker) {
     (site, worker)
 }
 
-/// Runs commands, and expects an exit code and a text of each.
+/// Runs each command and checks its exit code and that its output contains the expected text.
 async fn expect(site: &Site, steps: &[(&str, i32, &str)]) {
     for (arguments, code, expected) in steps {
         let said = said(site.path(), arguments, *code).await;

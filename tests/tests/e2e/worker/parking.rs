@@ -1,4 +1,5 @@
-//! Dead letters, crash loops, foreign messages, and a parking that is full or away.
+//! Tests dead-lettered messages, crash loops, messages that the gateway did not write, and a parking store that is full
+//! or unavailable.
 
 use aws_sdk_sqs::types::MessageAttributeValue;
 
@@ -64,7 +65,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
             .contains("parking_failures_total 0")
     );
     site.logs("the parking database is open again").await;
-    // Each attempt to park fails anew, and the file refuses reads until it is opened again.
+    // Every attempt to park fails again, and the parking file cannot be read until it is reopened, so poll.
     until("each event is either parked or queued", || async {
         let queued = site.consumed.gateway.events().await.unwrap().len();
         let listed = worker::run(site.path(), &["parked", "list", "--json"]).await;
@@ -84,7 +85,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     site.destination.heal();
     site.json("parked retry --all --rate 5").await;
 
-    // An event that cannot be removed after its effect is not sent again.
+    // An event that was delivered but cannot be removed from the parking store must not be sent again.
     let failures = || {
         site.log()
             .matches("nothing of this key is acknowledged")

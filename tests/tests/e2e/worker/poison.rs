@@ -1,5 +1,6 @@
-//! 1,000 events to two destinations, of which the second refuses one event in every other key. The worker is killed at each
-//! fail point while it parks, and again while it retries. `make chaos` runs more seeds, and adds up the effects.
+//! Sends 1,000 events to two destinations, the second of which rejects one event in every other ordering key. The
+//! worker is killed at each fail point while it parks events, and again while it retries them. `make chaos` runs more
+//! seeds and totals the processed events.
 
 use std::ops::Range;
 
@@ -10,7 +11,7 @@ use super::*;
 const KEYS: usize = 20;
 const OF_EACH: usize = 50;
 
-/// The events that each key gets before each kill.
+/// The number of events that each key gets before each kill.
 const ROUND: usize = 5;
 
 const WHILE_PARKING: [&str; 8] = [
@@ -47,7 +48,7 @@ async fn deliver(site: &Site, numbers: Range<usize>) {
     }
 }
 
-/// Puts another destination before the site's own.
+/// Adds a destination that is called before the site's own, and returns it.
 async fn earlier_destination(site: &Site) -> Destination {
     let earlier = Destination::default();
     let at = earlier.listen().await.expect("a destination");
@@ -107,7 +108,8 @@ async fn story(parking: Parking, seed: u64) {
         );
     }
 
-    // Another key for each kill: in a table, a killed worker's key waits for its lease to end.
+    // Retry a different key for each kill, because with a parking table, a killed worker's key is locked until its
+    // lease expires.
     let mut retries = poisons
         .iter()
         .map(|(key, _)| format!("parked retry --key acme.orders.{key}"));
@@ -128,7 +130,7 @@ async fn story(parking: Parking, seed: u64) {
     count_effects([&earlier, &site.destination]);
 }
 
-/// Expects each event's effect once at each destination, and in order. A kill may repeat one call of each key.
+/// Asserts that each destination processed every event once and in order. A kill may repeat one request per key.
 fn count_effects(destinations: [&Destination; 2]) {
     let [
         mut effects,

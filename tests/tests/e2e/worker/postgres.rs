@@ -1,5 +1,5 @@
-//! The worker with PostgreSQL: the manual's configuration and function, the commands, and the library. This file sets
-//! them up.
+//! Tests the worker with PostgreSQL: the configuration and SQL function from `docs/guides/postgres.md`, the commands,
+//! and the library. This file contains the shared setup.
 
 mod guards;
 mod kills;
@@ -15,10 +15,10 @@ use crate::consume::ENVIRONMENT;
 
 const PAGE: &str = include_str!("../../../../docs/guides/postgres.md");
 
-/// Rows of `processed_events`, and the sum of all wallets.
+/// A query for the number of rows in `processed_events` and the sum of all wallet balances.
 const TOTALS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), coalesce(sum(balance), 0) FROM wallets";
 
-/// Returns the manual's block of SQL that begins so.
+/// Returns the guide's SQL block that starts with `beginning`.
 fn documented(beginning: &str) -> &'static str {
     let mut blocks = world::blocks(PAGE, "sql").into_iter();
     blocks
@@ -26,7 +26,7 @@ fn documented(beginning: &str) -> &'static str {
         .expect(beginning)
 }
 
-/// A site whose destination is the manual's function, and whose parking is a file.
+/// A site whose destination is the SQL function from the guide, and whose parking store is a file.
 struct Shop {
     site: Site,
     sql: Sql,
@@ -75,7 +75,7 @@ impl Shop {
         self.sql.ask(documented("CREATE TABLE wallets")).await;
     }
 
-    /// Has every write to a wallet run these statements of PL/pgSQL, after the write.
+    /// Installs a trigger that runs these PL/pgSQL statements after every write to a wallet.
     async fn trigger(&self, statements: &str) {
         let trigger = format!(
             "CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statements}; RETURN NULL; END $$;
@@ -84,7 +84,7 @@ impl Shop {
         self.sql.ask(&trigger).await;
     }
 
-    /// Delivers a payment of 100 for each id, to the customer of its first letter.
+    /// Delivers a payment of 100 for each id. The first letter of the id is the customer.
     async fn pay(&self, ids: &[&str]) {
         for id in ids {
             pay(&self.consumed, id, &id[..1], 100).await;
@@ -173,7 +173,8 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
         let numeric = r#"","amount":100,"rest":""#;
         assert_eq!(shop.consumed.deliver_noted(id, "a", numeric).await, 202);
     }
-    // The worker stands in for a run of the example that was killed: it has the same name, and the same effect.
+    // The worker simulates a killed run of the example, because it uses the same name and makes the same database
+    // change.
     shop.killed_at("after-effect", 0).await;
     let mut example = tokio::process::Command::new(built("examples/wallet"));
     let queue = shop.consumed.consumer().url;

@@ -1,4 +1,5 @@
-//! The example service of `hookgate-freshness`, as a browser and as the worker meet it. Its replica is 2 seconds late.
+//! Tests the `shop` example of `hookgate-freshness` with requests from a browser and from the worker. The shop's
+//! replica lags by 2 seconds.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -14,7 +15,7 @@ use super::*;
 
 const ANN: &str = "/customers/ann";
 
-/// A running shop. Interrupted when it is dropped, with all that it has started.
+/// A running shop. Dropping it interrupts the shop and every process that it started.
 struct Shop {
     child: Child,
     address: SocketAddr,
@@ -87,7 +88,7 @@ impl Shop {
             .expect("an answer")
     }
 
-    /// Presses the button. Returns the cookie as a browser sends it back.
+    /// Submits the payment form. Returns the cookie in the form in which a browser sends it back.
     async fn pay(&self) -> String {
         let answer = self.ask("POST", ANN, &[], "").await;
         assert_eq!((answer.status, answer.header("location")), (303, Some(ANN)));
@@ -97,7 +98,7 @@ impl Shop {
         cookie.expect("a cookie").to_owned()
     }
 
-    /// Returns the sum on a page, and the server that it was read from; `None` for a 503.
+    /// Returns the total on a page and the server that it was read from, or `None` for a 503 response.
     async fn shows(&self, path: &str, cookie: &str) -> Option<(u32, String)> {
         let answer = self.ask("GET", path, &[("Cookie", cookie)], "").await;
         if answer.status == 503 {
@@ -115,11 +116,11 @@ impl Shop {
         Some((paid, bold.next().expect("a server").to_owned()))
     }
 
-    /// Expects a sum on Ann's page. Returns whether the replica still lacked it afterwards, so that the token made the
-    /// difference.
+    /// Asserts that Ann's page shows the total `paid`. Returns whether the replica still lacked the payment afterwards,
+    /// which proves that the token was needed.
     async fn expect(&self, paid: u32, cookie: &str) -> bool {
         let Some((shown, _)) = self.shows(ANN, cookie).await else {
-            // A machine so busy that the primary's poll timed out.
+            // On a very busy machine, the poll of the primary may time out.
             return false;
         };
         assert_eq!(shown, paid);
@@ -141,7 +142,7 @@ impl Drop for Shop {
     }
 }
 
-/// Pays until a payment was seen before the replica had it. Returns the sum.
+/// Repeats payments until one is visible before the replica has it. Returns the total paid.
 async fn pay_and_reload(shop: &Shop, pay: impl AsyncFn(u32) -> String) -> u32 {
     for paid in (10..=100).step_by(10) {
         if shop.expect(paid, &pay(paid).await).await {
@@ -159,7 +160,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
         shop.ask("GET", "/", &[], "").await.header("location"),
         Some(ANN)
     );
-    // Another device: it has no cookie.
+    // Simulate a second device, which has no cookie.
     let paid = pay_and_reload(&shop, async |_| {
         shop.pay().await;
         String::new()

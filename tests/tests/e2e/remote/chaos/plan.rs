@@ -1,6 +1,7 @@
-//! What one seed chooses: backends, gateways and how they die, what is broken, and what is delivered.
+//! Derives a chaos run's plan from its seed: the backends, the gateways and how they are killed, the injected faults,
+//! and the events.
 //!
-//! A seed repeats the plan, not the machine's timing: a failure may need several runs of its seed.
+//! A seed reproduces the plan but not the machine's timing, so reproducing a failure may take several runs of its seed.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use hookgate_tests::provider::Signed;
 
 use super::super::site::{Kind, Site};
 
-/// Where a gateway kills itself.
+/// The fail points at which a gateway kills itself.
 pub const FAIL_POINTS: [&str; 9] = [
     failpoint::BEFORE_CLAIM,
     failpoint::AFTER_CLAIM,
@@ -24,17 +25,17 @@ pub const FAIL_POINTS: [&str; 9] = [
     failpoint::INSIDE_ANSWER,
 ];
 
-/// How a gateway's life ends.
+/// The way in which a gateway is killed.
 #[derive(Debug, Clone)]
 pub enum Death {
-    /// By its own hand, after it has passed the place so many times.
+    /// The gateway kills itself at this fail point, after passing it this many times.
     At(&'static str, usize),
-    /// By another's, once providers have read so many more answers.
+    /// The test kills the gateway after the providers have read this many more responses.
     AfterAnswers(usize),
 }
 
 impl Death {
-    /// Returns the environment's `FAILPOINTS`.
+    /// Returns the value for the `FAILPOINTS` environment variable.
     pub fn failpoints(&self) -> String {
         match self {
             Self::At(place, passes) => format!("{place}={passes}*off->return"),
@@ -43,26 +44,27 @@ impl Death {
     }
 }
 
-/// Something that happened at a provider.
+/// An event that a provider will deliver.
 #[derive(Debug, Clone)]
 pub struct Event {
-    /// Its id.
+    /// The provider's event id.
     pub id: String,
-    /// What its group is known by.
+    /// The ordering key.
     pub group: String,
-    /// Whether it goes to `letters`, where deliveries in flight wait, or to `orders`, where they take over.
+    /// Whether the event goes to the source `letters`, where a copy of an in-flight event must wait, or to `orders`,
+    /// where a copy takes over the claim.
     pub is_letter: bool,
-    /// How many copies of it are delivered at once.
+    /// The number of copies that are delivered concurrently.
     pub copies: usize,
 }
 
 impl Event {
-    /// Returns the source's name.
+    /// Returns the name of the source that receives this event.
     pub fn source(&self) -> &'static str {
         if self.is_letter { "letters" } else { "orders" }
     }
 
-    /// Returns a delivery of it, signed now.
+    /// Returns a delivery of this event, signed with the current time.
     pub fn signed(&self, site: &Site) -> Signed {
         match self.is_letter {
             true => site.letter(&self.id, &self.group),
@@ -71,23 +73,23 @@ impl Event {
     }
 }
 
-/// Everything that a seed chooses.
+/// All the random choices of one run.
 #[derive(Debug)]
 pub struct Plan {
-    /// The seed.
+    /// The seed from which this plan was generated.
     pub seed: u64,
-    /// What keeps the claims.
+    /// The kind of claim store.
     pub kind: Kind,
-    /// All events.
+    /// The events of all providers.
     pub events: Vec<Event>,
-    /// Which events follow each other: each is delivered once its predecessor has its 2xx.
+    /// Sequences of event indexes. Each event is delivered after its predecessor has received a 2xx.
     pub lines: Vec<Vec<usize>>,
-    /// How the gateways of each place die, in order. The last one of a place lives.
+    /// For each slot, how its successive gateways are killed. The last gateway of a slot keeps running.
     pub deaths: Vec<Vec<Death>>,
 }
 
 impl Plan {
-    /// Makes the plan of a seed.
+    /// Generates the plan for a seed.
     pub fn of(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let mut plan = Self {
@@ -105,7 +107,8 @@ impl Plan {
             let mut deaths: Vec<_> = (0..count)
                 .map(|_| death(rng.usize(0..10), &mut rng))
                 .collect();
-            // One goes round, so that no place is left out.
+            // The first gateway's first kill cycles through all kinds as the seed increases, so that every fail point
+            // is covered.
             if gateway == 0 {
                 let kinds = FAIL_POINTS.len() as u64 + 1;
                 deaths[0] = death(usize::try_from(seed % kinds).unwrap_or_default(), &mut rng);
@@ -117,7 +120,7 @@ impl Plan {
 
     fn line(&mut self, number: usize, rng: &mut Rng) {
         let is_letter = number % 2 == 1;
-        // Two lines share a group now and then.
+        // Some sequences share a message group.
         let group = format!("group-{}", if number > 3 { number - 2 } else { number });
         let mut line = Vec::new();
         for place in 0..rng.usize(4..=7) {
@@ -135,7 +138,7 @@ impl Plan {
 
 fn death(kind: usize, rng: &mut Rng) -> Death {
     match FAIL_POINTS.get(kind) {
-        // Only what fails is released.
+        // A claim is released only after a failure, which is rare, so kill the gateway on the first pass.
         Some(&failpoint::BEFORE_RELEASE) => Death::At(failpoint::BEFORE_RELEASE, 0),
         Some(place) => Death::At(place, rng.usize(0..6)),
         None => Death::AfterAnswers(rng.usize(1..10)),
@@ -156,8 +159,8 @@ fn everywhere(rng: &mut Rng) -> Vec<(f64, Fault)> {
     ]
 }
 
-/// Returns what is broken between a gateway and AWS. Refusals come only once it serves: at the start they would be
-/// the configuration's fault.
+/// Returns the fault plan for the proxy between a gateway and AWS. Rejections are injected only once the gateway is
+/// serving, because at startup they would count as configuration errors.
 pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
     let mut faults = everywhere(&mut Rng::with_seed(seed));
     faults.extend([
@@ -170,7 +173,7 @@ pub fn faults_of_aws(seed: u64, serves: bool) -> proxy::Plan {
     proxy::Plan::random(seed, faults)
 }
 
-/// Returns what is broken between a gateway and Redis.
+/// Returns the fault plan for the proxy between a gateway and Redis.
 pub fn faults_of_redis(seed: u64) -> proxy::Plan {
     let mut faults = everywhere(&mut Rng::with_seed(!seed));
     faults.push((

@@ -1,8 +1,9 @@
-//! Providers that deliver, give up after their timeout, come again at another gateway, and go on to the next
-//! event of a line once the one before has its 2xx; and the journal of what they saw.
+//! Simulated providers, and the journal of the responses they saw. A provider delivers an event, gives up after its
+//! timeout, and retries at another gateway. It sends the next event of a sequence once the previous one has received a
+//! 2xx.
 //!
-//! The journal's time is a counter: a whole answer that was read before a request was begun has the smaller
-//! number. That is all that the promised order speaks of.
+//! The journal's timestamps come from a counter. If a response was read completely before a request started, the
+//! response has the smaller number. The ordering guarantee depends on nothing else.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -18,28 +19,28 @@ use tokio::time::timeout;
 use super::super::site::Site;
 use super::plan::Plan;
 
-/// The most attempts at one event: a gateway is back, and a lease over, long before.
+/// The maximum number of attempts for one event. A gateway restarts and a lease expires long before this limit.
 const ATTEMPTS: usize = 400;
 
-/// What providers saw of an event.
+/// The journal entry for one event.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Seen {
-    /// When its first request began.
+    /// The journal time at which the event's first request started.
     pub first_sent: Option<u64>,
-    /// When its first 2xx had been read whole.
+    /// The journal time at which the event's first 2xx had been read completely.
     pub acknowledged: Option<u64>,
-    /// How often it got a 2xx.
+    /// The number of 2xx responses for the event.
     pub promises: usize,
 }
 
-/// The world as providers see it.
+/// The state that all simulated providers share.
 pub struct Providers {
-    /// What is delivered.
+    /// The plan that lists the events to deliver.
     pub plan: Plan,
     site: Arc<Site>,
-    /// Where the gateways are, or were last.
+    /// The address of the current or most recent gateway in each slot.
     pub gateways: Vec<watch::Sender<Option<SocketAddr>>>,
-    /// How many answers were read whole.
+    /// The number of responses that were read completely.
     pub answers: watch::Sender<usize>,
     deliveries: AtomicUsize,
     time: AtomicU64,
@@ -52,7 +53,7 @@ struct Journal {
 }
 
 impl Providers {
-    /// Providers that have not begun.
+    /// Creates the providers without starting them.
     pub fn new(plan: Plan, site: Arc<Site>) -> Self {
         let gateways = plan.deaths.iter().map(|_| watch::channel(None).0);
         Self {
@@ -69,17 +70,18 @@ impl Providers {
         }
     }
 
-    /// Returns what was seen of each event.
+    /// Returns the journal entries of all events.
     pub fn seen(&self) -> Vec<Seen> {
         self.journal().seen.clone()
     }
 
-    /// Returns how many requests were begun.
+    /// Returns the number of requests that were started.
     pub fn deliveries(&self) -> usize {
         self.deliveries.load(Ordering::Relaxed)
     }
 
-    /// Delivers every line until each event has its 2xx. What no gateway may do, alive or dying.
+    /// Delivers all sequences until every event has received a 2xx. Returns the observed violations, which are not
+    /// allowed even from a gateway that is being killed.
     pub async fn deliver_everything(self: &Arc<Self>) -> Vec<String> {
         let mut lines = JoinSet::new();
         for line in self.plan.lines.clone() {
@@ -94,7 +96,7 @@ impl Providers {
         std::mem::take(&mut self.journal().wrong)
     }
 
-    /// Delivers every event once more, to this gateway.
+    /// Delivers every event again to the gateway at `to`.
     pub async fn deliver_again(self: &Arc<Self>, to: SocketAddr) -> Vec<String> {
         let mut connection = Connection::to(to);
         for event in 0..self.plan.events.len() {
@@ -117,7 +119,7 @@ impl Providers {
         std::mem::take(&mut self.journal().wrong)
     }
 
-    /// Each copy retries by itself.
+    /// Delivers concurrent copies of an event. Each copy retries independently.
     async fn deliver(self: &Arc<Self>, event: usize) {
         let mut copies = JoinSet::new();
         for copy in 0..self.plan.events[event].copies {
@@ -139,13 +141,13 @@ impl Providers {
                     return;
                 }
             }
-            // How a provider spaces its retries, only faster.
+            // Pause between retries like a real provider, but for a much shorter time.
             tokio::time::sleep(Duration::from_millis(rng.u64(20..250))).await;
         }
         self.accuse(format!("event {event} was refused {ATTEMPTS} times"));
     }
 
-    /// Delivers an event once; `None` where no whole answer came in time.
+    /// Delivers an event once. Returns `None` if no complete response arrived in time.
     async fn attempt(
         &self,
         event: usize,
@@ -163,7 +165,7 @@ impl Providers {
             202 => !answer.duplicate,
             200 => answer.duplicate,
             409 | 429 | 503 => answer.retry_after.is_some(),
-            // Another run's gateway, which got the port of one that died.
+            // A 404 comes from another run's gateway that has reused a killed gateway's port.
             404 => true,
             _ => false,
         };

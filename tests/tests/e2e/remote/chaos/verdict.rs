@@ -1,4 +1,4 @@
-//! What must hold once the storm is over: the queue against the journal.
+//! Checks the queue after a chaos run against the journal of responses that the providers saw.
 
 use std::collections::HashMap;
 
@@ -8,21 +8,21 @@ use super::super::site::Message;
 use super::plan::Event;
 use super::providers::Seen;
 
-/// The queue, judged.
+/// The result of checking the queue.
 #[derive(Debug, Default)]
 pub struct Verdict {
-    /// Events with a 2xx and no message.
+    /// The number of events that got a 2xx but have no message.
     pub lost: usize,
-    /// Messages beyond an event's first.
+    /// The number of duplicate messages.
     pub doubled: usize,
-    /// Pairs whose order was promised.
+    /// The number of event pairs to which the ordering guarantee applies.
     pub ordered_pairs: usize,
-    /// Everything that is not as promised, in words.
+    /// A description of every violated guarantee.
     pub wrong: Vec<String>,
 }
 
 impl Verdict {
-    /// Makes one of these events, what was seen of them, and the queue in its order.
+    /// Checks the queue's messages, given in queue order, against the events and their journal entries.
     pub fn of(events: &[(Event, Bytes)], seen: &[Seen], queue: &[Message]) -> Self {
         let mut places: HashMap<(&str, &str), Vec<&Message>> = HashMap::new();
         for message in queue {
@@ -60,7 +60,8 @@ impl Verdict {
         }
     }
 
-    /// An event whose 2xx was read before another's first request comes before it in their group.
+    /// Checks the ordering guarantee: if one event's 2xx was read before another event's first request started, the
+    /// first event precedes the second in their message group.
     fn order(&mut self, events: &[(Event, Bytes)], seen: &[Seen], firsts: &[Option<&Message>]) {
         let all = || events.iter().zip(seen).zip(firsts);
         for (((one, _), seen_one), first) in all() {
@@ -92,7 +93,7 @@ fn altered(event: &Event, body: &Bytes, message: &Message) -> Option<String> {
     if message.body.as_bytes() != &body[..] {
         return Some(format!("{} has another body", event.id));
     }
-    // Nothing here is older than the queue's memory.
+    // The whole run fits in the deduplication window, so no message should be flagged as a possible duplicate.
     message
         .is_flagged()
         .then(|| format!("{} is flagged", event.id))

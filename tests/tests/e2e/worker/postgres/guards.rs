@@ -1,14 +1,15 @@
-//! The guards of the manual: the provider's sequence, a version column, and a hot row.
+//! Tests the techniques from `docs/guides/guards.md`: the provider's sequence number, a version column, and a heavily
+//! contended row.
 
 use super::*;
 
 const PAGE: &str = include_str!("../../../../../docs/guides/guards.md");
 
-/// The sequences of the key `a` that had their effect, in that order.
+/// A query for the sequence numbers of key `a` that were applied, in the order of application.
 const APPLIED: &str = "SELECT string_agg(context->>'sequence', ' ' ORDER BY position) FROM hookgate.webhook_events WHERE subject = 'a'";
 
 impl Shop {
-    /// Makes one whose events have their amount as their sequence, which is guarded.
+    /// Creates a shop whose events use their amount as their sequence number, with the sequence guard enabled.
     async fn numbered() -> Self {
         let consumed = Consumed::start("").await;
         let file = consumed.directory.path().join("hookgate.toml");
@@ -29,7 +30,7 @@ impl Shop {
         }
     }
 
-    /// Makes one whose function is that of the manual's block of SQL with this number.
+    /// Creates a shop that calls `function`, which the guide's SQL block with index `block` defines.
     async fn calling(function: &str, block: usize) -> Self {
         let shop = Self::new().await;
         shop.sql.ask(world::blocks(PAGE, "sql")[block]).await;
@@ -63,7 +64,7 @@ async fn events_that_come_in_any_order_have_their_effects_in_the_providers() {
 #[tokio::test]
 async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_parked() {
     let shop = Shop::numbered().await;
-    // An early event does not wait for its next attempt.
+    // Set the retry delay to an hour, to show that an early event is applied as soon as its predecessor arrives.
     shop.configure("\"10ms\"", "'1h'");
     shop.configure("most = \"50ms\"", "most = '1h'");
     shop.number("a", &[1, 3, 2, 4]).await;

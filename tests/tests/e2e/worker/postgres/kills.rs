@@ -1,5 +1,5 @@
-//! Payments that are each in the queue 1 to 5 times, and two workers that are killed at random, one of them behind a
-//! transaction pooler. `make chaos` runs it with 10,000 payments.
+//! Processes payments that are each in the queue 1 to 5 times, with two workers that are killed at random. One worker
+//! connects through a transaction pooler. `make chaos` runs this test with 10,000 payments.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::*;
 
 const KEYS: usize = 100;
 
-/// Returns a copy of payment `n`, which is of the amount `n`.
+/// Returns one copy of the message for payment `n`, whose amount is `n`.
 fn message(n: usize, copy: usize) -> Message {
     let context = json!({
         "v": 1, "encoding": "identity", "received_at": 1, "delivery": uuid::Uuid::now_v7(), "generation": 0,
@@ -39,7 +39,7 @@ fn message(n: usize, copy: usize) -> Message {
     }
 }
 
-/// Puts each payment into the queue so many times. A gateway would keep the copies out.
+/// Writes `copies[n]` copies of each payment directly into the queue. A gateway would have deduplicated them.
 async fn filled(copies: &[usize]) -> Consumed {
     let fill = async |data: &Path| {
         let clock: SharedClock = Arc::new(SystemClock);
@@ -140,7 +140,8 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_comes() {
 }
 
 async fn expect_no_errors(server: &Postgres, shop: &Shop) {
-    // A violation of the test's own shows that the log has all before it, and would show one.
+    // Cause a constraint violation deliberately. Once it appears in the server log, all earlier entries are there too,
+    // and violations are known to be logged.
     let violation = "INSERT INTO wallets VALUES ('k0', 0)";
     shop.sql
         .client

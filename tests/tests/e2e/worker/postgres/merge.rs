@@ -1,4 +1,4 @@
-//! The manual's destinations with `merge`, under the real worker.
+//! Tests the `merge` destinations from `docs/guides/warehouse.md` with the real worker.
 
 use std::process::Stdio;
 
@@ -11,7 +11,7 @@ const PAGE: &str = include_str!("../../../../../docs/guides/warehouse.md");
 const COUNTS: &str = "SELECT count(*), count(DISTINCT id), least(1, count(*) FILTER (WHERE last_seen_at > first_seen_at)) FROM events";
 
 impl Shop {
-    /// Makes one whose destination is the manual's block with this number.
+    /// Creates a shop whose destination is the guide's TOML block with index `block`.
     async fn merging(block: usize) -> Self {
         let shop = Self::new().await;
         let block = world::blocks(PAGE, "toml")[block].replace("breaker_rest", "# ");
@@ -22,7 +22,7 @@ impl Shop {
         shop
     }
 
-    /// Has 40 events of 10 keys merged, by a worker that is killed after a batch and by another.
+    /// Merges 40 events with 10 keys. The first worker is killed after a batch, and a second worker finishes.
     async fn merge_over_a_kill(&self) {
         for n in 0..40 {
             pay(&self.consumed, &format!("e{n}"), &format!("k{}", n % 10), n).await;
@@ -131,7 +131,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
     shop.merge_over_a_kill().await;
     aws(&format!("sync {bucket} staged")).await;
 
-    // DuckDB stands in for the warehouse, with its own statements on the files.
+    // DuckDB takes the place of the warehouse and runs its own merge statements on the staged files.
     let local = Shop::merging(1).await;
     let files = format!("{}/staged/hookgate/*/*.ndjson", shop.path().display());
     let statements = said(local.path(), "statements history", 0)

@@ -1,4 +1,4 @@
-//! The outbox of the manual, and relays that publish it.
+//! Tests the transactional outbox from `docs/guides/outbox.md`, and the relays that publish its rows.
 
 use hookgate_message::Received;
 
@@ -8,7 +8,8 @@ use crate::consume::client::Consumer;
 const PAGE: &str = include_str!("../../../../../docs/guides/outbox.md");
 const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
 
-/// A shop with the manual's `relay.toml`, whose destinations are the site's and a queue of the stand-in for AWS.
+/// A shop with the guide's `relay.toml`. Its destinations are the site's HTTP destination and a queue in the AWS
+/// emulator.
 struct Relayed {
     shop: Shop,
     ledger: Consumer,
@@ -88,7 +89,7 @@ impl Relayed {
         String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into()
     }
 
-    /// Writes a row for each effect, whose first letter is its key.
+    /// Inserts one outbox row for each idempotency key in `effects`. The first letter is the row's ordering key.
     async fn write(&self, destination: &str, effects: &[String]) {
         let effects = effects.join(",");
         self.sql
@@ -99,7 +100,7 @@ impl Relayed {
             .await;
     }
 
-    /// Returns the rows of a key that had their effect over HTTP, in their order.
+    /// Returns the outbox rows of an ordering key that the HTTP destination processed, in order.
     fn mailed(&self, key: &str) -> Vec<String> {
         let all = self.destination.effects().into_iter();
         let all = all.filter_map(|event| Some(event.strip_prefix("/hookgate/outbox ")?.to_owned()));
@@ -193,7 +194,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
     for key in &keys {
         assert_eq!(shop.mailed(key), numbered(key, 50));
     }
-    // A kill repeats at most the rows that were at work.
+    // A kill repeats at most the rows that were in flight.
     let repeats = shop.destination.calls() - 1_000;
     assert!((4..=18).contains(&repeats), "{repeats}");
     assert!(!shop.log().contains("SQLSTATE"), "{}", shop.log());
@@ -263,7 +264,8 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .unwrap();
     until("it is killed", || std::future::ready(doomed.has_ended())).await;
     assert_eq!(shop.check().await, "ok\n");
-    // Not before: a refusal ends the failures in a row that open the circuit.
+    // Insert the oversized row only now, because its rejection would reset the consecutive failures that open the
+    // circuit breaker.
     let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
         VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
     shop.sql.ask(large).await;

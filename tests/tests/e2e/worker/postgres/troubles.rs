@@ -1,10 +1,11 @@
-//! A database that fails, in each of its ways: nothing is acknowledged without its effect or its parking, and nothing is
-//! half done.
+//! Tests each way in which the database can fail. An event must never be acknowledged unless it was processed or
+//! parked, and must never be partly applied.
 
 use super::*;
 
 impl Shop {
-    /// Expects two payments to wait, with this in the log, for many more attempts than they have.
+    /// Sends two payments and asserts that they keep waiting for many more attempts than their retry limit, while
+    /// `told` is logged.
     async fn expect_to_wait(&self, told: &str) -> Worker {
         self.pay(&["a0", "a1"]).await;
         let worker = self.worker("").await;
@@ -28,7 +29,7 @@ impl Shop {
         worker
     }
 
-    /// Expects both payments to be credited, once.
+    /// Asserts that both payments are credited exactly once.
     async fn expect_to_go_on(&self) {
         self.emptied().await;
         assert_eq!(self.sql.ask(TOTALS).await, "2|200");
@@ -115,7 +116,7 @@ async fn events_wait_while_the_primary_is_read_only() {
     read_only("on").await;
     shop.expect_check_to_say("hint: name the primary in the URL")
         .await;
-    // A connection of before is refused at its statement, and a new one is not taken at all.
+    // An existing connection fails at its next statement, and a new connection is rejected outright.
     shop.pay(&["a0", "a1"]).await;
     shop.logs("SQLSTATE 25006").await;
     until("many attempts", || async {
@@ -128,7 +129,7 @@ async fn events_wait_while_the_primary_is_read_only() {
     drop(worker);
 }
 
-/// The inbox's file is `/dev/full`, to which the kernel refuses each write as a full disk does.
+/// The inbox table's file is replaced with `/dev/full`, where every write fails as it does on a full disk.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn events_wait_while_the_disk_is_full() {
@@ -213,7 +214,7 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
 async fn a_failover_in_the_middle_loses_and_doubles_nothing() {
     let primary = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&primary, Consumed::start("").await).await;
-    // The transaction of each wallet's 26th payment has written, and stays open until the primary ends.
+    // The transaction of each wallet's 26th payment makes its write and then stays open until the primary stops.
     let hang = format!(
         "IF new.balance > 2500 AND inet_server_port() = {} THEN PERFORM pg_sleep(600); END IF",
         primary.port()
