@@ -1,41 +1,41 @@
 #!/bin/sh
-# Kills and breaks for much longer than every day, and says at last what came of it:
-# `N deliveries, N lost, N doubled` of the gateway, and the same of the effects behind the worker. Fails unless nothing
-# was lost, doubled or out of order, and every run held what it promised.
+# Runs the crash and fault-injection tests for much longer than the regular suite. At the end, prints `N deliveries, N
+# lost, N doubled` for the gateway, and the same totals for the events that the worker delivered. Fails if any event was
+# lost, duplicated or out of order, or if any test failed.
 set -u
 
 tally=$(mktemp)
 trap 'rm -f "$tally"' EXIT
 failed=0
 
-# run NAME=VALUE… TEST…: tests of the real binary whose runs are added up
+# run NAME=VALUE… COMMAND…: runs a test command and adds its counts to the totals.
 run() {
     # CARGO_FLAGS is a list of words.
     # shellcheck disable=SC2086
     env CHAOS_TALLY="$tally" "$@" || failed=1
 }
 
-# With the features of the whole workspace, as everything is built.
+# Use --workspace so that the features match the regular build and nothing is recompiled.
 e2e="cargo test ${CARGO_FLAGS:-} --workspace --test e2e"
 
 run CHAOS_SEEDS="${CHAOS_SEEDS:-1000}" CHAOS_FROM="${CHAOS_FROM:-60}" $e2e crash:: -- --nocapture
-# The window of SQS takes five minutes of waiting: the storm passes meanwhile.
+# Some tests wait five minutes for the SQS deduplication window, so run the remote chaos tests at the same time.
 run CHAOS_REMOTE_SEEDS="${CHAOS_REMOTE_SEEDS:-60}" CHAOS_REMOTE_FROM="${CHAOS_REMOTE_FROM:-1000}" \
     HERD_SECONDS="${HERD_SECONDS:-60}" \
     $e2e -- remote::chaos remote::herd remote::stale --include-ignored --nocapture --test-threads=4
 
-# Events that are alike (one id with several contents, one content under several ids, thin pings): none is taken for
-# another, whatever fails. In memory, so that thousands of schedules run in minutes.
+# Similar events (one id with different contents, one content with different ids, identical pings) must never be
+# mistaken for duplicates, whatever fails. These tests run in memory, so thousands of schedules take only minutes.
 run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
     cargo test ${CARGO_FLAGS:-} --workspace --test it chaos::alike -- --nocapture
 
-# The worker, killed while it parks and while it retries.
+# Kill the worker while it parks events and while it retries them.
 run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --nocapture
 
-# Payments that come up to five times, into PostgreSQL, by two workers that are killed at random.
+# Deliver payments that are queued up to five times each to PostgreSQL, with two workers that are killed at random.
 run CHAOS_PAYMENTS="${CHAOS_PAYMENTS:-10000}" $e2e worker::postgres::kills -- --nocapture
 
-# Reads while their one replica is stuck or frozen.
+# Test reads while the only replica is stalled or suspended.
 run STOPPED_SECONDS="${STOPPED_SECONDS:-180}" \
     cargo test ${CARGO_FLAGS:-} --workspace --test it replica_leaves_the_pool -- --nocapture
 

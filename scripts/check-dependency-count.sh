@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# How many crates each program stands on, held to a budget: every one is to be built, read and trusted. A new dependency
-# that needs more raises the figure here, where the reason is seen beside it.
+# Checks that the number of crates that each program depends on stays within a budget, because every crate must be
+# built, reviewed and trusted. If a new dependency needs a higher budget, raise the number here and note the reason.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

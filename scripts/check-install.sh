@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs gateway and worker as a user does, by `cargo install --git`, from a repository made of this checkout's files.
-# Then, with that repository gone, takes an event from an empty folder to an application.
+# Installs the gateway and the worker as a user would, with `cargo install --git`, from a repository created from this
+# checkout's files. Then deletes that repository and, starting in an empty directory, delivers an event to an
+# application.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -32,23 +33,25 @@ git ls-files -z --cached --others --exclude-standard | tar --create --null --ign
 git -C "$repository" add --all --force
 git -C "$repository" -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit --quiet --message all
 
-# Dependencies that are built with the same features are taken as they are. The others are not optimised: one plugin is
-# compiled here, once. The programs go to a directory of their own, and leave those of the tests alone.
+# Reuse the dependencies that are already built with the same features. Build the others without optimization, because
+# this check compiles only one plugin, once. The programs go to a separate directory, so that they do not overwrite the
+# binaries that the tests use.
 unoptimised=()
 for crate in cranelift-codegen cranelift-frontend redb regalloc2 wasmtime wasmtime-environ wasmtime-internal-cranelift; do
     unoptimised+=(--config "profile.dev.package.$crate.opt-level=0")
 done
 export CARGO_BUILD_BUILD_DIR=$target CARGO_INCREMENTAL=0
-# Cargo holds files in its own checkouts never to change, and would take what an earlier run made of them. It builds the
-# workspace's crates anew for each path of a wrapper, and the plugins when they are gone.
+# Cargo assumes that files in its git checkouts never change, and would reuse the output of an earlier run. A new
+# wrapper path forces it to rebuild the workspace's crates, and deleting the plugins forces it to rebuild those.
 ln -s "$(command -v env)" "$work/env"
 export RUSTC_WORKSPACE_WRAPPER=$work/env
 rm -rf "$target/debug/build/plugins/wasm32-unknown-unknown"
-# It yields to tests that run beside it. What it installs does not: that has deadlines.
+# Build at low priority so that concurrent tests are not slowed. The installed programs run at normal priority, because
+# they have deadlines.
 install=(nice -n 19 cargo install --locked --debug "${unoptimised[@]}" --target-dir "$target/installed" --root "$work/prefix"
     --git "file://$repository")
 
-# A toolchain without the WebAssembly target: its compiler finds no library for it, and its cargo builds nothing.
+# Simulate a toolchain without the WebAssembly target: its rustc finds no library for it, and its cargo builds nothing.
 mkdir -p "$work/toolchain/bin"
 printf '#!/bin/sh\necho /nowhere\n' >"$work/toolchain/bin/rustc"
 printf '#!/bin/sh\n[ "$1" != build ] && unset RUSTC && exec "%s" "$@"\n' "$(command -v cargo)" >"$work/toolchain/bin/cargo"

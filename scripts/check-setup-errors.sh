@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# What the build says where a machine lacks something: one line with what is missing and what to do, and no success. The
-# programs that would fail there stand in a directory before the real ones.
+# Checks the build's error messages on a machine that lacks a prerequisite. The build must fail with one line that says
+# what is missing and what to do. Failing programs are simulated by stubs that come first on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 stubs=$(mktemp -d)
 trap 'rm -rf "$stubs"' EXIT
-# stub PROGRAM LINE: what it does instead; "$real" is the real one
+# stub PROGRAM LINE: replaces PROGRAM with a script that runs LINE, in which "$real" is the real program.
 stub() { printf '#!/bin/sh\nreal=%s\n%s\n' "$(command -v "$1")" "$2" >"$stubs/$1" && chmod +x "$stubs/$1"; }
 
 # says WHAT WORDS COMMAND...

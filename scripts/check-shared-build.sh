@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Whether the build that the demo makes is the tests' build: every crate of the first, with all that it stands on, is in
-# the second with the same features. Else `make test` after `make demo` would compile it again. cargo tells what it would
-# build only where unstable options are allowed, which RUSTC_BOOTSTRAP does.
+# Checks that the demo and the tests share one build: every crate in the demo's build, including its dependencies, must
+# be in the tests' build with the same features. Otherwise `make test` after `make demo` would compile it again. Listing
+# the units of a build is an unstable cargo option, which RUSTC_BOOTSTRAP enables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -35,7 +35,7 @@ def units(path):
 
 demo, tests = units(sys.argv[1]), units(sys.argv[2])
 known = {digest for _, digest in tests}
-# The project's own crates may differ: programs are built twice, which costs seconds.
+# The workspace crates may differ. Building the programs twice takes only seconds.
 other = [unit for unit, digest in demo if digest not in known and not unit["pkg_id"].startswith("path+")]
 print(f"{len(demo)} crates of the demo's build, {len(other)} of which the tests would compile again")
 if other:

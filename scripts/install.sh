@@ -1,7 +1,7 @@
-# How the project's scripts install what is missing. Sourced, by POSIX sh too.
+# Functions with which the project's scripts install missing tools. This file is sourced, and must work in POSIX sh.
 #
-# Versions stand where the callers point: in a requirements.txt, a package-lock.json, or the call itself. Debian's
-# packages alone go by name, whatever their version: its mirrors drop the old one when there is a newer one.
+# The caller supplies the versions, in a requirements.txt, a package-lock.json or the call itself. Only Debian packages
+# are not pinned, because Debian's mirrors remove an old version when a newer one is published.
 
 say() { printf 'setup: %s\n' "$*"; }
 fail() { printf 'setup: %s\n' "$*" >&2; exit 1; }
@@ -13,7 +13,7 @@ as_root() {
     fi
 }
 
-# try WHAT COMMAND...: up to three times, since a registry that fails often answers a moment later
+# try WHAT COMMAND...: runs the command up to three times, because registry failures are often temporary.
 try() {
     tried=$1
     shift
@@ -38,12 +38,12 @@ apt_install() {
 }
 
 apt_get() {
-    # At runlevel 1 a package does not start its server: the tests start their own.
+    # At runlevel 1, installing a package does not start its server. The tests start their own servers.
     as_root apt-get update -qq &&
         as_root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq "$@"
 }
 
-# pip_install REQUIREMENTS DIRECTORY WHAT [OPTION]: a virtual environment of exactly what is listed
+# pip_install REQUIREMENTS DIRECTORY WHAT [OPTION]: creates a virtual environment with exactly the listed packages.
 pip_install() {
     if [ -x "$2/bin/python" ] && cmp -s "$1" "$2/requirements.txt"; then
         say "$2 has what $1 lists"
@@ -53,14 +53,15 @@ pip_install() {
     say "installing $3 ($1)"
     rm -rf "$2"
     python3 -m venv "$2"
-    # Nothing that is not listed: no dependencies, and no tools that build a package from source.
+    # Install nothing that is not listed: no dependencies, and no build tools for source packages.
     try "$3 (pip)" "$2/bin/pip" install -q --disable-pip-version-check --no-deps --only-binary :all: ${4:+"$4"} -r "$1"
     "$2/bin/pip" check >/dev/null ||
         fail "$1 does not fit $(python3 --version); '$2/bin/pip check' tells what is missing"
     cp "$1" "$2/requirements.txt"
 }
 
-# npm_install SOURCE DIRECTORY WHAT: exactly what SOURCE/package-lock.json lists, in DIRECTORY/node_modules
+# npm_install SOURCE DIRECTORY WHAT: installs exactly the packages in SOURCE/package-lock.json into
+# DIRECTORY/node_modules.
 npm_install() {
     if cmp -s "$1/package-lock.json" "$2/node_modules/package-lock.json"; then
         say "$2 has what $1/package-lock.json lists"
@@ -77,12 +78,12 @@ npm_install() {
 }
 
 npm_ci() {
-    # Or npm waits for more than a minute between requests that fail.
+    # Without these retry settings, npm waits more than a minute between failed requests.
     npm ci --prefix "$1" --loglevel error --no-audit --no-fund \
         --fetch-retry-mintimeout 1000 --fetch-retry-maxtimeout 2000
 }
 
-# cargo_install PROGRAM VERSION WHY: not optimised, which would take longer than all its runs
+# cargo_install PROGRAM VERSION WHY: installs an unoptimized build, because optimizing would take longer than it saves.
 cargo_install() {
     if cargo install --list | grep "^$1 v$2:" >/dev/null; then return; fi
     say "installing $1 $2, $3: it is built, which takes minutes"

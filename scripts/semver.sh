@@ -24,11 +24,12 @@ RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Z unstable-options --output-format json --d
 RUSTDOC
 chmod +x "$work/rustdoc"
 
-# document CHECKOUT NAME: cargo-semver-checks could do this itself, but it ignores Cargo.lock.
+# document CHECKOUT NAME: generates rustdoc JSON. cargo-semver-checks could do this itself, but it ignores Cargo.lock.
 document() {
-    # Both checkouts share the compiled dependencies. Cargo would mistake one's own crates for the other's.
+    # Both checkouts share the compiled dependencies. Remove the workspace crates' fingerprints, or cargo would reuse
+    # one checkout's crates for the other.
     rm -rf "$work"/release/.fingerprint/hookgate-* "$work/doc"
-    # Sharing needs equal profiles, and the release profile has no settings for single dependencies.
+    # Sharing requires identical profiles. Use the release profile, which has no per-dependency overrides.
     RUSTDOC=$work/rustdoc cargo doc --quiet --locked --release --no-deps --lib --manifest-path "$1/Cargo.toml" \
         --target-dir "$work" "${crates[@]/#/--package=}"
     mv "$work/doc" "$work/json/$2"

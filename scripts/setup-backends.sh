@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the tests need beyond cargo: the servers that the gateway is tested with, and what consumers use.
-# Does nothing that is done already, and says what it does.
+# Installs what the tests need in addition to cargo: the backend servers and the packages that the example consumers
+# use. Skips anything that is already installed, and prints each step.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/install.sh

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs what building Hookgate and its plugins needs beyond cargo: a C compiler and the WebAssembly target.
-# And fetches the crates, so that a build needs no network. Does nothing that is done already, and says what it does.
+# Installs what building Hookgate and its plugins needs in addition to cargo: a C compiler and the WebAssembly target.
+# Also fetches the crates, so that the build needs no network. Skips anything that is already done, and prints each
+# step.
 set -eu
 . "$(dirname "$0")/install.sh"
 
@@ -16,7 +17,7 @@ oldest=$(printf '%s\n%s\n' "$wanted" "$found" | sort -V | head -n1)
 
 command -v cc >/dev/null 2>&1 || apt_install "which some crates build C code with" gcc libc6-dev
 
-# Asked of rustc, not of rustup: a distribution's Rust may have the target without rustup.
+# Query rustc instead of rustup, because a distribution's Rust may have the target without rustup.
 if [ -d "$(rustc --print target-libdir --target $target)" ]; then
     say "rustc $found and its target $target are here"
 elif command -v rustup >/dev/null 2>&1; then
@@ -26,7 +27,7 @@ else
     fail "rustc has no target $target, and rustup is missing; see 'Toolchain' in CONTRIBUTING.md"
 fi
 
-# fetch LOCK_FILE ARGUMENTS...: for this machine alone, since crates for others are never built
+# fetch LOCK_FILE ARGUMENTS...: fetches crates for this platform only, since those for other platforms are never built.
 fetch() {
     lock=$1
     shift

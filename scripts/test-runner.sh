@@ -5,7 +5,8 @@ case $1 in
     # Stay silent if no test matches the filter.
     listed=$("$@" --list) || exit
     case $listed in *': test'*) ;; *) exit 0 ;; esac
-    # The option is unstable. A crate name as the value unlocks it, but no unstable feature for a compiler that a test runs.
+    # --report-time is unstable. Setting RUSTC_BOOTSTRAP to a crate name enables the option without enabling unstable
+    # features in any compiler that a test runs.
     RUSTC_BOOTSTRAP=no_such_crate exec "$@" -Z unstable-options --report-time
     ;;
 *) exec "$@" ;; # a documentation test

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-# Most tests wait for servers and timers for much of their time.
+# Run two tests per core, because most tests spend much of their time waiting for servers and timers.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN)))}
 
 # Always the whole workspace: `-p` selects other features, and so compiles the dependencies again.

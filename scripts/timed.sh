@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a command that builds something, and says what, how long that took last time, or takes typically.
+# Runs a build command. First prints what is being built, and how long that took last time or typically takes.
 #
 #   scripts/timed.sh WHAT TYPICAL COMMAND...
 set -euo pipefail
@@ -17,7 +17,7 @@ fi
 begun=$SECONDS
 "$@" || {
     code=$?
-    # Compilers and linkers say this in many ways, or die without a word.
+    # Check for a full disk here, because compilers and linkers report it in many different ways or not at all.
     free=$(df -Pk "${file%/times/*}" 2>/dev/null | awk 'NR == 2 { print int($4 / 1024) }')
     if [ "${free:-1000}" -lt 1000 ]; then
         echo "building $what failed: its disk has $free MB left; a whole build takes 15 GB (\`make clean\` frees an old one)" >&2
@@ -25,5 +25,5 @@ begun=$SECONDS
     exit "$code"
 }
 took=$((SECONDS - begun))
-# What was built before says nothing of how long building takes.
+# Do not record very short runs. An up-to-date build says nothing about how long a real build takes.
 [ "$took" -lt 5 ] || printf '%d min %02d s\n' $((took / 60)) $((took % 60)) >"$file"

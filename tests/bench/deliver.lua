@@ -1,5 +1,5 @@
--- wrk: one GitHub-like delivery of another event each time: its own id, its own body. Signatures come from a file,
--- taken in turn, and again from the first where they do not last.
+-- A wrk script that sends GitHub-like deliveries, each with a different id and body. The signatures are read from a
+-- file and used in order, starting over when they run out.
 local file = assert(io.open(os.getenv("LADDER_SIGNED"), "r"))
 local head, tail = file:read("*l"), file:read("*l")
 local signatures = {}

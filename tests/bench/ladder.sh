@@ -1,19 +1,30 @@
 #!/usr/bin/env bash
-# The speed ladder, each rung in the same run with the same client: 1 raw hyper, 2 with a native HMAC, 3 with the
-# plugin in a fresh sandbox, 4 the gateway with store and queue in memory, 5 with the embedded ones (fsync before
-# each 202), 6 with claims in a Redis and the queue in memory, 6d the same with the embedded queue, 7 with claims in
-# a DynamoDB (in memory) and messages to what answers like SQS and is no queue, 7q the same with claims in memory.
-# A rung's name may end in the milliseconds that each call of a backend is held up, such as 7-5: then there are
-# eight times the connections, since every delivery waits. Rungs take turns; medians and ratios to rung 1. The
-# server's own CPU time for each delivery tells rungs apart where the backends want the same cores. Then rungs 4
-# and 5 each at half of its own rate, due at fixed moments whatever comes back (an open loop), by turns with rung 1
-# at the same rate: what they add to its latency. Prints Markdown, writes target/bench/ladder.json and latency.json.
+# The throughput benchmark. It measures a series of servers, called rungs, in one run with the same client:
+#
+#   1   plain hyper
+#   2   hyper with a native HMAC check
+#   3   hyper with the plugin in a new sandbox instance
+#   4   the gateway with the claim store and the queue in memory
+#   5   the gateway with the embedded store and queue (fsync before each 202)
+#   6   claims in Redis and the queue in memory
+#   6d  claims in Redis and the embedded queue
+#   7   claims in an in-memory DynamoDB emulator, and messages sent to a fake SQS that discards them
+#   7q  like 7, with claims in memory
+#
+# A rung's name may end in a delay in milliseconds for each backend call, such as 7-5. Such a rung uses eight times as
+# many connections, because every delivery waits. The rungs run in alternating rounds, and the output shows medians and
+# ratios to rung 1. It also shows the server's own CPU time per delivery, which distinguishes rungs whose backends
+# compete for the same cores.
+#
+# Then rungs 4 and 5 each run in an open loop (requests are sent on a fixed schedule regardless of responses) at half of
+# their measured rate. They alternate with rung 1 at the same rate, to show how much latency they add. Prints Markdown,
+# and writes target/bench/ladder.json and latency.json.
 #
 #   ROUNDS=3 SECONDS_EACH=4 CONNECTIONS=32 BODY=2048 RUNGS="1 2 3 4 5 6 6d 6d-5 7 7-5 7-15 7q-5" OPEN=128 BODIES=240000 \
 #       tests/bench/ladder.sh
 #
-# OPEN is the connections of the open loop, 0 for none of it. BODIES are how many different bodies are sent, one after
-# the other; with 1 each delivery is the content of the first under another id.
+# OPEN is the number of connections for the open loop; 0 skips that part. BODIES is the number of different bodies,
+# which are sent in order. With BODIES=1, every delivery has the same content under a different id.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/install.sh
@@ -33,16 +44,16 @@ trap 'stop; rm -rf "$work"' EXIT
 
 export LADDER_SIGNED="$work/signed" AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test
 ladder="$target/release/ladder"
-# As many bodies as the fastest gateway takes in a run: one that comes again under another id is another event, and
-# costs a gateway that tells them apart a second look.
+# Sign as many bodies as the fastest gateway accepts in one run. A body that is repeated under another id is a different
+# event, and costs the gateway a second lookup.
 "$ladder" sign "$body" "${BODIES:-$((each * 60000))}" >"$LADDER_SIGNED"
 
-ready() { # file pid: what it says behind "ready: "
+ready() { # FILE PID: waits for the "ready: " line and prints the rest of it
     until grep -q "^ready: " "$1"; do kill -0 "$2" || return 1; read -rt 0.05 <> <(:) || true; done
     sed -n 's/^ready: //p' "$1"
 }
 
-backend() { # redis|aws milliseconds: sets backend and its addresses
+backend() { # redis|aws MILLISECONDS: starts a backend and sets $backend and its addresses
     : >"$work/backend"
     "$ladder" "$1" "$2" >"$work/backend" &
     backend=$!
@@ -50,7 +61,7 @@ backend() { # redis|aws milliseconds: sets backend and its addresses
     read -r first second <<<"$addresses"
 }
 
-configure() { # store queue: a gateway's directory, with settings of the backends behind them
+configure() { # STORE QUEUE: creates a gateway directory configured for these backends
     rm -rf "$work/gateway" && mkdir "$work/gateway"
     cat >"$work/gateway/hookgate.toml" <<TOML
 [server]
@@ -67,7 +78,7 @@ $([ "$1" != redis ] || echo "redis.nodes = [\"$first\"]")
 $([ "$1" != dynamodb ] || echo 'dynamodb.table = "claims"')
 [queue]
 kind = "$2"
-# Nobody consumes while it is measured.
+# No consumer runs during the measurement.
 pressure.high_water = 1000000000
 $([ "$2" != sqs ] || echo "sqs.url = \"$second/000000000000/events.fifo\"")
 $([ "$2" != sqs ] || printf '[aws]\nregion = "eu-central-1"')
@@ -77,7 +88,7 @@ secrets.secret = ["env:LADDER_SECRET"]
 TOML
 }
 
-gateway() { # store queue: sets server
+gateway() { # STORE QUEUE: starts a gateway and sets $server
     configure "$1" "$2"
     local aws=()
     if [ -n "${second:-}" ]; then
@@ -88,7 +99,7 @@ gateway() { # store queue: sets server
     server=$!
 }
 
-start() { # rung: sets server and address, and the connections that it wants
+start() { # RUNG: starts the rung's server and sets $server, $address and the number of connections
     local delay=0 at=$connections
     case $1 in *-*) delay=${1#*-} at=$((connections * 8)) ;; esac
     first= second= clients=$at
@@ -149,7 +160,7 @@ sort -k1,1V -k2,2n "$work/results" | awk -v json="$target/bench/ladder.json" -v 
 
 [ "$open" -gt 0 ] || exit 0
 
-# The median of the rates that the closed loop came to, halved.
+# Prints half of the median rate that a rung reached in the closed loop.
 half() { awk -v rung="$1" '$1 == rung { print $2 }' "$work/results" | sort -n | awk '{ all[NR] = $1 } END { print int(all[int((NR + 1) / 2)] / 2) }'; }
 
 for ((round = 1; round <= rounds; round++)); do

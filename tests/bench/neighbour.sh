@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
-# What a tenant notices of another that takes all it can get. Tenant t delivers at a steady rate, due at fixed moments:
-# alone, beside tenant a, and beside a plain process that takes as much of the machine as the gateway did for tenant a.
-# Tenant a sends twenty times as much, has a plugin that computes without end, bodies that trickle, certificates by URL
-# that are never answered, and a configuration that is loaded anew each second. Its clients would run elsewhere: here they
-# yield to all others, as does what takes their part beside the plain process. By turns; medians. Prints Markdown; ends
-# with 1 where one of t's deliveries was refused.
+# Measures how an abusive tenant affects another tenant. Tenant t delivers at a steady rate on a fixed schedule in three
+# situations: alone, together with tenant a, and together with a plain process that uses as much CPU as the gateway did
+# for tenant a.
+#
+# Tenant a sends twenty times as many deliveries. It also has a plugin with an infinite loop, slowly sent bodies,
+# certificate URLs that never respond, and a configuration that is reloaded every second. Its clients would normally run
+# on another machine, so here they run at the lowest priority, as does the load that replaces them in the third
+# situation. The situations alternate, and the output shows medians as Markdown. Exits with 1 if any of t's deliveries
+# was rejected.
 #
 #   ROUNDS=3 SECONDS_EACH=8 RATE=200 STORE=memory QUEUE=memory tests/bench/neighbour.sh
 set -euo pipefail
@@ -18,7 +21,7 @@ server= silent= other= plain=
 end() { if [ -n "$1" ]; then kill "$1" 2>/dev/null || true; wait "$1" 2>/dev/null || true; fi; }
 trap 'end "$other"; end "$plain"; end "$server"; end "$silent"; rm -rf "$work"' EXIT
 
-ready() { # file pid: what it says behind "ready: "
+ready() { # FILE PID: waits for the "ready: " line and prints the rest of it
     until grep -q "^ready: " "$1"; do kill -0 "$2" || return 1; read -rt 0.05 <> <(:) || true; done
     sed -n 's/^ready: //p' "$1"
 }
@@ -45,7 +48,7 @@ cache = "cache"
 kind = "$store"
 [queue]
 kind = "$queue"
-# Nobody consumes while it is measured.
+# No consumer runs during the measurement.
 pressure.high_water = 1000000000
 [tenants.t.sources.gh]
 plugin = "github"
@@ -65,21 +68,21 @@ TOML
 # The CPU time of a process so far, in hundredths of a second (Linux's USER_HZ).
 cpu() { awk '{ print $14 + $15 }' "/proc/$1/stat"; }
 
-reload() { # each second, with a line that is new
+reload() { # changes the configuration every second by writing a new line
     while sleep 1; do
         echo "# $SECONDS" >>"$work/hookgate.toml"
         kill -HUP "$server" || return 0
     done
 }
 
-measure() { # beside: alone, crowd or busy; sets taken, the hundredths that the gateway had
+measure() { # alone|crowd|busy: sets $taken to the gateway's CPU time in hundredths of a second
     rm -rf "$work/data"
     : >"$work/out"
     env -C "$work" RUST_LOG=error "$PWD/$target/release/hookgate" serve >"$work/out" 2>>"$work/log" &
     server=$!
     address=$(ready "$work/out" "$server" | grep -o 'http://[0-9.:]*' | head -n1)
     address=${address#http://}
-    # A source that cannot work would cost nothing.
+    # Fail if a source is broken, because it would then cause no load.
     if grep ERROR "$work/log" >&2; then return 1; fi
     others=0 reloading=
     case $1 in
@@ -113,7 +116,7 @@ for ((round = 1; round <= rounds; round++)); do
     measure alone
     alone=$taken
     measure crowd
-    # Half a second of warming up is in all.
+    # The CPU times include half a second of warm-up.
     of_gateway=$(((taken - alone) * 20 / (each * 2 + 1))) of_clients=$((others * 20 / (each * 2 + 1)))
     echo "cores $of_gateway $of_clients" >>"$work/cores"
     measure busy "$of_gateway" "$of_clients"

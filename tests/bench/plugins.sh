@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The size, compile time and cost of every plugin: Markdown.
-# Takes the release build. Each delivery is the plugin's sample, or its first valid signature.
+# Prints the size, compile time and cost per delivery of every plugin as Markdown. Uses the release build. The delivery
+# for each plugin is its sample or its first valid test vector.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

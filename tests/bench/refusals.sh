@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# What refusals cost. Tenant t's deliveries are accepted; tenant a has another secret, and all of its are refused. One
-# refusal a second has a line and an explanation; a flood has few. Each gateway that is named is measured, by turns; medians.
-# Prints Markdown; ends with 1 where one of t's deliveries was refused.
+# Measures the cost of rejecting deliveries. Tenant t's deliveries are accepted. Tenant a has a different secret, so all
+# of its deliveries are rejected. At one rejection per second, each is logged with a diagnosis; in a flood, only a few
+# are. The named gateway binaries are measured in alternating rounds, and the output shows medians as Markdown. Exits
+# with 1 if any of t's deliveries was rejected.
 #
 #   ROUNDS=3 SECONDS_EACH=8 FLOOD=10000 tests/bench/refusals.sh [HOOKGATE ...]
 set -euo pipefail
@@ -30,7 +31,7 @@ tenants.t.sources.gh = { plugin = "github", secrets.secret = ["env:LADDER_SECRET
 tenants.a.sources.gh = { plugin = "github", secrets.secret = ["env:OTHER_SECRET"] }
 TOML
 
-measure() { # gateway, row, load or load-a, rate, KiB, and the rate of a flood beside it
+measure() { # GATEWAY ROW load|load-a RATE KIB, then the rate of a concurrent flood
     : >"$work/out"
     env -C "$work" RUST_LOG=info "$(realpath "$1")" serve >"$work/out" 2>"$work/log" &
     server=$!
@@ -39,7 +40,7 @@ measure() { # gateway, row, load or load-a, rate, KiB, and the rate of a flood b
     address=${address#http://}
     echo "RESULT 0 0 0 0 0" >"$work/flood"
     if [ $# -gt 5 ]; then
-        # Its senders would run elsewhere: here they yield to all others.
+        # The flood's senders would normally run on another machine, so run them at the lowest priority.
         nice -n 19 "$ladder" load-a "$address" "$6" "$each" 64 "$work/2" >"$work/flood" &
         other=$!
     fi

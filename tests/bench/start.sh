@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # start.sh GATEWAY...
 #
-# Each gateway's size, and what it takes from its start to `ready` with one source of `github` and an embedded database that
-# is there: Markdown. Medians of ROUNDS (21) starts, the gateways in turn. Needs `make plugins`.
+# Prints, as Markdown, each gateway binary's size and the time and memory that it needs to reach `ready`, with one
+# `github` source and an existing embedded database. The figures are medians of ROUNDS starts (default 21), alternating
+# between the gateways. Requires `make plugins`.
 set -euo pipefail
 [ $# -gt 0 ] || { echo "usage: start.sh GATEWAY..." >&2; exit 2; }
 mapfile -t gateways < <(realpath "$@")
@@ -14,7 +15,8 @@ cd "$work"
 mkfifo ready
 export SECRET="a secret of this benchmark"
 
-# start GATEWAY: prints microseconds and resident KiB; nothing if the source does not work
+# start GATEWAY: prints the startup time in microseconds and the resident memory in KiB, or nothing if the source is
+# broken.
 start() {
     local begun=${EPOCHREALTIME/[.,]/} ended pid resident
     "$1" serve >ready 2>log &

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs every fuzz target, or those that are named, for FUZZ_SECONDS each (60). Needs nightly Rust; installs
-# cargo-fuzz where it is missing. Inputs that reach something new are kept in target/fuzz/corpus; one that crashes
-# a target is printed with the command that repeats it.
+# Runs all fuzz targets, or the named ones, for FUZZ_SECONDS each (default 60). Requires nightly Rust, and installs
+# cargo-fuzz if it is missing. Inputs that reach new code are kept in target/fuzz/corpus. An input that crashes a target
+# is printed with the command that reproduces the crash.
 #
-# Without a sanitizer: the gateway has no unsafe code of its own, so panics and broken assertions are what there
-# is to find, and AddressSanitizer would double the build of wasmtime. `SANITIZER=address` turns it on.
+# No sanitizer is used by default. The gateway has no unsafe code, so the bugs to find are panics and failed assertions,
+# and AddressSanitizer would double wasmtime's build time. Set `SANITIZER=address` to enable it.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/install.sh
@@ -19,12 +19,12 @@ cargo +nightly --version >/dev/null 2>&1 ||
 command -v c++ >/dev/null || apt_install "which libFuzzer is built with" g++
 cargo_install cargo-fuzz 0.13.2 "which builds and runs the targets"
 
-# The plugins inside the gateway are built by the usual compiler: nightly need not have their target.
+# Build the gateway's embedded plugins with the default toolchain, because nightly may lack the WebAssembly target.
 scripts/setup-build.sh
 HOOKGATE_PLUGIN_TOOLCHAIN=$(rustc --print sysroot)
 export HOOKGATE_PLUGIN_TOOLCHAIN
 
-fuzz() { # command, target, more
+fuzz() { # COMMAND TARGET ARGUMENTS...
     cargo +nightly fuzz "$1" --fuzz-dir tests/fuzz/targets --target-dir "$target" --sanitizer "$sanitizer" "${@:2}"
 }
 
@@ -33,7 +33,7 @@ for name in "${targets[@]}"; do
 done
 for name in "${targets[@]}"; do
     mkdir -p "$target/corpus/$name"
-    # A timeout of 10 s is the bound on time that the targets promise; memory beyond 2 GiB ends a run too.
+    # Every target must handle an input within 10 s. Using more than 2 GiB of memory also fails the run.
     fuzz run "$name" "$target/corpus/$name" "tests/fuzz/seeds/$name" -- -max_total_time="$seconds" -timeout=10 \
         -max_len=16384 -verbosity=0 -print_final_stats=1
 done

@@ -1,4 +1,4 @@
-;; Wants files and the time of the machine, which no plugin gets.
+;; Imports the file system and the system clock, which are not available to plugins.
 (component
   (import "wasi:cli/environment@0.2.0" (instance
     (export "get-arguments" (func (result (list string))))))

@@ -1,5 +1,5 @@
-;; Answers with the bytes put in the place of the mark VERDICT, whatever they say; they begin at 0x2000, and
-;; accept.wat tells their layout. The memory has PAGES more pages than the world's two, all zero.
+;; Returns the bytes that replace the placeholder VERDICT, valid or not. They start at 0x2000, and accept.wat describes
+;; their layout. The placeholder PAGES adds zeroed pages to the two that world.wat provides.
 (import "env" "memory" (memory $memory 1))
 (data (i32.const 0x2000) (;VERDICT;))
 (func (export "handle") (result i32)

@@ -1,5 +1,5 @@
-;; Makes the call put in the place of the mark CALL, with ARGUMENTS in memory from 0x1000 on, and answers with
-;; its memory from 0x7c00 to the heap's top: the call's result, which goes to 0x7c00, and all it points at.
+;; Makes the host call that replaces the placeholder CALL, with ARGUMENTS in memory at 0x1000. Responds with its memory
+;; from 0x7c00 to the top of the heap, which holds the call's result (at 0x7c00) and all data that it points to.
 (import "env" "memory" (memory 1))
 (import "env" "top" (global $top (mut i32)))
 (import "host" "header" (func $header (param i32 i32 i32)))
@@ -27,7 +27,8 @@
 (import "host" "verify-token" (func $verify-token (param i32 i32 i32 i32) (result i32)))
 ;; The call's arguments in memory.
 (data (i32.const 0x1000) (;ARGUMENTS;))
-;; Respond: status 200, no headers, one part at 0x2020: bytes from 0x7c00.
+;; The verdict: respond with status 200, no headers, and one body part, described at 0x2020, whose bytes start at
+;; 0x7c00.
 (data (i32.const 0x2000) (i32 1 200 0 0 0x2020 1))
 (data (i32.const 0x2020) (i32 0 0x7c00 0))
 (func (export "handle") (result i32)

@@ -1,4 +1,4 @@
-;; Takes table elements, 100 at a time, until it is refused; those of its other table count as well.
+;; Grows a table by 100 elements at a time until the host denies it. Its other table counts toward the same limit.
 (import "env" "memory" (memory 1))
 (table $other 500 funcref)
 (table $elements 1 funcref)

@@ -1,10 +1,12 @@
-;; The world of wit/provider.wit as a component around a guest, which is a core module put in the place of
-;; the mark GUEST (a block comment; so are all marks). A guest imports "env" "memory" and what it needs of
-;; the interface by its functions' names, and exports `handle`, which returns the address of a verdict (see
-;; accept.wat for its layout). MANIFEST is a string, MANIFEST_LENGTH its bytes; BEFORE_MANIFEST runs first.
+;; A component that implements the world in wit/provider.wit by wrapping a guest, which is a core module that replaces
+;; the placeholder GUEST. All placeholders are block comments.
+;;
+;; A guest imports "env" "memory" and any functions of the interface by their names. It exports `handle`, which returns
+;; the address of a verdict (see accept.wat for the layout). MANIFEST is a string, and MANIFEST_LENGTH is its length in
+;; bytes. BEFORE_MANIFEST is code that runs before the manifest is returned.
 (component
-  ;; The interface's types. The functions' and the verdict's refer to these by name, as the component model
-  ;; demands. A name with a quote behind it is a shape, which its export then names.
+  ;; The interface's types. The function types and the verdict refer to them by name, as the component model requires. A
+  ;; name that ends in an apostrophe is the structural definition, which the following export then names.
   (import "hookgate:provider/types@1.0.0" (instance $types
     (type $bytes (list u8))
     (type $pair' (record (field "name" $bytes) (field "value" $bytes)))
@@ -114,11 +116,11 @@
       (param "signature" $the-signature) (result bool)))
     (export "verify-token" (func (param "secret" string) (param "value" (list u8)) (result bool)))))
 
-  ;; What the host needs of a guest before the guest is there: memory, room in it, and the manifest.
+  ;; The parts that the host needs before the guest is instantiated: memory, an allocator and the manifest.
   (core module $base
     (memory (export "memory") 2)
-    ;; The heap begins in the middle of the first page and is never given back. It does not grow the
-    ;; memory: what does not fit traps.
+    ;; The heap starts in the middle of the first page and is never freed. The allocator does not grow the memory, so an
+    ;; allocation that does not fit traps.
     (global $top (export "top") (mut i32) (i32.const 0x8000))
     (func (export "realloc") (param $old i32) (param $size i32) (param $align i32) (param $new i32) (result i32)
       (local $at i32)
@@ -131,7 +133,7 @@
     (func (export "manifest") (result i32)
       (;BEFORE_MANIFEST;)
       (i32.const 0))
-    ;; The manifest as a string: its address and length. It ends at 0x1000.
+    ;; The manifest string's address and length, followed by its text, which must end before 0x1000.
     (data (i32.const 0) (i32 8 (;MANIFEST_LENGTH;)) (;MANIFEST;)))
   (core instance $base (instantiate $base))
   (alias core export $base "memory" (core memory $memory))
