@@ -1,6 +1,6 @@
 //! Errors of the `plugin` commands.
 
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::PathBuf;
 
 use hookgate_plugin_build::BuildError;

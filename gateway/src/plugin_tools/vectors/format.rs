@@ -184,7 +184,7 @@ pub(super) fn recorded(target: String) -> Result<RecordedTarget, &'static str> {
     recorded.ok_or("`hookgate_target` is no path like /in/TENANT/SOURCE")
 }
 
-pub(super) fn body(fields: &RawVector) -> Result<Bytes, String> {
+fn body(fields: &RawVector) -> Result<Bytes, String> {
     match (&fields.body, &fields.body_base64, &fields.body_repeat) {
         (body, None, None) => Ok(body.clone().unwrap_or_default().into()),
         (None, Some(text), None) => BASE64
