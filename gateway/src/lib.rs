@@ -1,69 +1,61 @@
-//! Hookgate: an edge webhook gateway. It authenticates every delivery in a sandbox, claims its event, puts it
-//! into a durable queue, and only then answers. A 2xx is a promise.
+//! Hookgate's gateway. It authenticates each webhook delivery in a sandbox, claims its event, writes the event to a
+//! durable queue, and only then responds.
 //!
-//! # The life of a delivery
+//! # The path of a delivery
 //!
 //! ```text
-//!  provider ── HTTP ──> http::ingress      route, admit, read the raw bytes within limits
+//!  provider ── HTTP ──> http::ingress   route the request and read the raw body, within limits
 //!                          │
-//!                       pipeline           authenticate ──> plugin (WebAssembly, fresh sandbox)
-//!                          │                                  └─ crypto: keys never enter the sandbox
-//!                          │               identify           what was authenticated and retries keep: the key
-//!                          │               join               copies at work here share one outcome
-//!                          │               claim ─ enqueue    backend: two seams, or one transaction
-//!                          │               answer             outcome: the one table
-//!                          └──────────────  settle             after the answer, retried
+//!                       pipeline        authenticate    the source's plugin, in a fresh sandbox
+//!                          │            identify        derive the event key from authenticated data
+//!                          │            join            concurrent copies of an event share one outcome
+//!                          │            claim, enqueue  two backends, or one embedded transaction
+//!                          │            respond         `outcome` maps the result to a response
+//!                          └─────────── settle          mark the claim as accepted, after the response
 //! ```
 //!
-//! [`pipeline`] is that story, its parts one file each. It is generic over the seams and names none of their adapters.
+//! [`pipeline`] implements these steps. It is generic over the backend traits and names no implementation of them.
 //!
 //! # Modules
 //!
-//! | module | owns |
+//! | module | contents |
 //! |---|---|
-//! | [`delivery`] | a delivery, its event, event keys, messages: data without I/O |
-//! | [`crypto`], [`encoding`] | keys, MACs, digests; signatures as text |
-//! | [`clock`] | wall and monotonic time, and spans that neither can stretch |
-//! | [`inspect`] | the seam by which live stores and queues are looked at, and what is found |
-//! | [`store`], [`queue`], [`backend`] | the seams: claim store, event queue, and the pair of them |
-//! | [`embedded`] | store and queue as one database file on this machine |
-//! | [`aws`] | what the clients of DynamoDB and SQS share; reading objects and secrets |
-//! | [`pressure`] | whether a queue takes new events, and whose; what this process has taken on |
-//! | [`readiness`] | whether this gateway is of use, and what its operator should know |
-//! | [`keys`] | keys and certificates by URL: fetched, checked and kept |
-//! | [`plugin`] | the sandboxes, the host's side of the interface, manifests |
-//! | [`tenants`] | the live snapshot of sources, read without a lock |
-//! | [`pipeline`], [`outcome`] | what happens to a delivery, and what its sender is told |
-//! | [`rejects`] | the newest refusals of each source, for its operator |
-//! | [`http`] | listeners |
-//! | [`config`] | what the operator wrote, and everything that is wrong with it |
-//! | [`telemetry`] | every metric, as a typed function |
-//! | [`service`] | the running gateway: one staged start for serve, check and reload; backends; the monitor |
-//! | [`plugin_tools`] | the plugin author's tools: scaffold, published signatures, recorded deliveries |
-//! | [`failpoint`] | where tests stop or kill the process |
-//! | [`cli`] | the commands: parse, print, exit |
+//! | [`delivery`] | event keys and queue messages: data without I/O |
+//! | [`store`], [`queue`], [`backend`] | the traits for a claim store, a queue and a pair of them, with their implementations |
+//! | [`embedded`] | store and queue in one local database file |
+//! | [`inspect`] | the trait for checking a live store or queue |
+//! | [`pressure`] | decides from queue depth and local load whether new events are accepted |
+//! | [`readiness`] | the state that `/readyz` reports |
+//! | [`providers`] | loads the shipped providers and the plugin directory |
+//! | [`tenants`] | the current snapshot of all sources, read without a lock |
+//! | [`pipeline`], [`outcome`] | processes a delivery and chooses the response |
+//! | [`rejects`] | the most recent rejections of each source |
+//! | [`http`] | the listeners |
+//! | [`config`] | parses and validates the configuration |
+//! | [`telemetry`] | metrics and log rate limits |
+//! | [`service`] | starts, monitors, reloads and drains the gateway |
+//! | [`plugin_tools`] | scaffolding, test vectors and recordings for plugin authors |
+//! | [`failpoint`] | the points at which tests stop or kill the process |
+//! | [`cli`] | the commands |
 //!
-//! hyper is named by [`http`], by the fetching of [`keys`] and by the connections of [`aws`]; ring by [`crypto`] and by
-//! whatever sets TLS up; wasmtime by [`plugin`] alone. The message that goes into the queue is a crate of its own,
-//! `hookgate-message`, which consumers read by.
+//! Code that the worker needs too is in other crates: [`hookgate_plugin_host`] (the sandbox and signature
+//! verification), [`hookgate_net`] (TLS, HTTP client, AWS), [`hookgate_process`] (logging, signals, clocks),
+//! [`hookgate_config`] and [`hookgate_message`].
 //!
-//! A module takes only from those on the lines below its own, and its submodules import one another in no circle. A test
-//! holds both:
+//! A module imports only from the lines below its own. `tests/it/architecture.rs` enforces this:
 //!
 //! ```text
 //! cli
-//! service kit
+//! service plugin_tools
 //! config
 //! http
 //! pipeline
 //! rejects
 //! outcome tenants pressure
-//! plugin
-//! embedded keys
+//! embedded providers
 //! backend telemetry
 //! store queue
-//! aws delivery
-//! crypto clock inspect readiness encoding failpoint
+//! delivery inspect readiness failpoint
 //! ```
 //!
 //! # Invariants

@@ -4,7 +4,7 @@
 //!
 //! | topic | file |
 //! |---|---|
-//! | the lease clock | `src/clock.rs` |
+//! | the lease clock | `crates/process/src/clock.rs` |
 //! | definite and ambiguous failures, and the possible-duplicate flag | `src/pipeline/tests.rs` |
 //! | the records that a settle call can encounter | `contract/store.rs` |
 //! | the lease and takeover policy for each provider | `src/config/policy/tests.rs` |
@@ -14,6 +14,7 @@
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails a test")]
 
+mod architecture;
 mod attacks;
 mod authentic;
 mod aws;
@@ -24,7 +25,6 @@ mod differential;
 mod facts;
 mod genuine;
 mod model;
-mod modules;
 mod plugins;
 mod presets;
 mod providers;

@@ -7,6 +7,7 @@
 )]
 
 mod account;
+mod worker;
 
 use hookgate_backends::proxy::{Fault, Plan};
 use hookgate_tests::gateway::Gateway;

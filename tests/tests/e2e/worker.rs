@@ -1,5 +1,6 @@
 //! Tests the gateway, the worker and a destination together. This file contains the shared setup.
 
+mod admin;
 mod commands;
 mod destinations;
 mod kills;

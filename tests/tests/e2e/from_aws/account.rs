@@ -103,9 +103,14 @@ impl Account {
     /// Returns a `hookgate` command that uses the configuration in S3.
     pub fn command(&self, words: &str) -> Command {
         let mut command = gateway::command(self.directory.path());
+        command.args(words.split(' ')).args(["--config", OBJECT]);
+        self.use_emulator(&mut command);
         command
-            .args(words.split(' '))
-            .args(["--config", OBJECT])
+    }
+
+    /// Replaces the command's environment with one that sends all AWS requests through the proxy.
+    pub fn use_emulator(&self, command: &mut Command) {
+        command
             .env_clear()
             .env(
                 "AWS_ENDPOINT_URL",
@@ -116,7 +121,6 @@ impl Account {
             .env("AWS_SECRET_ACCESS_KEY", "none")
             .env("AWS_EC2_METADATA_DISABLED", "true")
             .env("SECRET", super::OLD);
-        command
     }
 
     pub async fn serve(&self) -> Gateway {

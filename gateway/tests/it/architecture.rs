@@ -1,0 +1,238 @@
+//! Checks the structure of the workspace's source code: module layers, import cycles, type names and log targets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The code of one module, without comments and tests.
+struct Module {
+    /// The path from the crate root, such as `http::admin`.
+    path: String,
+    code: String,
+}
+
+/// Returns the directory of each product crate, by the crate's name.
+fn crates() -> BTreeMap<String, PathBuf> {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let shared = fs::read_dir(workspace.join("crates"))
+        .unwrap()
+        .map(|entry| {
+            let entry = entry.unwrap();
+            let name = entry.file_name().to_str().unwrap().replace('-', "_");
+            (format!("hookgate_{name}"), entry.path())
+        });
+    let programs = [("hookgate", "gateway"), ("hookgate_consumer", "consumer")];
+    let programs = programs.map(|(name, folder)| (name.to_owned(), workspace.join(folder)));
+    shared.chain(programs).collect()
+}
+
+fn modules(directory: &Path) -> Vec<Module> {
+    let root = directory.join("src");
+    let (mut pending, mut modules) = (vec![root.clone()], Vec::new());
+    while let Some(path) = pending.pop() {
+        if path
+            .file_stem()
+            .is_some_and(|name| name == "tests" || name == "testing")
+        {
+            continue;
+        }
+        if path.is_dir() {
+            pending.extend(
+                fs::read_dir(&path)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path()),
+            );
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = fs::read_to_string(&path).unwrap();
+            let text = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap();
+            let code = text
+                .lines()
+                .filter(|line| !line.trim_start().starts_with("//"));
+            let relative = path.strip_prefix(&root).unwrap().with_extension("");
+            modules.push(Module {
+                path: relative.to_str().unwrap().replace('/', "::"),
+                code: code.collect::<Vec<_>>().join("\n"),
+            });
+        }
+    }
+    modules
+}
+
+/// Returns the paths in a module that start with `crate::` or `super::`, relative to the crate root.
+fn paths(module: &Module) -> Vec<String> {
+    let (parent, code) = (module.path.trim_end_matches(|c| c != ':'), &module.code);
+    // Within an inline module, `super` is the file's own module.
+    let is_inline = |line: &&str| line.contains("mod ") && line.ends_with(" {");
+    let inline = code
+        .lines()
+        .find(is_inline)
+        .and_then(|line| code.find(line));
+    let (outer, inner) = code.split_at(inline.unwrap_or(code.len()));
+    let code = outer.replace("super::", &format!("crate::{parent}")) + inner;
+    let ends = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+    let mut paths = Vec::new();
+    for text in code.split("crate::").skip(1) {
+        let (path, rest) = text.split_at(text.find(ends).unwrap());
+        let group = rest.strip_prefix('{').and_then(|rest| rest.split_once(';'));
+        let names = group.map_or("", |(names, _)| names).split(ends);
+        paths.extend(names.map(|name| format!("{path}{name}")));
+    }
+    paths
+}
+
+/// Returns each pair of sibling modules in which the first, or one of its submodules, imports from the second.
+fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
+    let mut imports = BTreeSet::new();
+    for module in modules {
+        for path in paths(module) {
+            let [from, to] = [&module.path, &path].map(|path| path.split("::").collect::<Vec<_>>());
+            if let Some(fork) = from.iter().zip(&to).position(|(from, to)| from != to) {
+                imports.insert((from[..=fork].join("::"), to[..=fork].join("::")));
+            }
+        }
+    }
+    // A submodule may use the items of its parent.
+    imports.retain(|(_, to)| modules.iter().any(|module| module.path == *to));
+    imports
+}
+
+#[test]
+fn gateway_modules_import_only_from_lower_layers() {
+    let root = include_str!("../../src/lib.rs");
+    let diagram = root.split("```text\n").last().unwrap();
+    let lines: Vec<_> = diagram.split("```").next().unwrap().lines().collect();
+    let depth = |module: &str| {
+        let names_it = |line: &&str| line.split_whitespace().any(|name| name == module);
+        let depth = lines.iter().position(names_it);
+        depth.unwrap_or_else(|| panic!("`{module}` is in no layer of lib.rs"))
+    };
+    for module in root
+        .lines()
+        .filter_map(|line| line.strip_prefix("pub mod "))
+    {
+        depth(module.trim_end_matches(';'));
+    }
+    let mut upward = imports(&modules(&crates()["hookgate"]));
+    assert!(upward.contains(&("cli".into(), "service".into())));
+    upward.retain(|(from, to)| !from.contains("::") && depth(from) >= depth(to));
+    assert!(
+        upward.is_empty(),
+        "the first imports the second: {upward:?}"
+    );
+}
+
+#[test]
+fn no_crate_has_an_import_cycle() {
+    let mut cycles = BTreeMap::new();
+    for (name, directory) in crates() {
+        let mut left = imports(&modules(&directory));
+        // An import is in no cycle if no import leads to it, or none continues from it.
+        for _ in 0..left.len() {
+            let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = left.iter().cloned().unzip();
+            left.retain(|(from, to)| imported.contains(from) && importers.contains(to));
+        }
+        cycles.extend((!left.is_empty()).then_some((name, left)));
+    }
+    assert!(
+        cycles.is_empty(),
+        "the first imports the second: {cycles:?}"
+    );
+}
+
+#[test]
+fn shared_crates_depend_on_neither_program_and_the_worker_not_on_the_gateway() {
+    for (name, directory) in crates() {
+        let manifest = fs::read_to_string(directory.join("Cargo.toml")).unwrap();
+        let manifest: toml::Table = manifest.parse().unwrap();
+        let depends_on = |other: &str| manifest["dependencies"].get(other).is_some();
+        assert!(!depends_on("hookgate"), "{name}");
+        assert!(
+            name == "hookgate" || !depends_on("hookgate-consumer"),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn no_type_name_is_defined_more_than_twice_in_a_crate() {
+    for (name, directory) in crates() {
+        let modules = modules(&directory);
+        let mut definitions = BTreeMap::<_, Vec<_>>::new();
+        for module in &modules {
+            for line in module.code.lines().filter(|line| !line.starts_with(' ')) {
+                let words = line.split([' ', '<', '(', ';', ':']);
+                let mut words =
+                    words.skip_while(|word| !["struct", "enum", "trait", "type"].contains(word));
+                if let Some(defined) = words.nth(1) {
+                    definitions.entry(defined).or_default().push(&module.path);
+                }
+            }
+        }
+        assert!(!definitions.is_empty(), "{name}");
+        definitions
+            .retain(|defined, places| places.len() > 2 && !["Error", "Builder"].contains(defined));
+        assert!(definitions.is_empty(), "{name}: {definitions:?}");
+    }
+}
+
+/// Returns whether the module has a log line whose target is the module's path.
+fn logs_with_default_target(module: &Module) -> bool {
+    let levels = ["trace", "debug", "info", "warn", "error"];
+    levels.iter().any(|level| {
+        let call = format!("tracing::{level}!(");
+        let mut calls = module.code.split(&call).skip(1);
+        calls.any(|arguments| !arguments.trim_start().starts_with("target:"))
+    })
+}
+
+/// Returns the log targets that a module defines as constants.
+fn fixed_targets(module: &Module) -> impl Iterator<Item = &str> {
+    let values = module
+        .code
+        .lines()
+        .filter_map(|line| line.strip_suffix("\";")?.split_once(": &str = \""));
+    values
+        .map(|(_, value)| value)
+        .filter(|value| value.starts_with("hookgate") && value.contains("::"))
+}
+
+#[test]
+fn every_released_log_target_still_exists() {
+    let mut targets = BTreeSet::new();
+    for (name, directory) in crates() {
+        for module in modules(&directory) {
+            targets.extend(fixed_targets(&module).map(str::to_owned));
+            if logs_with_default_target(&module) {
+                targets.insert(format!("{name}::{}", module.path).replace("::main", ""));
+            }
+        }
+    }
+    let released = include_str!("architecture/log-targets.txt").lines();
+    assert_eq!(
+        targets,
+        released.map(str::to_owned).collect(),
+        "hint: give a moved module a `LOG_TARGET` constant, and add a new target to log-targets.txt"
+    );
+}
+
+#[test]
+fn the_service_and_the_pipeline_log_only_with_documented_targets() {
+    let manual = include_str!("../../../docs/operations/logging.md");
+    let mut documented = 0;
+    for module in modules(&crates()["hookgate"]) {
+        if module.path.starts_with("service") || module.path.starts_with("pipeline") {
+            let hint = "use a target of `telemetry::target`";
+            assert!(
+                !logs_with_default_target(&module),
+                "{}: {hint}",
+                module.path
+            );
+        } else if module.path == "telemetry::target" {
+            for target in fixed_targets(&module) {
+                assert!(manual.contains(&format!("| `{target}` |")), "{target}");
+                documented += 1;
+            }
+        }
+    }
+    assert!(documented > 0);
+}

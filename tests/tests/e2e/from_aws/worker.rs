@@ -1,0 +1,93 @@
+//! Tests secret references to AWS in the worker's configuration.
+
+use hookgate_backends::proxy::{Fault, Plan};
+use hookgate_tests::worker::{self, Worker};
+use serde_json::json;
+use tokio::process::Command;
+
+use super::account::Account;
+use super::{NEW, OLD};
+
+const CONFIG: &str = r#"
+[queue]
+url = "http://127.0.0.1:1/000000000000/events.fifo"
+access_key = "worker"
+secret = "ssm:/worker/queue"
+
+[admin]
+listen = "127.0.0.1:0"
+token = "secretsmanager:worker#token"
+
+[destinations.app]
+url = "http://localhost:1/"
+secrets = ["secretsmanager:worker#signing"]
+allow_private = true
+
+[[routes]]
+to = ["app"]
+"#;
+
+fn command(account: &Account, words: &str) -> Command {
+    let mut command = worker::command(account.directory.path());
+    command.args(words.split(' '));
+    account.use_emulator(&mut command);
+    command
+}
+
+/// Runs a command that must exit with `code` and print no secret. Returns its output.
+async fn output(account: &Account, words: &str, code: i32) -> String {
+    let output = command(account, words).output().await.unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{words}: {text}");
+    assert!(!text.contains("hush"), "{text}");
+    text
+}
+
+#[tokio::test]
+async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_read() {
+    let account = Account::new().await;
+    let directory = account.directory.path();
+    std::fs::write(directory.join("worker.toml"), CONFIG).unwrap();
+
+    let offline = output(&account, "check --offline", 0).await;
+    assert!(
+        offline.contains("ssm:/worker/queue is not read with `--offline`"),
+        "{offline}"
+    );
+    let missing = output(&account, "run", 78).await;
+    for key in ["queue.secret", "admin.token", "destinations.app.secrets"] {
+        assert!(missing.contains(key), "{missing}");
+    }
+
+    let value = json!({ "token": OLD, "signing": NEW }).to_string();
+    let input = json!({ "Name": "worker", "SecretString": value });
+    account.secrets_manager("CreateSecret", input).await;
+    account.put_parameter("/worker/queue", OLD).await;
+    let _worker = Worker::spawn(command(&account, "run"), directory)
+        .await
+        .unwrap();
+    assert!(
+        output(&account, "destinations list", 0)
+            .await
+            .contains("app  ")
+    );
+
+    // The running worker has the token that it read at its start.
+    let value = json!({ "token": NEW, "signing": NEW }).to_string();
+    let input = json!({ "SecretId": "worker", "SecretString": value });
+    account.secrets_manager("PutSecretValue", input).await;
+    assert!(
+        output(&account, "destinations list", 1)
+            .await
+            .contains("`admin.token`")
+    );
+
+    account.proxy.set(Plan::always(Fault::CutBefore));
+    output(&account, "health", 0).await;
+    let outage = output(&account, "run", 78).await;
+    assert_eq!(
+        outage.matches("for an earlier secret").count(),
+        2,
+        "{outage}"
+    );
+}

@@ -1,0 +1,148 @@
+//! Tests the settings that the worker shares with the gateway: `admin.token`, `admin.hosts` and the log variables.
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::*;
+
+const TOKEN: &str = "the-token-of-the-admin-listener";
+
+/// Sends a request with these header lines, and returns the status.
+async fn status(worker: &Worker, request: &str, headers: &str) -> u16 {
+    let mut stream = TcpStream::connect(worker.admin)
+        .await
+        .expect("a connection");
+    let head = format!("{request} HTTP/1.1\r\n{headers}Content-Length: 0\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.expect("a request");
+    let mut response = String::new();
+    stream
+        .read_to_string(&mut response)
+        .await
+        .expect("a response");
+    response[9..12].parse().expect("a status")
+}
+
+async fn site_with_token(file: &str) -> Site {
+    let site = Site::new("").await;
+    site.configure("[admin]\n", "[admin]\ntoken = 'file:admin.token'\n");
+    std::fs::write(site.path().join("admin.token"), file).expect("a file");
+    site
+}
+
+#[tokio::test]
+async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() {
+    let site = site_with_token(&format!("{TOKEN}\r\n")).await;
+    let worker = site.worker("").await;
+    let with = |token: &str| {
+        format!("Host: localhost\r\nHookgate-Command: 1\r\nAuthorization: Bearer {token}\r\n")
+    };
+    for request in [
+        "GET /metrics",
+        "GET /destinations",
+        "POST /parked",
+        "POST /destinations/resume",
+    ] {
+        assert_eq!(
+            status(&worker, request, "Hookgate-Command: 1\r\n").await,
+            401,
+            "{request}"
+        );
+        assert_eq!(
+            status(&worker, request, &with(&TOKEN[1..])).await,
+            401,
+            "{request}"
+        );
+    }
+    assert_eq!(status(&worker, "GET /metrics", &with(TOKEN)).await, 200);
+    assert_eq!(status(&worker, "GET /healthz", "").await, 200);
+    until("the worker is ready", || async {
+        status(&worker, "GET /readyz", "").await == 200
+    })
+    .await;
+
+    assert!(
+        said(site.path(), "destinations list", 0)
+            .await
+            .contains("effects  active")
+    );
+    said(site.path(), "parked list", 0).await;
+    std::fs::remove_file(site.path().join("admin.token")).expect("the file");
+    said(site.path(), "health", 0).await;
+    assert!(
+        said(site.path(), "destinations list", 78)
+            .await
+            .contains("admin.token")
+    );
+    assert!(!site.log().contains(TOKEN));
+}
+
+#[tokio::test]
+async fn a_short_token_is_a_configuration_error() {
+    let site = site_with_token("too-short").await;
+    for command in ["check --offline", "run"] {
+        let output = said(site.path(), command, 78).await;
+        assert!(
+            output.contains("admin.token") && output.contains("at least 16"),
+            "{output}"
+        );
+        assert!(!output.contains("too-short"), "{output}");
+    }
+}
+
+#[tokio::test]
+async fn the_library_does_not_load_a_file_whose_token_it_would_ignore() {
+    let site = site_with_token(TOKEN).await;
+    let loaded = hookgate_consumer::config::load(&site.path().join("worker.toml"));
+    let problems = loaded.err().expect("an error").to_string();
+    assert!(problems.contains("`hookgate-worker run`"), "{problems}");
+}
+
+#[tokio::test]
+async fn host_names_are_checked_only_if_some_are_configured_and_never_for_monitoring() {
+    let site = Site::new("").await;
+    let other = "Host: rebound.example\r\n";
+    let worker = site.worker("").await;
+    assert_eq!(status(&worker, "GET /destinations", other).await, 200);
+    assert_eq!(
+        status(&worker, "GET /metrics", "Origin: https://a.example\r\n").await,
+        403
+    );
+    worker.kill().await.expect("it stops");
+
+    site.configure("[admin]\n", "[admin]\nhosts = ['worker.internal']\n");
+    let worker = site.worker("").await;
+    assert_eq!(status(&worker, "GET /destinations", other).await, 403);
+    assert_eq!(status(&worker, "POST /parked", other).await, 403);
+    assert_eq!(status(&worker, "GET /metrics", other).await, 200);
+    for host in ["Worker.Internal:8090", "localhost", "[::1]:8090"] {
+        let headers = format!("Host: {host}\r\n");
+        assert_eq!(
+            status(&worker, "GET /destinations", &headers).await,
+            200,
+            "{host}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
+    let directory = world::directory();
+    let gateway = hookgate_tests::gateway::command as fn(&Path) -> _;
+    for (program, preferred, other) in [
+        (gateway, "RUST_LOG", "HOOKGATE_LOG"),
+        (worker::command, "HOOKGATE_LOG", "RUST_LOG"),
+    ] {
+        // The warning about an invalid filter names the variable that was read.
+        for (set, expected) in [(&[preferred, other][..], preferred), (&[other], other)] {
+            let mut command = program(directory.path());
+            command.args(["completions", "bash"]).env_clear();
+            command.envs(set.iter().map(|name| (name, "inof")));
+            let output = command.output().await.expect("it runs");
+            let log = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                log.contains(&format!("{expected} is not understood")),
+                "{log}"
+            );
+        }
+    }
+}
