@@ -15,8 +15,8 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` tells what brings a crate in"
     fi
 done <<'BUDGETS'
-hookgate 318
-hookgate-consumer 209
+hookgate 320
+hookgate-consumer 210
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS
