@@ -1,4 +1,4 @@
-# Hookgate: the only entry. Each target is one line of `make help`.
+# The entry point for building, testing and packaging Hookgate. `make help` lists the targets.
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 HOOKGATE := $(TARGET)/debug/hookgate
@@ -14,13 +14,13 @@ DEMO := github hmac shopify slack standard-webhooks stripe
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup: ## Install what the build needs beyond cargo (says what it does; harmless to repeat)
+setup: ## Install what the build needs in addition to cargo (safe to repeat)
 	@scripts/setup-build.sh
 
-backends: ## Install the servers that tests run against: Redis, PostgreSQL, PgBouncer, DuckDB, and a stand-in for AWS
+backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB and an AWS emulator
 	@scripts/setup-backends.sh
 
-build: setup ## Build the gateway with its providers, worker and demo (one development build serves demo and tests)
+build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
 	@$(CACHED) scripts/timed.sh "gateway and worker" "6 minutes" cargo build $(CARGO_FLAGS) -p hookgate -p hookgate-consumer -p hookgate-tests --bins
 
 plugins: build ## Write the shipped plugins and presets as files into target/plugins
@@ -30,17 +30,17 @@ plugins: build ## Write the shipped plugins and presets as files into target/plu
 languages: plugins ## Build, test and measure the plugins in JavaScript and Python
 	@plugins/languages/build.sh
 
-demo: build ## Bring real webhooks through gateway and worker to their effect, over two kills and a poison event
+demo: build ## Send real webhooks through gateway and worker, with two crashes and a poison event
 	$(TARGET)/debug/demo $(DEMO)
 
-story: backends build ## Run six ways to get a webhook wrong, naive and right, beside reference figures; UPDATE=1 writes docs/guides/story.md
+story: backends build ## Compare naive and correct handling of six webhook problems; UPDATE=1 writes docs/guides/story.md
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/guides/story.md)
 
-shop: setup backends ## Serve a page that reads a replica 2 s late and still shows your payment: http://127.0.0.1:3000, or PORT
+shop: setup backends ## Serve an example shop that shows your payment although its replica lags by 2 s: http://127.0.0.1:3000, or PORT
 	@$(CACHED) scripts/timed.sh "the shop" "2 minutes" cargo build $(CARGO_FLAGS) -p hookgate-freshness --examples
 	@$(TARGET)/debug/examples/with-servers $(TARGET)/debug/examples/shop
 
-# The same cases every time; `make model` and `make chaos` look for new ones.
+# A fixed seed gives the same cases on every run. `make model` and `make chaos` try new ones.
 test: export PROPTEST_RNG_SEED ?= 1
 test: backends plugins ## Run all everyday tests and print the slowest; FILTER=name runs those whose names contain it
 ifndef FILTER
@@ -49,7 +49,7 @@ ifndef FILTER
 endif
 	@$(CACHED) scripts/test.sh $(FILTER)
 
-install-check: setup ## Install gateway and worker by `cargo install --git`, and take an event through both in an empty folder
+install-check: setup ## Install gateway and worker with `cargo install --git`, and send an event through both
 	@$(CACHED) scripts/check-install.sh
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (release build)
@@ -58,16 +58,16 @@ package: setup ## Build a .tar.gz and a .deb for this machine, with their checks
 	@rm -rf $(TARGET)/package
 	@infra/package/build.sh $(TARGET)/release $(TARGET)/package
 
-package-check: build ## Pack the development build, check what is in it, and take a delivery in a home folder
+package-check: build ## Package the development build, check its contents, and send a delivery to the unpacked gateway
 	@infra/package/test.sh
 
 package-machine: package ## Install, upgrade and purge the packages in an empty Debian with systemd (needs root)
 	@infra/package/machine.sh $(TARGET)/package/*.deb $(TARGET)/package/*.tar.gz
 
-chaos: backends plugins ## Kill and break for much longer than every day: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
+chaos: backends plugins ## Run the crash and fault tests for much longer: CHAOS_SEEDS=1000 CHAOS_REMOTE_SEEDS=60 CHAOS_ALIKE_SEEDS=2000 CHAOS_WORKER_SEEDS=10 CHAOS_PAYMENTS=10000 HERD_SECONDS=60 STOPPED_SECONDS=180
 	@CARGO_FLAGS="$(CARGO_FLAGS)" scripts/chaos.sh
 
-bench: backends plugins ## Measure the speed ladder, latency at half of it, and beside a greedy tenant (release build; Markdown, and JSON in target/bench)
+bench: backends plugins ## Measure throughput, latency and tenant isolation (release build; prints Markdown, writes JSON to target/bench)
 	cargo build $(CARGO_FLAGS) --release -p hookgate -p hookgate-consumer -p hookgate-bench --bins
 	@$(TARGET)/release/ladder sandbox
 	@tests/bench/ladder.sh
@@ -84,11 +84,11 @@ bench: backends plugins ## Measure the speed ladder, latency at half of it, and 
 	@$(TARGET)/release/ladder hot-row $(TARGET)/release/hookgate $(TARGET)/release/hookgate-worker
 	cargo bench $(CARGO_FLAGS) -p hookgate-freshness --bench cost
 
-model: setup backends ## Try many more schedules and sequences on the protocol than every day: CHAOS_SEEDS=20000 MODEL_CASES=5000
+model: setup backends ## Test the delivery protocol with many more random schedules: CHAOS_SEEDS=20000 MODEL_CASES=5000
 	CHAOS_SEEDS=$(or $(CHAOS_SEEDS),20000) CHAOS_FROM=$(or $(CHAOS_FROM),400) MODEL_CASES=$(or $(MODEL_CASES),5000) \
 		cargo test $(CARGO_FLAGS) -p hookgate --test it -- chaos:: model:: --nocapture
 
-fuzz: ## Try machine-made input on everything that reads what comes from outside: FUZZ_SECONDS=60 for each target
+fuzz: ## Fuzz every parser of untrusted input: FUZZ_SECONDS=60 for each target
 	@FUZZ_SECONDS=$(or $(FUZZ_SECONDS),60) tests/fuzz/run.sh
 
 lint: setup ## Check the format and lints of Rust and Python, the API documentation, and the number of dependencies
@@ -124,15 +124,15 @@ infra-check: ## Check infra/: format, validate, terraform test, policies, tables
 infra-plans: backends ## Plan the examples and variations of them against an AWS emulator, also from the states of 0.1.0
 	@infra/tests/plans.sh
 
-infra-docs: ## Write the tables of variables and outputs in infra/ anew
+infra-docs: ## Regenerate the tables of variables and outputs in infra/
 	@infra/tests/setup.sh
 	@$(TARGET)/infra/bin/python infra/tests/docs.py --write
 
-infra-image: build ## Put the image's root filesystem together and run it: without rights, read-only (needs no Docker)
+infra-image: build ## Assemble the image's root filesystem and run it unprivileged and read-only (needs no Docker)
 	@infra/tests/setup.sh
 	@infra/image/test.sh
 
-infra-e2e: backends plugins ## Apply queue, claims, secrets and worker to a stand-in for AWS, run gateway and workers, type the runbook
+infra-e2e: backends plugins ## Apply the Terraform modules to an AWS emulator, run gateway and workers on them, and follow the runbook
 	@infra/tests/end-to-end.sh
 
 clean: ## Remove everything that was built in this checkout
