@@ -1,5 +1,6 @@
-//! Builds the shipped providers into `OUT_DIR/shipped`, which `src/plugin/shipped.rs` takes into the binary: each plugin as
-//! `NAME.wasm`, each preset as `NAME.json`, and each plugin's manifest as `manifests/NAME.json`.
+//! Builds the built-in providers into `OUT_DIR/shipped`, from where `src/providers/shipped.rs` embeds them in the
+//! binary. Each plugin is written as `NAME.wasm`, each preset as `NAME.json`, and each plugin's manifest as
+//! `manifests/NAME.json`.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ fn main() {
 }
 
 fn ship() -> Result<(), Box<dyn Error>> {
-    // Without `..`: cargo names the packages of the workspace by their real paths.
+    // Resolve `..` in the path, because cargo identifies workspace packages by their canonical paths.
     let plugins = Path::new(PLUGINS).canonicalize();
     let plugins = plugins.map_err(|error| format!("reading {PLUGINS}: {error}"))?;
     watch(&plugins)?;
@@ -33,7 +34,8 @@ fn ship() -> Result<(), Box<dyn Error>> {
     if shipped.exists() {
         fs::remove_dir_all(&shipped)?;
     }
-    // Each of check, build and test has an OUT_DIR of its own. Beside them, the plugins are compiled once for all.
+    // `cargo check`, `build` and `test` each get a different `OUT_DIR`. A target directory outside them is shared, so
+    // the plugins are compiled only once.
     let target = out.ancestors().nth(2).unwrap_or(&out).join("plugins");
     let built = hookgate_plugin_build::build(&plugins, &shipped, Some(&target), |_| {})?;
     let manifests = shipped.join("manifests");
@@ -52,7 +54,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Has cargo run this again when a source of the plugins changes, but not for what is built among them.
+/// Makes cargo rerun this script when a plugin's source changes. Build output in the plugins directory is ignored.
 fn watch(plugins: &Path) -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={TOOLCHAIN}");
     println!("cargo::rerun-if-changed=../wit");
@@ -65,7 +67,7 @@ fn watch(plugins: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies a file, unless another provider has its name.
+/// Copies a file. Fails if the destination exists, which means that two providers have the same name.
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
     if to.exists() {
         return Err(format!("{}: another preset has its name", from.display()));

@@ -1,6 +1,7 @@
-//! The command line, which is a contract: commands, flags, exit codes.
+//! Defines the command line. Commands, flags and exit codes stay compatible between releases.
 //!
-//! Commands write to what they are given and return an exit code; only `main` prints and exits.
+//! Each command writes to the writers that it is given and returns an exit code. Only `main` connects those writers to
+//! the standard streams and exits the process.
 
 mod admin_client;
 mod check;
@@ -35,96 +36,97 @@ use output::IgnoreBrokenPipe;
 
 pub use json_lines::{JsonLines, wants_json};
 
-/// Everything went well.
+/// Exit code for success.
 pub const OK: u8 = 0;
-/// Something went wrong that is said on standard error.
+/// Exit code for a failure. The reason is printed to standard error.
 pub const FAILED: u8 = 1;
-/// The configuration is at fault (`EX_CONFIG` of sysexits.h).
+/// Exit code for a configuration error (`EX_CONFIG` in sysexits.h).
 pub const CONFIG: u8 = 78;
 
-/// An edge webhook gateway: authenticates, deduplicates and queues every event before it answers.
+/// An edge webhook gateway that authenticates, deduplicates and queues every event before it responds.
 #[derive(Debug, Parser)]
 #[command(name = "hookgate", version, max_term_width = 100, after_help = help::HOOKGATE)]
 pub struct Cli {
     /// Log format; set the level with RUST_LOG or HOOKGATE_LOG (default: info)
     #[arg(long, value_enum, default_value_t = LogFormat::Text, global = true)]
     pub log_format: LogFormat,
-    /// What to do
+    /// The command to run
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The commands.
+/// The top-level commands of `hookgate`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write a commented configuration with one source, and fresh secrets beside it
+    /// Create a commented configuration file with one source, and new secrets in the same directory
     #[command(after_help = help::INIT)]
     Init {
         /// The configuration file to write
         #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
         config: PathBuf,
     },
-    /// Receive deliveries until SIGTERM or SIGINT; a second signal ends it at once, and SIGHUP has it read its files anew
+    /// Run the gateway until SIGTERM or SIGINT; a second signal stops it immediately, and SIGHUP reloads its files
     #[command(after_help = help::SERVE)]
     Serve(ConfigFile),
-    /// Check a configuration, its plugins, its secrets and the backends that it names, and print every problem
+    /// Check a configuration and its plugins, secrets and backends, and print every problem
     #[command(after_help = help::CHECK)]
     Check(check::CheckCommand),
-    /// Ask a running gateway whether it is ready; 1 where it is not, with the reason
+    /// Check whether a running gateway is ready; if not, print the reason and exit with 1
     #[command(after_help = help::HEALTH)]
     Health(health::HealthCommand),
-    /// Look into the queue of a running gateway, through its admin listener
+    /// Inspect the queue of a running gateway through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
-    /// See what a running gateway has refused and why, through its admin listener
+    /// Show which deliveries a running gateway rejected and why, through its admin listener
     #[command(subcommand, after_help = help::REJECTS)]
     Rejects(rejects::RejectsCommand),
-    /// Let consumers into the embedded queue
+    /// Manage consumers' access to the embedded queue
     #[command(subcommand, after_help = help::QUEUE)]
     Queue(queue::QueueCommand),
-    /// Look into the claim store: what is known of an event, and let it be sent once more
+    /// Show an event's claim (its deduplication record), or allow the event to be queued again
     #[command(subcommand, after_help = help::CLAIMS)]
     Claims(claims::ClaimsCommand),
-    /// Make what a stand-in for AWS lacks, for development and tests
+    /// Create resources in an AWS emulator, for development and tests
     #[command(subcommand, after_help = help::DEV)]
     Dev(dev::DevCommand),
-    /// Send a running gateway the sample of a source's plugin, signed with the source's secret
+    /// Send a sample event to a running gateway, signed with the source's secret
     #[command(after_help = help::SEND)]
     Send(send::SendCommand),
-    /// Print the events that a running gateway queues, and post them to your application; takes none out of the queue
+    /// Print the events that a running gateway queues and post them to your application, leaving them in the queue
     #[command(after_help = help::LISTEN)]
     Listen(listen::ListenCommand),
-    /// Stand in front of a running gateway, and keep each raw delivery as a file for `replay` and `plugin test`
+    /// Run a proxy in front of a gateway and save each raw delivery as a file for `replay` and `plugin test`
     #[command(after_help = help::RECORD)]
     Record(record::RecordCommand),
     /// Send recorded deliveries to a running gateway again
     #[command(after_help = help::REPLAY)]
     Replay(replay::ReplayCommand),
-    /// List the providers: the shipped ones, and those of the plugin directory
+    /// List the built-in providers and those in the plugin directory
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
     /// Build, inspect and test plugins
     #[command(subcommand, after_help = help::PLUGIN)]
     Plugin(plugin::PluginCommand),
-    /// Print what a shell needs to complete these commands
+    /// Print a shell completion script
     #[command(after_help = help::COMPLETIONS)]
     Completions(hookgate_process::shell::Completions),
-    /// Print the manual page, or write those of all commands
+    /// Print the manual page, or write the pages of all commands to a directory
     #[command(after_help = help::MAN)]
     Man(hookgate_process::shell::Manual),
 }
 
-/// The configuration to use.
+/// The `--config` argument that several commands share.
 #[derive(Debug, clap::Args)]
 pub struct ConfigFile {
-    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for a variable that holds its text
+    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for an environment variable that contains its text
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     pub config: PathBuf,
 }
 
-/// Runs a command and returns its exit code. A reader of the output that leaves before the end changes neither.
+/// Runs a command and returns its exit code. If the reader closes the output early, the command still finishes and
+/// returns the same exit code.
 pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    // These have no end but that.
+    // These commands run until their output is closed, so they must see the broken pipe.
     let is_endless = matches!(
         command,
         Command::Events(events::EventsCommand::Tail { .. }) | Command::Listen(_)
@@ -158,7 +160,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     }
 }
 
-/// Tells the error, if there is one, and returns the exit code.
+/// Prints the error, if any, and returns the exit code.
 fn told(ended: Result<u8, impl std::fmt::Display>, err: &mut dyn Write) -> u8 {
     ended.unwrap_or_else(|error| {
         let _ = writeln!(err, "error: {error}");

@@ -1,11 +1,12 @@
-//! What the operator wrote: one TOML file, or the same text in an environment variable or in S3, read strictly.
+//! Loads and validates the configuration: TOML text from a file, an environment variable or an S3 object.
 //!
-//! The fields' documentation is the reference (`docs/reference/configuration.md` is made of it). Unknown keys are
-//! refused, quantities carry their unit, and a secret's value never stands here: only where it is. Nothing in
-//! this file checks one field against another; that is `validate`'s, and what needs plugins or secrets is
-//! [`sources`]'. Adapters never see these types, only the plain settings that come of them.
+//! `docs/reference/configuration.md` is generated from the doc comments of the parsed fields. Unknown keys are errors,
+//! durations and sizes need a unit, and secrets are given as references, never inline. `validate` checks the fields
+//! against each other, and [`sources`] runs the checks that need plugins or secrets. Backend adapters never see the
+//! parsed types, only the plain settings derived from them.
 //!
-//! `[store]`, `[queue]` and `[aws]` have a file each, with their settings: a kind of backend is configured in one place.
+//! `[store]`, `[queue]` and `[aws]` each have one file that also defines their settings, so each kind of backend is
+//! configured in one place.
 
 pub mod admin;
 mod aws;
@@ -43,11 +44,11 @@ pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
 pub use settings::Settings;
 
-/// A file that is well formed: what it says, and what may be said about it.
+/// A parsed configuration, together with the problems found in it.
 pub struct LoadedConfig {
-    /// What the gateway is to do.
+    /// The settings derived from the configuration.
     pub settings: Settings,
-    /// What is wrong with it: of a file that was loaded, warnings alone.
+    /// The problems found in the configuration. After a successful [`load`], none of them is an error.
     pub problems: Problems,
     document: Document,
 }
@@ -62,7 +63,7 @@ impl std::fmt::Debug for LoadedConfig {
 }
 
 impl LoadedConfig {
-    /// Problems with the lines of what they are about.
+    /// Sets each problem's line number to the line of the key that it concerns.
     #[must_use]
     pub fn located(&self, mut problems: Problems) -> Problems {
         self.document.locate(&mut problems);
@@ -70,13 +71,13 @@ impl LoadedConfig {
     }
 }
 
-/// Loads the configuration that a command names, wherever it is. Blocks while S3 is asked.
+/// Loads the configuration from a file, an environment variable or S3. Blocks during the request to S3.
 pub fn open(file: &Path) -> Result<LoadedConfig, Problems> {
     load(file, &AwsEnvironment::text_of(file))
 }
 
-/// Reads a file and checks all that it says by itself, without plugins or secrets. Fails with every problem
-/// that was found: such a file is malformed, and nothing can be started from it.
+/// Reads a configuration and runs every check that needs no plugins or secrets. If a check finds an error, the
+/// configuration is unusable, and this function fails with all the problems that were found.
 pub fn load(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
     match read(file, surroundings) {
         Ok(loaded) if loaded.problems.has_errors() => Err(loaded.problems),
@@ -84,12 +85,13 @@ pub fn load(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig
     }
 }
 
-/// Reads a file as [`load`] does, and goes on in spite of errors, for whoever wants to know all that is wrong at once:
-/// what cannot be understood is taken for its default. Nothing may be started from what has errors. Fails only where
-/// there is no text that could be understood.
+/// Reads a configuration like [`load`], but continues after errors so that the caller can report all problems together.
+/// Invalid values are replaced by their defaults, so a gateway must never be started from a result that has errors.
+/// Fails only if the text cannot be read or is not TOML.
 ///
-/// `env:NAME` in the place of a path is that environment variable, which holds the text itself: a container
-/// then needs no file. Paths in it start at the working directory. A file of such a name is `./env:NAME`.
+/// If `file` is `env:NAME`, the text is read from that environment variable, so a container needs no file. Relative
+/// paths in the text are then resolved against the working directory. To read a file that has such a name, write
+/// `./env:NAME`.
 pub fn read(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
     let mut problems = Problems::of(file);
     let Some((document, config)) = Document::read(file, surroundings, &mut problems) else {
@@ -105,13 +107,14 @@ pub fn read(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig
     })
 }
 
-/// Returns where a configuration's relative paths start: at its file, else at the working directory.
+/// Returns the base directory for relative paths in a configuration: the file's directory, or the working directory if
+/// the configuration is not a local file.
 pub fn directory_of(file: &Path) -> &Path {
     let beside = file.parent().filter(|_| in_s3(file).is_none());
     beside.unwrap_or(Path::new(""))
 }
 
-/// Returns the directory of an embedded database: the written one, else `data`, from the configuration's `directory`.
+/// Returns the directory of an embedded database: the configured path or else `data`, resolved against `directory`.
 fn data_directory(directory: &Path, written: Option<&Path>) -> PathBuf {
     directory.join(written.unwrap_or(Path::new("data")))
 }

@@ -26,7 +26,7 @@
 //! | [`inspect`] | the trait for checking a live store or queue |
 //! | [`pressure`] | decides from queue depth and local load whether new events are accepted |
 //! | [`readiness`] | the state that `/readyz` reports |
-//! | [`providers`] | loads the shipped providers and the plugin directory |
+//! | [`providers`] | loads the built-in providers and the plugin directory |
 //! | [`tenants`] | the current snapshot of all sources, read without a lock |
 //! | [`pipeline`], [`outcome`] | processes a delivery and chooses the response |
 //! | [`rejects`] | the most recent rejections of each source |
@@ -60,17 +60,20 @@
 //!
 //! # Invariants
 //!
-//! 1. No 2xx for an event before it is durably in the queue. Handshakes carry no event.
-//! 2. Whatever moment the process dies at, the provider's next delivery is a true duplicate, takes the event
-//!    over, or is told to come again.
-//! 3. One message per event and generation inside the broker's window.
-//! 4. An owner sends only while its own lease runs, on both clocks.
-//! 5. Settling states a fact: the message is in the queue. The first response wins.
+//! A claim is an event's record in the claim store. The gateway that creates it owns it for a limited time, the lease.
+//!
+//! 1. An event gets a 2xx response only after it is durably in the queue. Handshakes carry no event.
+//! 2. No matter when the process dies, the provider's next delivery is a true duplicate, takes the claim over, or gets
+//!    a response that asks for a retry.
+//! 3. Within the queue's deduplication window, there is one message per event and generation. The generation increases
+//!    when an event is deliberately queued again.
+//! 4. A claim's owner sends the message only while its lease is valid on both the wall clock and the monotonic clock.
+//! 5. Settling a claim records that the message is in the queue. The first response that is recorded is kept.
 //! 6. A claim outlives its message's retention and the provider's retries.
-//! 7. Tenants never meet: not in a claim, not in a deduplication id, not in a sandbox.
-//! 8. The bytes verified are the bytes received and the bytes delivered.
-//! 9. Memory is bounded by configuration; excess is refused early.
-//! 10. Expiry is computed in conditions, never left to a store's deletion.
+//! 7. Tenants are isolated: they never share a claim, a deduplication id or a sandbox.
+//! 8. The bytes that are verified are the same bytes that were received and that are delivered.
+//! 9. The configuration bounds memory use, and excess load is rejected early.
+//! 10. The store's conditions compare expiry times. Correctness never depends on the store deleting expired claims.
 
 pub mod backend;
 pub mod cli;

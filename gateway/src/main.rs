@@ -1,4 +1,4 @@
-//! The gateway's program: parse, set up the log, run, exit.
+//! Entry point of the `hookgate` program: parses the arguments, sets up logging and runs the command.
 
 use std::io::{self, Write as _};
 use std::panic;
@@ -10,7 +10,7 @@ use hookgate::telemetry::target;
 use hookgate_process::log::{LogFormat, LogSettings};
 use mimalloc::MiMalloc;
 
-/// Measured against the system's (glibc): a fifth less CPU time for each delivery.
+/// In measurements, mimalloc used a fifth less CPU time per delivery than the glibc allocator.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -34,7 +34,8 @@ fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Says what is wrong with the command line; help and version are no mistakes.
+/// Prints a usage error and returns its exit code. clap also returns `--help` and `--version` as errors, with exit code
+/// 0.
 fn refuse(error: &clap::Error) -> ExitCode {
     if error.use_stderr() && cli::wants_json(std::env::args_os()) {
         write_json(&error.render().to_string());

@@ -1,7 +1,8 @@
-//! The file as TOML: from text to what it says, and from a key's path to its line.
+//! Parses a TOML configuration and maps each key path to its line number.
 //!
-//! Reading stops at no mistake: what is wrong is noted, taken out, and the rest is read again, so that all
-//! mistakes are told at once. Values are never repeated in what is told, since one may be a secret.
+//! Deserialization does not stop at the first invalid entry. The entry is recorded as a problem and removed, and the
+//! rest is deserialized again, so that all problems are reported together. The messages built here never quote a value,
+//! because the value may be a secret.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -13,35 +14,36 @@ use toml::de::{DeTable, DeValue, Deserializer, Error};
 use crate::problem::{self, KeyPath, Problem, Problems, nearest};
 use crate::secret::Environment;
 
-/// The most mistakes that are told of one file: each costs one more reading.
+/// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
 const MAX_MISTAKES: usize = 50;
 
-/// The characters after a syntax error among which its cause is looked for.
+/// Number of characters after a syntax error that are searched for a likely cause.
 const NEAR: usize = 200;
 
-/// A file's shape. Every key has a default, which stands in for a value that is wrong.
+/// The root type of a configuration file. Every key must have a default, which replaces an invalid value.
 pub trait Shape: DeserializeOwned + Default {
-    /// The command that writes such a file, for whoever has none.
+    /// The command that creates such a file. It is suggested when the file is missing.
     const WRITTEN_BY: Option<&str> = None;
 
-    /// Returns whether a list in this place is refused because a table belongs there.
+    /// Returns whether the value at this key path must be a table, so that a list there is an error.
     fn is_table(keys: &[&str]) -> bool;
 }
 
-/// Returns `BUCKET/KEY` of a configuration that is named `s3://BUCKET/KEY`.
+/// Returns `BUCKET/KEY` if `file` has the form `s3://BUCKET/KEY`.
 pub fn in_s3(file: &Path) -> Option<&str> {
     let (scheme, path) = file.to_str()?.split_once("://")?;
     scheme.eq_ignore_ascii_case("s3").then_some(path)
 }
 
-/// Where everything stands.
+/// The positions of the keys in a parsed file, used to add line numbers to problems.
 pub struct Document {
-    /// The line of every key.
+    /// The line number of every key.
     lines: HashMap<KeyPath, usize>,
 }
 
 impl Document {
-    /// Reads a file, the environment variable that `env:NAME` names, or an object in S3; `None` where there is no TOML at all.
+    /// Reads and parses a file, an environment variable (`env:NAME`) or an S3 object. Returns `None` if the text cannot
+    /// be read or is not TOML.
     pub fn read<T: Shape>(
         file: &Path,
         surroundings: &impl Environment,
@@ -54,7 +56,7 @@ impl Document {
         }?;
         match text.contains('\n') {
             true => Self::parse(&text, problems),
-            // TOML knows no lines that end in a carriage return alone.
+            // TOML does not accept a lone carriage return as a line ending.
             false => Self::parse(&text.replace('\r', "\n"), problems),
         }
     }
@@ -72,7 +74,7 @@ impl Document {
             is_toml &= twice.is_some();
             problems.add(twice.unwrap_or_else(|| syntax_error(error, text, &lines)));
         }
-        // What stands twice is no reason not to read the rest.
+        // Duplicate keys do not prevent reading the rest of the file, but other syntax errors do.
         if !is_toml {
             return None;
         }
@@ -97,8 +99,8 @@ impl Document {
         }
     }
 
-    /// Returns the problem with a key or a table that stands in the file a second time, with where it stood first;
-    /// `None` of any other mistake.
+    /// If `error` is about a duplicate key or table, returns a problem that names the line of the first definition.
+    /// Returns `None` for any other error.
     fn twice(&self, error: &Error, text: &str, lines: &LineIndex) -> Option<Problem> {
         let at = error
             .span()
@@ -134,8 +136,8 @@ impl Document {
         Some(Problem::error(path, what).hint(hint).at(line))
     }
 
-    /// Returns the line where a key or a table begins: at its header, if one is in this part of the text, or with the
-    /// first key of what it holds.
+    /// Returns the line on which a key or table is first defined: the line of its header if `before` contains one, or
+    /// else the first line with a key at or under `path`.
     fn first(&self, path: &KeyPath, before: &str) -> Option<usize> {
         let header = before
             .lines()
@@ -147,7 +149,8 @@ impl Document {
             .or(below.map(|(_, line)| *line).min())
     }
 
-    /// Gives every problem the line of its key, or of the table that lacks it.
+    /// Gives each problem without a line number the line of its key. A missing key gets the line of the enclosing
+    /// table.
     pub fn locate(&self, problems: &mut Problems) {
         for problem in problems.iter_mut().filter(|problem| problem.line.is_none()) {
             let mut tables = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
@@ -156,7 +159,7 @@ impl Document {
     }
 }
 
-/// Returns the path of the table whose header a line is; `None` of any other line.
+/// Returns the table's path if `line` is a table header.
 fn table_of(line: &str) -> Option<KeyPath> {
     let line = line.trim_start();
     line.starts_with('[').then_some(())?;
@@ -166,8 +169,8 @@ fn table_of(line: &str) -> Option<KeyPath> {
     Some(path)
 }
 
-/// Returns the keys that a line of `a.b = VALUE` names, in their order. The value may go on in later lines, so that it is not
-/// looked at.
+/// Returns the keys in a line of the form `a.b = VALUE`, in order. The value is ignored, because it may continue on
+/// later lines.
 fn keys_of(line: &str) -> Option<Vec<String>> {
     let (keys, _) = line.split_once('=')?;
     let assignment = format!("{keys} = 0");
@@ -177,12 +180,12 @@ fn keys_of(line: &str) -> Option<Vec<String>> {
     Some(path.keys().to_vec())
 }
 
-/// Follows the only key of each table.
+/// Descends through nested tables that have one key each, and appends the keys to `path`.
 fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
     for (key, value) in table {
         *path = path.then(key.get_ref());
         let mut value = value.get_ref();
-        // The header of a list of tables.
+        // A `[[header]]` parses as an array that contains one table.
         if let DeValue::Array(list) = value
             && let Some(first) = list.first()
         {
@@ -194,7 +197,7 @@ fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
     }
 }
 
-/// Where lines end, in bytes.
+/// The byte offsets of the newlines in a text.
 struct LineIndex(Vec<usize>);
 
 impl LineIndex {
@@ -208,14 +211,14 @@ impl LineIndex {
         )
     }
 
-    /// Returns the line of the byte at this offset, from 1.
+    /// Returns the 1-based line number of the byte at `offset`.
     fn line(&self, offset: usize) -> usize {
         self.0.partition_point(|end| *end < offset) + 1
     }
 }
 
 fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
-    // "nothing" is what may follow where something else does.
+    // The parser appends "expected nothing" to errors about trailing input, which does not help the reader.
     let message = error.message().trim_end_matches(", expected nothing");
     let what = format!("it is not TOML: {message}");
     let problem = Problem::error(KeyPath::default(), what);
@@ -230,7 +233,7 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
     }
 }
 
-/// Returns the hint for a character that comes with text from a web page and looks like valid TOML.
+/// Returns a hint if the character is typical of text pasted from a web page and makes invalid TOML look valid.
 fn pasted(character: char) -> Option<String> {
     let (what, cure) = match character {
         '‘'..='‟' => ("a typographic quote", "type a plain \" instead"),
@@ -247,7 +250,7 @@ fn pasted(character: char) -> Option<String> {
     Some(format!("this line has {what} (U+{code:04X}): {cure}"))
 }
 
-/// Returns what the file says where it can be understood, and the defaults elsewhere.
+/// Deserializes the file. Invalid entries are reported as problems and replaced by their defaults.
 fn config<T: Shape>(
     mut root: Spanned<DeTable<'_>>,
     lines: &LineIndex,
@@ -278,8 +281,8 @@ fn config<T: Shape>(
     })
 }
 
-/// Empties the lists that stand where tables must: the deserializer would read a
-/// list's elements as the fields of a table, in their order.
+/// Reports each list that appears where a table is required, and replaces it with an empty table. The deserializer
+/// would otherwise read the list's elements as the table's fields, in order.
 fn refuse_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problems) {
     for (key, value) in table.iter_mut() {
         let path = above.then(key.get_ref());
@@ -298,7 +301,7 @@ fn refuse_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &m
     }
 }
 
-/// Removes the entry that holds what stands at `span`, and says which that was.
+/// Removes the entry whose key or value is at `span`, and returns the entry's path.
 fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
     let mut found = None;
     for (key, value) in table.iter_mut() {
@@ -317,7 +320,7 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
     Some(path)
 }
 
-/// Removes it from a table, or from one of a list of tables.
+/// Applies `take_out` to a nested table, or to the tables in an array.
 fn take_out_below(value: &mut DeValue<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
     match value {
         DeValue::Table(below) => take_out(below, span),
@@ -334,7 +337,7 @@ fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {
     matches!(value, DeValue::Array(list) if list.iter().any(|element| element.span() == *span))
 }
 
-/// Puts the deserializer's word for a mistake into an operator's.
+/// Converts an error message from serde into a problem that an operator can understand.
 fn described(path: KeyPath, message: &str) -> Problem {
     if let Some((name, known)) = unknown(message, "unknown field ") {
         return Problem::error(path, "unknown key").hint(nearest(name, "keys here", known));
@@ -346,19 +349,20 @@ fn described(path: KeyPath, message: &str) -> Problem {
     Problem::error(path, withheld(message))
 }
 
-/// Returns the name and the known ones of serde's "unknown field `name`, expected one of `a`, `b`". What was expected is
-/// after the last such words: the name is what somebody wrote, marks and all, and as a value it may be a secret.
+/// Extracts the unknown name and the known names from serde's "unknown field `name`, expected one of `a`, `b`". The
+/// message is split at the last ", expected ", because the unknown name is user input. That input may contain the same
+/// words or backticks, and may be a secret that must not be listed among the known names.
 fn unknown<'a>(message: &'a str, kind: &str) -> Option<(&'a str, impl Iterator<Item = &'a str>)> {
     let rest = message.strip_prefix(kind)?;
     let (name, known) = rest.rsplit_once(", expected ").unwrap_or((rest, ""));
     Some((name.trim_matches('`'), known.split('`').skip(1).step_by(2)))
 }
 
-/// Returns a mistake of type, without the value: "invalid type: string \"…\", expected a map".
+/// Rewrites a type error such as "invalid type: string \"…\", expected a map" so that it omits the value.
 fn withheld(message: &str) -> String {
     let mistake = |kind: &str| {
         let (found, expected) = message.strip_prefix(kind)?.split_once(", expected ")?;
-        // Where the value itself holds these words, what was expected is after the last of them.
+        // The value itself may contain ", expected ", so use the text after the last occurrence.
         let expected = expected
             .rsplit_once(", expected ")
             .map_or(expected, |(_, last)| last);

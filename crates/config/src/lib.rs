@@ -1,12 +1,13 @@
-//! The reader that `hookgate.toml` and `worker.toml` share. It knows no key of either.
+//! Configuration loading shared by the gateway (`hookgate.toml`) and the worker (`worker.toml`). This crate does not
+//! define the keys of either file.
 //!
-//! | module | owns |
+//! | module | contents |
 //! |---|---|
-//! | [`document`] | TOML, read past its mistakes, and the line of each key |
-//! | [`problem`] | the report |
+//! | [`document`] | parses TOML, continues after errors, and records the line of each key |
+//! | [`problem`] | collects and prints errors, warnings and notes |
 //! | [`reference`](mod@reference) | generates the configuration references in `docs/` |
-//! | [`secret`] | `env:NAME`, `file:PATH`, and references to AWS |
-//! | [`starter`] | writing a first configuration and its secrets |
+//! | [`secret`] | secret references: `env:NAME`, `file:PATH` and secrets in AWS |
+//! | [`starter`] | writes an initial configuration and its secrets |
 //! | [`units`] | durations, sizes and rates |
 
 pub mod document;

@@ -1,7 +1,7 @@
-//! What is wrong with a configuration, and how an operator is told.
+//! Collects the problems found in a configuration and formats them for the operator.
 //!
-//! All problems are told at once, errors first, each with the line, the key's path in the file, and a hint
-//! where there is one. A problem's text never holds a secret's value.
+//! All problems are reported together, errors first. Each has a line number, the path of its key and an optional hint.
+//! A problem's text never contains the value of a secret.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-/// How bad a problem is.
+/// The severity of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// The program, or the source that it is about, cannot work.
+    /// The program, or the source that the problem concerns, cannot work.
     Error,
-    /// It works, but perhaps not as it was meant.
+    /// The configuration works, but possibly not as intended.
     Warning,
-    /// It works as it is meant: what an operator should know of it.
+    /// The configuration works as intended, and has a consequence that the operator should know about.
     Note,
 }
 
@@ -30,29 +30,29 @@ impl fmt::Display for Severity {
     }
 }
 
-/// The keys that lead to a value in the file.
+/// The path to a value in the file, such as `server.listen`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct KeyPath(Vec<String>);
 
 impl KeyPath {
-    /// Makes the path of these keys.
+    /// Creates a path from keys, outermost first.
     pub fn new(keys: &[&str]) -> Self {
         keys.iter().copied().map(str::to_owned).collect()
     }
 
-    /// Returns the path of a key below.
+    /// Returns this path with `key` appended.
     #[must_use]
     pub fn then(&self, key: &str) -> Self {
         self.0.iter().cloned().chain([key.to_owned()]).collect()
     }
 
-    /// Returns the path of one of a list of tables, counted from 0.
+    /// Returns the path of the table at the 0-based `index` in an array of tables.
     #[must_use]
     pub fn element(&self, index: usize) -> Self {
         self.then(&format!("[{index}]"))
     }
 
-    /// Returns the path of the table that the key is in; none above the file itself.
+    /// Returns the path of the enclosing table, or `None` for the root.
     pub fn above(&self) -> Option<Self> {
         let (_, above) = self.0.split_last()?;
         Some(Self(above.to_vec()))
@@ -93,23 +93,23 @@ impl fmt::Display for KeyPath {
     }
 }
 
-/// One thing that is wrong.
+/// An error, warning or note about a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// How bad it is.
+    /// Whether this is an error, a warning or a note.
     pub severity: Severity,
-    /// Where in the file; empty where it is about the file as a whole.
+    /// The key that the problem concerns. The path is empty if the problem concerns the whole file.
     pub path: KeyPath,
-    /// The line in the file, from 1.
+    /// The 1-based line number in the file.
     pub line: Option<usize>,
-    /// What is wrong.
+    /// The description of the problem.
     pub what: String,
-    /// What to do about it.
+    /// Advice on how to fix the problem.
     pub hint: Option<String>,
 }
 
 impl Problem {
-    /// Returns an error. Of a text that ends with a `hint:` line, that line is the hint.
+    /// Creates an error. If `what` contains a line that starts with `hint: `, the text from there on becomes the hint.
     pub fn error(path: KeyPath, what: impl Into<String>) -> Self {
         let what = what.into();
         let (what, hint) = match what.split_once("\nhint: ") {
@@ -125,7 +125,7 @@ impl Problem {
         }
     }
 
-    /// Returns a warning.
+    /// Creates a warning. A hint is split off as in [`Self::error`].
     pub fn warning(path: KeyPath, what: impl Into<String>) -> Self {
         Self {
             severity: Severity::Warning,
@@ -133,7 +133,7 @@ impl Problem {
         }
     }
 
-    /// Returns what is no problem, and should be known.
+    /// Creates an informational note. A hint is split off as in [`Self::error`].
     pub fn note(path: KeyPath, what: impl Into<String>) -> Self {
         Self {
             severity: Severity::Note,
@@ -141,14 +141,14 @@ impl Problem {
         }
     }
 
-    /// Returns the problem with a hint.
+    /// Sets the hint, replacing any existing one.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Returns the problem at a line.
+    /// Sets the line number.
     #[must_use]
     pub(crate) fn at(mut self, line: usize) -> Self {
         self.line = Some(line);
@@ -156,7 +156,7 @@ impl Problem {
     }
 }
 
-/// Without severity and hint: for a log line that has them elsewhere.
+/// Omits the severity and the hint, which log lines carry separately.
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.path.keys().is_empty() {
@@ -166,7 +166,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that is wrong with a file. Its `Display` is the report.
+/// All problems found in one file. `Display` prints the full report.
 #[derive(Debug, Clone)]
 pub struct Problems {
     file: PathBuf,
@@ -174,7 +174,7 @@ pub struct Problems {
 }
 
 impl Problems {
-    /// Makes none yet.
+    /// Creates an empty list of problems for `file`.
     pub fn of(file: &Path) -> Self {
         Self {
             file: file.to_owned(),
@@ -182,36 +182,36 @@ impl Problems {
         }
     }
 
-    /// Returns none yet, of the same file.
+    /// Returns an empty list of problems for the same file.
     #[must_use]
     pub fn none(&self) -> Self {
         Self::of(&self.file)
     }
 
-    /// Adds one.
+    /// Adds a problem.
     pub fn add(&mut self, problem: Problem) {
         self.list.push(problem);
     }
 
-    /// Adds several.
+    /// Adds several problems.
     pub fn add_all(&mut self, found: Vec<Problem>) {
         self.list.extend(found);
     }
 
-    /// Adds one unless its place has an error already, which it would only follow from.
+    /// Adds a problem unless its key already has an error, in which case the new problem would only be a consequence.
     pub fn add_new(&mut self, problem: Problem) {
         if !self.has_error_at(&problem.path) {
             self.list.push(problem);
         }
     }
 
-    /// Adds those of a later stage.
+    /// Appends the problems found by a later stage of checking.
     pub fn extend(&mut self, later: Self) {
         self.list.extend(later.list);
     }
 
-    /// Adds those of a later stage that do not follow from an error of an earlier one: what was not understood was
-    /// taken for its default, and is no second mistake.
+    /// Appends the problems found by a later stage of checking, except those at or under a key that already has an
+    /// error. Such a key was replaced by its default, so further problems with it are only consequences.
     pub fn extend_new(&mut self, later: Self) {
         let errors = self.list.iter().filter(|p| p.severity == Severity::Error);
         let errors: Vec<_> = errors.map(|problem| problem.path.clone()).collect();
@@ -222,12 +222,12 @@ impl Problems {
         self.list.extend(later.list.into_iter().filter(is_new));
     }
 
-    /// Keeps those for which `keep` returns true.
+    /// Keeps only the problems for which `keep` returns true.
     pub fn retain(&mut self, keep: impl FnMut(&Problem) -> bool) {
         self.list.retain(keep);
     }
 
-    /// Returns whether an error is in one of these sections.
+    /// Returns whether any of these top-level sections has an error.
     pub fn has_errors_in(&self, sections: &[&str]) -> bool {
         let is_in = |problem: &Problem| {
             let section = problem.path.keys().first();
@@ -237,7 +237,7 @@ impl Problems {
         errors.any(is_in)
     }
 
-    /// Returns the problems as scripts read them.
+    /// Returns the report as JSON, for scripts.
     pub fn to_json(&self) -> Value {
         let mut sorted: Vec<_> = self.list.iter().collect();
         sorted.sort_by_key(|problem| (problem.severity, problem.line));
@@ -254,14 +254,14 @@ impl Problems {
         json!({ "file": self.file, "ok": !self.has_errors(), "problems": problems })
     }
 
-    /// Returns whether anything keeps the program or a source from working.
+    /// Returns whether any problem is an error.
     pub fn has_errors(&self) -> bool {
         self.list
             .iter()
             .any(|problem| problem.severity == Severity::Error)
     }
 
-    /// Returns whether there is an error at exactly this place.
+    /// Returns whether there is an error at exactly this key path.
     pub fn has_error_at(&self, path: &KeyPath) -> bool {
         self.list
             .iter()
@@ -307,9 +307,9 @@ impl fmt::Display for Problems {
     }
 }
 
-/// Returns the text of the environment variable that stands in the file's place, or a problem with it as a whole.
+/// Returns the configuration text from the environment variable `name`, or adds a problem and returns `None`.
 pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -> Option<String> {
-    // An empty one is a deployment's mistake, and not a wish for all of the defaults.
+    // An empty variable is treated as a deployment mistake, not as a request for all the defaults.
     if let Some(value) = value.filter(|value| !value.is_empty()) {
         return readable(Ok(value), None, problems);
     }
@@ -325,13 +325,13 @@ pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -
     None
 }
 
-/// Returns the text of the object that stands in the file's place, or a problem with it as a whole.
+/// Returns the configuration text fetched from S3, or adds a problem and returns `None`.
 pub(crate) fn fetched(read: Result<Vec<u8>, String>, problems: &mut Problems) -> Option<String> {
     let read = read.map_err(|why| problems.add(Problem::error(KeyPath::default(), why)));
     readable(Ok(read.ok()?), None, problems)
 }
 
-/// Returns the file's text, or a problem with the file as a whole.
+/// Returns the file's contents as text, or adds a problem and returns `None`.
 pub(crate) fn readable(
     read: io::Result<Vec<u8>>,
     written_by: Option<&str>,
@@ -358,7 +358,7 @@ pub(crate) fn readable(
     None
 }
 
-/// Returns what to do about a file that the configuration names.
+/// Returns a hint for an I/O error on a file that the configuration refers to.
 pub fn file_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::NotFound => {
@@ -370,7 +370,7 @@ pub fn file_hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// Returns an error's reason without the system's number for it.
+/// Returns the error's message without the "(os error N)" suffix and with a lowercase first letter.
 pub fn io_reason(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
@@ -381,16 +381,16 @@ pub fn io_reason(error: &io::Error) -> String {
         .unwrap_or_default()
 }
 
-/// Returns a hint that names what is near, or else all that is known.
+/// Returns a hint that suggests the known name most similar to `name`, or lists all known names if none is similar.
 pub fn nearest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
-    // Letter case and blanks around it make no other word.
+    // Ignore letter case and surrounding whitespace.
     let name = name.trim().to_lowercase();
     let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
     let near = known.iter().map(|known| (distance(known), known)).min();
     match near {
         None => format!("there are no {what}"),
-        // A third of the letters may be wrong: more is another word.
+        // Suggest a name only if at most a third of its letters differ.
         Some((distance, near)) if distance <= near.len() / 3 => format!("did you mean `{near}`?"),
         _ => format!("{what}: {}", known.join(", ")),
     }

@@ -1,7 +1,8 @@
-//! Where secrets are, and how their values are had.
+//! Parses secret references such as `env:NAME`, and reads their values.
 //!
-//! A value is read, made into a key and forgotten; it never stands in the configuration, in a message or in
-//! debug output, and its memory is overwritten before it is given back. What surrounds the process comes through [`Environment`], so that tests own it.
+//! A value is read, converted to a key and dropped. It never appears in the configuration, in a message or in debug
+//! output, and its memory is zeroed before it is freed. Variables and files are accessed through [`Environment`], so
+//! that tests can replace them.
 
 mod aws;
 mod lint;
@@ -17,25 +18,26 @@ use crate::problem::{file_hint, io_reason};
 
 pub use aws::{AwsSecret, SecretService};
 
-/// The end of what is said of a text that is no reference. The text may be the secret itself: it is not repeated.
+/// The end of the error message for text that is not a secret reference. The message does not quote the text, which may
+/// be the secret itself.
 const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
     hint: a secret itself never stands here, only where it is\n\
     for AWS, write `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
 
-/// The environment and the files around the process.
+/// Access to environment variables, files and values fetched from AWS.
 pub trait Environment {
-    /// Returns the environment variable's value, or none where it is not set.
+    /// Returns the value of an environment variable, or `None` if it is not set.
     fn variable(&self, name: &str) -> Option<Vec<u8>>;
 
-    /// Returns the file's bytes.
+    /// Reads the contents of a file.
     fn file(&self, path: &Path) -> io::Result<Vec<u8>>;
 
-    /// Returns the bytes of the configuration, where that is an object in S3.
+    /// Returns the contents of a configuration that is stored in S3.
     fn object(&self) -> Result<Vec<u8>, String> {
         Err("only the gateway reads S3\nhint: name a file, or `env:NAME`".into())
     }
 
-    /// Returns the value of a secret that AWS keeps.
+    /// Returns the value of a secret that is stored in AWS.
     fn aws_secret(&self, _secret: &AwsSecret) -> Result<SecretValue, String> {
         Err("secrets in AWS can be named only in a configuration file\n\
              hint: hand it over as `env:NAME` or `file:PATH`"
@@ -43,7 +45,7 @@ pub trait Environment {
     }
 }
 
-/// The process's own surroundings.
+/// The real environment variables and file system of this process.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProcessEnvironment;
 
@@ -57,21 +59,22 @@ impl Environment for ProcessEnvironment {
     }
 }
 
-/// A secret's value. Shown nowhere.
+/// The value of a secret. `Debug` does not print it, and its memory is zeroed on drop.
 pub struct SecretValue(Zeroizing<Vec<u8>>);
 
 impl SecretValue {
-    /// Takes the bytes.
+    /// Wraps the bytes of a secret.
     pub fn new(value: Vec<u8>) -> Self {
         Self(Zeroizing::new(value))
     }
 
-    /// Returns the bytes.
+    /// Returns the secret's bytes, which must not be logged or printed.
     pub fn expose(&self) -> &[u8] {
         &self.0
     }
 
-    /// Returns what an editor or a shell has most likely added to it, if anything. Never a part of the value.
+    /// Describes anything that an editor or shell probably added to the value, such as quotes or a byte order mark. The
+    /// description never includes any part of the value.
     pub fn oddity(&self) -> Option<&'static str> {
         lint::of(self.expose())
     }
@@ -83,19 +86,19 @@ impl fmt::Debug for SecretValue {
     }
 }
 
-/// Where one value of a secret is.
+/// A reference to one value of a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretRef {
-    /// In this environment variable.
+    /// The value is in this environment variable.
     Env(String),
-    /// In this file, whose one trailing newline is no part of it.
+    /// The value is in this file. One trailing newline is ignored.
     File(PathBuf),
-    /// At AWS.
+    /// The value is in AWS Secrets Manager or Parameter Store.
     Aws(Box<AwsSecret>),
 }
 
 impl SecretRef {
-    /// Reads `env:NAME`, `file:PATH`, `secretsmanager:NAME` or `ssm:NAME`.
+    /// Parses `env:NAME`, `file:PATH`, `secretsmanager:NAME` or `ssm:NAME`.
     pub fn parse(text: &str) -> Option<Self> {
         let aws = |keeper, name| Some(Self::Aws(Box::new(AwsSecret::parse(keeper, name)?)));
         match text.split_once(':')? {
@@ -108,7 +111,7 @@ impl SecretRef {
         }
     }
 
-    /// Returns the secret, where AWS keeps it.
+    /// Returns the AWS secret, or `None` if this refers to a variable or a file.
     pub fn at_aws(&self) -> Option<&AwsSecret> {
         match self {
             Self::Aws(secret) => Some(secret),
@@ -116,7 +119,7 @@ impl SecretRef {
         }
     }
 
-    /// Returns the reference with a path that starts at this directory.
+    /// Returns a copy in which a relative file path is resolved against `directory`.
     #[must_use]
     pub fn below(&self, directory: &Path) -> Self {
         match self {
@@ -125,7 +128,7 @@ impl SecretRef {
         }
     }
 
-    /// Returns the value, or why it cannot be had.
+    /// Reads the value. The error is a message for the operator.
     pub fn read(&self, from: &impl Environment) -> Result<SecretValue, String> {
         match self {
             Self::Env(name) => from.variable(name).map(SecretValue::new).ok_or_else(|| {
@@ -174,7 +177,7 @@ impl<'de> Deserialize<'de> for SecretRef {
     }
 }
 
-/// Where the active values of a secret are.
+/// References to all active values of a secret. There are several during a rotation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SecretRefs(pub Vec<SecretRef>);
 

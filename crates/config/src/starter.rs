@@ -1,6 +1,6 @@
-//! The first files of a program: a configuration, and beside it the secrets that it names.
+//! Writes a program's initial configuration file, and the secret files that it refers to in the same directory.
 //!
-//! No file is ever overwritten. The configuration is written last, so an attempt that was cut short can be repeated.
+//! No file is ever overwritten. The configuration is written last, so an interrupted run can be repeated.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use crate::document::in_s3;
 use crate::problem::io_reason;
 
-/// What became of a file.
+/// The result of writing one file.
 #[derive(Debug, PartialEq, Eq)]
 pub enum FileOutcome {
-    /// It is new.
+    /// The file was created.
     Wrote(PathBuf),
-    /// A secret was there, and is as it was.
+    /// The secret file already existed and was left unchanged.
     Kept(PathBuf),
 }
 
@@ -29,8 +29,9 @@ impl fmt::Display for FileOutcome {
     }
 }
 
-/// Writes the configuration and those of its secrets, by file name, that are missing. Only their owner can read the
-/// secrets. The error is one line that says what to do; no new file is left behind then.
+/// Writes the configuration and any secret files that do not exist yet. `secrets` contains pairs of file name and
+/// value. The secret files are readable only by their owner. On failure, the new files are removed, and the error is a
+/// single line that includes advice.
 pub fn write(
     config: &Path,
     text: &str,
@@ -70,7 +71,7 @@ pub fn write(
     if let Err(error) = written {
         for made in made {
             if let FileOutcome::Wrote(path) = made {
-                // The first error is the one to report.
+                // Ignore cleanup failures, because the original error is more useful.
                 let _ = fs::remove_file(path);
             }
         }
@@ -80,7 +81,7 @@ pub fn write(
     Ok(made)
 }
 
-/// Writes a secret as a new file that its owner alone can read.
+/// Writes a secret to a new file that only its owner can read.
 pub fn store_secret(path: &Path, secret: &str) -> io::Result<()> {
     store(path, secret, 0o600)
 }

@@ -1,6 +1,6 @@
-//! Quantities as an operator writes them: text with a unit, so that no number can be read as another one.
+//! Parses durations, sizes and rates. Each is written as a string with a unit, so that its scale is unambiguous.
 //!
-//! Knows nothing of what the quantities are for. A number alone is refused with a hint that shows its unit.
+//! A bare number is rejected with a hint that shows the likely unit.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use serde::de::{Deserialize, Deserializer, Error, Visitor};
 
-/// The longest duration that there is: beyond it sums with the time of day would overflow somewhere.
+/// The longest accepted duration, about 1000 years. The limit prevents overflow when a duration is added to the current
+/// time.
 pub const LONGEST: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
 
 /// A duration of at most [`LONGEST`], written as `"300s"` or `"5m"`.
@@ -19,30 +20,30 @@ pub struct Time(pub Duration);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Size(pub usize);
 
-/// Bytes a second, written as `"1KiB/s"`.
+/// A number of bytes per second, written as `"1KiB/s"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate(pub usize);
 
 /// A duration, or `"auto"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ttl {
-    /// Left to the program.
+    /// The program chooses the duration.
     Auto,
-    /// As written.
+    /// The configuration specifies the duration.
     Fixed(Duration),
 }
 
 impl Time {
-    /// Makes one of whole seconds.
+    /// Creates a duration from whole seconds.
     pub const fn seconds(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
 }
 
-/// Text with a unit.
+/// A value that is written as a string with a unit.
 trait Quantity: Sized {
     const EXPECTED: &'static str;
-    /// The unit that a number alone most likely has.
+    /// The unit to suggest when the configuration has a bare number.
     const UNIT: &'static str;
     const EXAMPLES: &'static str;
 
@@ -146,9 +147,9 @@ macro_rules! deserialize_with_unit {
 
 deserialize_with_unit!(Time, Size, Rate, Ttl);
 
-/// Returns a duration as it would be written.
+/// Formats a duration in the syntax of the configuration file.
 pub fn shown(duration: Duration) -> String {
-    // Whole seconds below ten minutes as such: what the protocol speaks of.
+    // Durations under ten minutes are shown in seconds, the usual unit for leases and the deduplication window.
     match duration.subsec_nanos() {
         0 if duration.as_secs() < 600 => format!("{}s", duration.as_secs()),
         _ => humantime::format_duration(duration)

@@ -1,4 +1,5 @@
-//! What the commands share that ask a running gateway's admin listener: where it is, and how they end.
+//! Shared code for commands that query a running gateway: locates its admin listener, sends requests, and maps errors
+//! to exit codes.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -18,24 +19,24 @@ use crate::config::s3_cache::LastGoodCopy;
 use crate::config::secret::{ProcessEnvironment, SecretRef};
 use crate::http::client::{self, ClientError};
 
-/// The time that a health check gives AWS for the admin token.
+/// Timeout for fetching the admin token from AWS during a health check.
 const HEALTH_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Where the admin listener is.
+/// Arguments that locate the admin listener.
 #[derive(Debug, clap::Args)]
 pub struct AdminAddress {
     /// The admin listener's address
     #[arg(long, value_name = "ADDRESS", conflicts_with = "config")]
     admin: Option<SocketAddr>,
-    /// A configuration file that says where the admin listener is
+    /// The configuration from which to read the admin listener's address
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
-    /// Where the admin listener's token is, as env:NAME or file:PATH; with --config that file says it
+    /// The admin token, as env:NAME or file:PATH; with --config, the token is taken from the configuration
     #[arg(long, value_name = "WHERE", requires = "admin")]
     admin_token: Option<String>,
 }
 
-/// An admin listener that can be asked.
+/// A client for the admin listener of a running gateway.
 pub(super) struct AdminClient {
     pub address: SocketAddr,
     pub token: Option<AdminToken>,
@@ -68,7 +69,7 @@ impl AdminAddress {
         let Some(address) = self.admin else {
             return self.configured(&self.load()?, AwsEnvironment::default());
         };
-        // The text may be the token itself: it is not repeated.
+        // The error does not quote the argument, which may be the token itself.
         let neither = || "`--admin-token` is neither env:NAME nor file:PATH".to_owned();
         let read = |text: &String| {
             let at = SecretRef::parse(text).ok_or_else(neither)?;
@@ -79,8 +80,8 @@ impl AdminAddress {
         Ok(AdminClient { address, token })
     }
 
-    /// Returns the same, but goes without a token that AWS does not hand out at once: `/readyz` says yes or no to
-    /// anybody, and an outage there must not have healthy gateways replaced.
+    /// Like `resolve`, but continues without the token if it is stored in AWS and cannot be fetched quickly. `/readyz`
+    /// reports ready or not ready without a token, and an AWS outage must not cause healthy gateways to be replaced.
     pub(super) fn resolve_for_health(&self) -> Result<AdminClient, AdminClientError> {
         let Some(mut loaded) = self.configuration()? else {
             return self.resolve();
@@ -93,12 +94,13 @@ impl AdminAddress {
         }
     }
 
-    /// Returns the gateway's configuration; `None` where only its address is named.
+    /// Loads the gateway's configuration. Returns `None` if `--admin` was given instead.
     pub(super) fn configuration(&self) -> Result<Option<config::LoadedConfig>, AdminClientError> {
         self.admin.is_none().then(|| self.load()).transpose()
     }
 
-    /// Loads the configuration. Of one in S3 a gateway runs on the last good copy, whatever the object holds now.
+    /// Loads the configuration. For a configuration in S3, this prefers the local last good copy, because the gateway
+    /// runs on that copy even if the object has changed since.
     fn load(&self) -> Result<config::LoadedConfig, AdminClientError> {
         let mut fetched = AwsEnvironment::default();
         match LastGoodCopy::of(&self.config).and_then(|copy| copy.read()) {
@@ -135,7 +137,7 @@ pub(super) fn runtime() -> io::Result<tokio::runtime::Runtime> {
 }
 
 impl AdminClient {
-    /// Returns the JSON that a `GET` is answered with, or what the listener says in its place.
+    /// Sends a `GET` request and parses the JSON response. If the listener responds with an error, returns its message.
     pub(super) async fn get<T: DeserializeOwned>(
         &self,
         target: &str,
@@ -147,19 +149,19 @@ impl AdminClient {
         let says: Value = serde_json::from_slice(&body).unwrap_or_default();
         Err(AdminClientError::Refused(match says["error"].as_str() {
             Some(error) => error.to_owned(),
-            // In plain words where the listener refuses who asks.
+            // The listener responds in plain text when it denies access.
             None => format!("{status}: {}", String::from_utf8_lossy(&body).trim_end()),
         }))
     }
 }
 
-/// Tells what went wrong, if anything did, and returns the exit code.
+/// Prints the error, if any, and returns the exit code.
 pub(super) fn exit_code(result: Result<(), AdminClientError>, err: &mut dyn Write) -> u8 {
     match result {
-        // Whoever reads the output has seen enough: the only way that `tail` and `listen` end well.
+        // The reader closed the output. This is the only way for `tail` and `listen` to exit successfully.
         Err(AdminClientError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => OK,
         Ok(()) => OK,
-        // As `check` and `serve` report it.
+        // Use the same report format as `check` and `serve`.
         Err(AdminClientError::Config(problems)) => {
             let _ = writeln!(err, "{problems}");
             CONFIG

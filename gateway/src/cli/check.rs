@@ -1,4 +1,4 @@
-//! `hookgate check`: every problem of a configuration at once, its plugins, secrets and backends included.
+//! `hookgate check`: reports all problems in a configuration and in its plugins, secrets and backends.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -9,10 +9,10 @@ use crate::service::{self, CheckScope};
 /// The arguments of `check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckCommand {
-    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for a variable that holds its text
+    /// The configuration: a file, s3://BUCKET/KEY, or env:NAME for an environment variable that contains its text
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
-    /// Leave store, queue and secrets at AWS alone: check only what can be told without them
+    /// Skip the checks that contact the claim store, the queue or secrets in AWS
     #[arg(long)]
     offline: bool,
     /// Print one JSON object: `ok`, and `problems` with `severity`, `path`, `line`, `what` and `hint`
@@ -20,7 +20,7 @@ pub struct CheckCommand {
     json: bool,
 }
 
-/// Prints the problems; 78 where any is an error.
+/// Prints the problems. Returns exit code 78 if any of them is an error.
 pub(super) fn run(check: &CheckCommand, out: &mut dyn Write) -> u8 {
     let reach = match check.offline {
         true => CheckScope::Offline,

@@ -1,7 +1,7 @@
-//! `hookgate claims`: what is known of an event, and a second message for it.
+//! `hookgate claims`: shows an event's claim (its deduplication record), or allows the event to be queued again.
 //!
-//! A store that gateways share is asked directly, with the credentials of whoever runs this. The embedded one
-//! belongs to the running gateway alone, which is asked through its admin listener.
+//! A remote claim store is queried directly, with the user's own credentials. Only the running gateway can open the
+//! embedded store, so that store is queried through the admin listener.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -27,27 +27,27 @@ use crate::service::backends::Backends;
 use crate::store::claims::{self, ClaimReport};
 use crate::store::{Claim, ClaimState};
 
-/// How long the store may take.
+/// Timeout for the whole operation on the claim store.
 const AT_MOST: Duration = Duration::from_secs(10);
 
-/// The commands on claims.
+/// The subcommands of `claims`.
 #[derive(Debug, Subcommand)]
 pub enum ClaimsCommand {
-    /// Show what is known of an event
+    /// Show the claim of an event
     #[command(after_help = help::CLAIMS_SHOW)]
     Show(ClaimSelector),
-    /// Let the next delivery of an accepted event be sent once more, as its next generation
+    /// Allow the next delivery of an accepted event to be queued again, with the next generation number
     #[command(after_help = help::CLAIMS_FORGET)]
     Forget(ClaimSelector),
 }
 
-/// Which event, and where.
+/// Arguments that identify an event and its claim store.
 #[derive(Debug, clap::Args)]
 pub struct ClaimSelector {
-    /// The event as TENANT/SOURCE/ID, the ID as the message's `ce-id` has it; or the claim's key
+    /// The event, as TENANT/SOURCE/ID (ID is the message's `ce-id`) or as the claim's key
     #[arg(value_name = "EVENT")]
     event: String,
-    /// The configuration that says where the claims are
+    /// The configuration that specifies the claim store
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
     /// Print JSON
@@ -86,7 +86,7 @@ enum ClaimsError {
     Output(#[from] io::Error),
 }
 
-/// Runs a command.
+/// Runs a `claims` subcommand and returns its exit code.
 pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let (which, forgets) = match command {
         ClaimsCommand::Show(which) => (which, false),
@@ -165,8 +165,8 @@ async fn through_gateway(
     serde_json::from_slice(&body).map_err(|_| refused())
 }
 
-/// Returns the claim's key of `TENANT/SOURCE/ID`, or the key itself; `None` where the text has neither form: nothing
-/// could ever be known of it.
+/// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,
+/// which cannot identify a claim.
 fn key_of(event: &str) -> Option<String> {
     if is_key(event) {
         return Some(event.to_owned());
@@ -219,7 +219,7 @@ fn tell(
     Ok(write!(out, "{}", shown(claim))?)
 }
 
-/// Returns a claim as a person reads it.
+/// Formats a claim for display in a terminal.
 fn shown(claim: &Claim) -> String {
     let at = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {

@@ -1,24 +1,25 @@
-//! How far a command has come that follows a gateway's queue.
+//! Tracks the position of a command that follows a gateway's queue.
 //!
-//! A sequence alone does not say it: between two looks the gateway may have started with new data, whose sequences
-//! begin anew. So after each start the queue is read from its beginning, and what was shown before is passed over.
+//! A sequence number alone is not enough. Between two polls, the gateway may restart with a new database, whose
+//! sequence numbers start over. After each restart, the queue is therefore read from the beginning, and events that
+//! were already shown are skipped.
 
 use uuid::Uuid;
 
-/// A place in the queue, which outlasts the gateway's restarts.
+/// A position in the queue that stays valid across restarts of the gateway.
 pub(super) struct QueueCursor {
-    /// The sequence that the next page begins after.
+    /// The next page starts after this sequence number.
     pub after: u64,
-    /// The run of the gateway that `after` belongs to; `None` until a page has named one.
+    /// The id of the gateway process that `after` refers to. `None` until a page has provided the id.
     run: Option<Uuid>,
-    /// The sequence of the last event that was shown.
+    /// The sequence number of the last event that was shown.
     shown: u64,
-    /// No event up to `shown` was sent later than this, in ms since 1970.
+    /// Upper bound on the send time of the events up to `shown`, in milliseconds since the Unix epoch.
     newest: u64,
 }
 
 impl QueueCursor {
-    /// Begins after a sequence, at the time `now`.
+    /// Creates a cursor that starts after the sequence number `after`. `now` is in milliseconds since the Unix epoch.
     pub(super) fn new(after: u64, run: Option<Uuid>, now: u64) -> Self {
         Self {
             after,
@@ -28,8 +29,8 @@ impl QueueCursor {
         }
     }
 
-    /// Moves to the end of a page. Returns `false` if the page is of another run: it must be dropped, and the next one
-    /// is the queue's first.
+    /// Moves to the end of a page. Returns `false` if the gateway has restarted since the previous page. The caller
+    /// must then discard the page, and the cursor returns to the start of the queue.
     pub(super) fn advance(&mut self, run: Option<Uuid>, next: u64) -> bool {
         let is_same = self.run.is_none() || self.run == run;
         self.run = run;
@@ -37,7 +38,7 @@ impl QueueCursor {
         is_same
     }
 
-    /// Returns whether an event is still to be shown, and counts it as shown.
+    /// Returns `true` if the event has not been shown yet, and marks it as shown.
     pub(super) fn take(&mut self, sequence: u64, sent_at: u64) -> bool {
         let is_new = sequence > self.shown || sent_at > self.newest;
         if is_new {
@@ -51,7 +52,7 @@ impl QueueCursor {
 mod tests {
     use super::*;
 
-    /// Returns the sequences that are shown of a run's queue of (sequence, sent at).
+    /// Returns the sequence numbers that the cursor shows from `queue`, which holds (sequence number, send time) pairs.
     fn shown(cursor: &mut QueueCursor, run: u128, queue: &[(u64, u64)]) -> Vec<u64> {
         loop {
             let mut page = queue.to_vec();
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn a_restart_with_the_same_data_shows_nothing_twice() {
         let mut cursor = QueueCursor::new(1, None, 100);
-        // The third came back from the dead letters, with its first time.
+        // The third event was moved back from the dead-letter queue and kept its original send time.
         let queue = [(1, 90), (2, 110), (3, 50), (4, 120)];
         assert_eq!(shown(&mut cursor, 1, &queue[..3]), [2, 3]);
         assert_eq!(shown(&mut cursor, 2, &queue), [4]);

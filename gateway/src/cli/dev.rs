@@ -1,4 +1,4 @@
-//! `hookgate dev`: what a stand-in for AWS lacks. In production Terraform makes it.
+//! `hookgate dev`: creates the table and queues in an AWS emulator. In production, Terraform creates them.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -10,19 +10,19 @@ use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, Settings};
 use crate::service::backends::{Backends, CreatedResource};
 
-/// The commands for development.
+/// The subcommands of `dev`.
 #[derive(Debug, Subcommand)]
 pub enum DevCommand {
-    /// Make the table and the queues that the configuration names, where they are not there yet
+    /// Create the configured table and queues if they do not exist
     #[command(after_help = help::DEV_CREATE_TABLES)]
     CreateTables {
-        /// The configuration that names them; it must have `aws.endpoint`
+        /// The configuration, which must set `aws.endpoint`
         #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
         config: PathBuf,
     },
 }
 
-/// Runs a command.
+/// Runs a `dev` subcommand and returns its exit code.
 pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let DevCommand::CreateTables { config } = command;
     let settings = match config::open(config) {

@@ -1,4 +1,4 @@
-//! `hookgate events`: what stands in the queue of a running gateway.
+//! `hookgate events`: prints the events in the queue of a running gateway.
 
 use std::fmt::Write as _;
 use std::io::Write;
@@ -17,70 +17,70 @@ use super::cursor::QueueCursor;
 use super::{help, table};
 use crate::queue::{LimitsStatus, QueueSummary};
 
-/// Events that are asked for at once: as many as the admin listener tells.
+/// Number of events per request. This is the admin listener's maximum page size.
 const PAGE: usize = 500;
-/// How long `tail` waits before it looks for more.
+/// Interval at which `tail` polls for new events.
 const POLL: Duration = Duration::from_millis(500);
 
-/// The commands on events.
+/// The subcommands of `events`.
 #[derive(Debug, Subcommand)]
 pub enum EventsCommand {
     /// List the events in the queue, in order
     #[command(after_help = help::EVENTS_LIST)]
     List {
-        /// Where the admin listener is
+        /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
-        /// Begin after this sequence
+        /// Start after this sequence number
         #[arg(long, default_value_t = 0)]
         after: u64,
-        /// Show at most this many
+        /// Maximum number of events to show
         #[arg(long, default_value_t = 100)]
         limit: usize,
-        /// Which of them
+        /// The events to include
         #[command(flatten)]
         filter: EventFilter,
-        /// Print one JSON object: `events`, each whole, `total`, `more`, `next` and `queue`
+        /// Print one JSON object with `events` (in full), `total`, `more`, `next` and `queue`
         #[arg(long)]
         json: bool,
     },
-    /// Print the events in the queue and those that come, one a line, until interrupted
+    /// Print queued and newly arriving events, one per line, until interrupted
     #[command(after_help = help::EVENTS_TAIL)]
     Tail {
-        /// Where the admin listener is
+        /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
-        /// Begin after this sequence
+        /// Start after this sequence number
         #[arg(long, default_value_t = 0)]
         after: u64,
-        /// Which of them
+        /// The events to include
         #[command(flatten)]
         filter: EventFilter,
-        /// Print each event whole, as a line of JSON
+        /// Print each event in full, as one line of JSON
         #[arg(long)]
         json: bool,
     },
-    /// Show one event whole, as JSON
+    /// Show one event in full, as JSON
     #[command(after_help = help::EVENTS_SHOW)]
     Show {
-        /// Its sequence, as `list` shows it
+        /// The event's sequence number, as shown by `list`
         sequence: u64,
-        /// Where the admin listener is
+        /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
     },
 }
 
-/// Which events are wanted: those that fit all that is given.
+/// Filter arguments. An event must match every argument that is given.
 #[derive(Debug, Default, clap::Args)]
 pub struct EventFilter {
-    /// Only events of this source
+    /// Only events from this source
     #[arg(long, value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// Only events of this type, as TYPE shows it
+    /// Only events of this type, as shown in the TYPE column
     #[arg(long = "type", value_name = "TYPE")]
     event_type: Option<String>,
-    /// Only the event with this id, as ID shows it
+    /// Only the event with this id, as shown in the ID column
     #[arg(long, value_name = "ID")]
     id: Option<String>,
 }
@@ -97,9 +97,9 @@ impl EventFilter {
         self.source.is_none() && self.event_type.is_none() && self.id.is_none()
     }
 
-    /// Writes the filter as the rest of a query.
+    /// Formats the filter as query parameters, each preceded by `&`.
     pub(super) fn query(&self) -> String {
-        // The attribute begins with `/`; nobody has to write that.
+        // The message's source attribute starts with `/`, which the user may omit.
         let source = self.source.as_deref();
         let source = source.map(|source| format!("/{}", source.trim_start_matches('/')));
         let wanted = [
@@ -118,7 +118,7 @@ impl EventFilter {
     }
 }
 
-/// Runs a command.
+/// Runs an `events` subcommand and returns its exit code.
 pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = match command {
         EventsCommand::List {
@@ -139,17 +139,17 @@ pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Wr
     exit_code(result, err)
 }
 
-/// A page of the queue's events, as the admin listener tells it.
+/// A page of events in the admin listener's response.
 #[derive(Deserialize)]
 struct EventPage {
     events: Vec<Value>,
-    /// The place that the page ends at.
+    /// The sequence number at which this page ends.
     #[serde(default)]
     next: u64,
-    /// Whether events stand after that place.
+    /// Whether the queue has more events after `next`.
     #[serde(default)]
     more: bool,
-    /// How many events stand in the whole queue.
+    /// The number of events in the whole queue.
     #[serde(default)]
     total: u64,
     queue: Option<QueueSummary>,
@@ -167,7 +167,7 @@ async fn page(
     Ok((std::mem::take(&mut page.events), page))
 }
 
-/// Returns at most `limit` events after a place, page by page, and what was told with the last page.
+/// Fetches up to `limit` events after the sequence number `after`, page by page. Also returns the last page's metadata.
 async fn events(
     from: &AdminClient,
     mut after: u64,
@@ -225,7 +225,7 @@ fn list(
         let _ = write!(line, "; more stand after them: `--after {next}`");
     }
     writeln!(out, "{line}")?;
-    // Where nobody can consume, the lines above say it all.
+    // The limits are off when there is no listener for consumers. The summary would then add nothing.
     if let Some(queue) = queue.filter(|queue| queue.limits != LimitsStatus::Off) {
         writeln!(out, "{}", summary(&queue))?;
     }
@@ -253,7 +253,7 @@ fn summary(queue: &QueueSummary) -> String {
     line
 }
 
-/// Ends only with an error, such as a reader of its output that is gone.
+/// Prints events until an error occurs, such as the output being closed.
 fn tail(
     admin: &AdminAddress,
     after: u64,

@@ -1,7 +1,7 @@
-//! `hookgate health`: whether a running gateway wants deliveries, for health checks in images without a shell.
+//! `hookgate health`: checks whether a running gateway is ready, for health checks in container images without a shell.
 //!
-//! Asks `/readyz` of the admin listener. Reads the configuration for its address and token alone: no plugin is loaded,
-//! no other secret is read and no backend is asked, so it may be called every few seconds.
+//! The command requests `/readyz` from the admin listener. It reads the configuration only for the listener's address
+//! and token. It loads no plugins, reads no other secrets and contacts no backend, so it can run every few seconds.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -15,16 +15,16 @@ use super::admin_client::{AdminAddress, AdminClient, AdminClientError};
 use super::{FAILED, OK};
 use crate::http::client::{self, ClientError};
 
-/// How long the gateway may take: less than health checks wait by default (5 s in ECS).
+/// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
 const AT_MOST: Duration = Duration::from_secs(3);
 
-/// Which gateway.
+/// The arguments of `health`.
 #[derive(Debug, clap::Args)]
 pub struct HealthCommand {
-    /// Where the admin listener is
+    /// The location of the admin listener
     #[command(flatten)]
     admin: AdminAddress,
-    /// Print what the gateway says of itself, as one JSON object
+    /// Print the gateway's readiness report as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -47,12 +47,13 @@ enum HealthError {
     System(#[from] io::Error),
 }
 
-/// Asks; 0 where the gateway is ready, else 1: container engines know no other codes.
+/// Returns exit code 0 if the gateway is ready and 1 otherwise. Container engines accept no other codes from a health
+/// check.
 pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err));
     match result {
         Ok(()) => OK,
-        // As `check` and `serve` report it.
+        // Use the same report format as `check` and `serve`.
         Err(HealthError::Address(AdminClientError::Config(problems))) => {
             let _ = writeln!(err, "{problems}");
             FAILED
@@ -64,7 +65,7 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
     }
 }
 
-/// What `/readyz` answered.
+/// The response from `/readyz`.
 struct ReadinessReport {
     is_ready: bool,
     says: Value,
@@ -93,7 +94,7 @@ fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
     }
 }
 
-/// Says whether it is ready, and what does not work although it is.
+/// Prints whether the gateway is ready, and warns about problems that do not affect readiness.
 fn tell(
     answer: &ReadinessReport,
     json: bool,
@@ -116,8 +117,8 @@ fn tell(
     }
 }
 
-/// Returns what an operator has to mend in a gateway that takes deliveries: its troubles where they are not the reason why
-/// it is not ready, a change of its files that was refused, and sources that answer 503.
+/// Returns the problems that an operator should fix although they do not affect readiness: the `troubles` of a ready
+/// gateway, a rejected reload, sources that respond with 503, and sources whose events can be forged.
 fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
     let mut warnings = if is_ready { troubles(says) } else { Vec::new() };
     if let Some(refused) = says["refused_change"].as_str() {
@@ -153,7 +154,7 @@ fn troubles(says: &Value) -> Vec<String> {
     troubles.map(str::to_owned).collect()
 }
 
-/// Returns what is in trouble. A gateway that is not ready and has no trouble was told to stop.
+/// Returns the reason why the gateway is not ready. If it reports no problems, it is shutting down.
 fn reason(says: &Value) -> String {
     if says.get("troubles").is_none() {
         return "why, it tells only who has its `admin.token`".into();

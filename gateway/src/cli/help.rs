@@ -1,4 +1,4 @@
-//! The ends of the commands' help: examples, and what each exit code means. A test holds that no command lacks them.
+//! The examples and exit codes at the end of each command's `--help`. A test checks that every command has both.
 
 pub(super) const HOOKGATE: &str = "\
 Examples:

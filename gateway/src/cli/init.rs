@@ -1,4 +1,4 @@
-//! `hookgate init`: a commented configuration with one source, and fresh secrets beside it.
+//! `hookgate init`: creates a commented configuration file with one source, and new secrets in the same directory.
 
 use std::io::Write;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::http::sqs::access_secret::new_secret;
 
 const TEXT: &str = include_str!("init/hookgate.toml.txt");
 
-/// Writes the files, and says what to type next.
+/// Writes the files and prints the commands to run next.
 pub(super) fn run(config: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let made = match write(config) {
         Ok(made) => made,

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde::Serialize;
 
-/// A line of the log in JSON, in the form that the log's other lines have.
+/// A JSON log record with the same structure as the records that the logger writes.
 #[derive(Serialize)]
 struct JsonRecord<'a> {
     timestamp: String,
@@ -21,15 +21,15 @@ struct RecordFields<'a> {
     message: &'a str,
 }
 
-/// Writes what a command says on standard error as lines of JSON: a message, however many lines it has, is one. What
-/// was written since the last flush is a message.
+/// A writer that converts a command's error output to JSON log records. Everything written between two flushes becomes
+/// one record, even if it has several lines.
 pub struct JsonLines<W> {
     to: W,
     text: Vec<u8>,
 }
 
 impl<W: Write> JsonLines<W> {
-    /// Lines to this output.
+    /// Creates a writer that sends its records to `to`.
     pub fn new(to: W) -> Self {
         Self {
             to,
@@ -73,7 +73,7 @@ impl<W: Write> Write for JsonLines<W> {
     }
 }
 
-/// Returns whether a command line that cannot be read asks for lines of JSON.
+/// Returns whether the arguments include `--log-format json`. Used when clap has failed to parse them.
 pub fn wants_json<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> bool {
     let mut before = None;
     for argument in arguments {

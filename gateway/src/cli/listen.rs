@@ -1,6 +1,6 @@
-//! `hookgate listen`: the events that a running gateway queues, printed and posted to an application.
+//! `hookgate listen`: prints the events that a running gateway queues, and posts them to an application.
 //!
-//! Looks into the queue and takes nothing out, so whatever becomes of a request, no event is lost by it.
+//! The command never removes events from the queue, so a failed request cannot lose an event.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -18,29 +18,30 @@ use super::cursor::QueueCursor;
 use super::source;
 use crate::http::client::{self, ClientError, Endpoint};
 
-/// Events that are in memory at once: each may be as large as the queue takes.
+/// Number of events fetched per request. It is small because each event can be as large as the queue's maximum message.
 const PAGE: usize = 20;
-/// The time between looks for more events, and between tries of an application that is stopped.
+/// Interval between polls for new events, and between attempts to connect to an application that is not running.
 const POLL: Duration = Duration::from_millis(100);
-/// The most that is shown of an application's refusal, in characters.
+/// Maximum number of characters shown from the application's error response.
 const MOST_SHOWN: usize = 200;
 
-/// Which events, and where to.
+/// The arguments of `listen`.
 #[derive(Debug, clap::Args)]
 pub struct ListenCommand {
-    /// The source whose events are wanted [default: all]
+    /// Only events from this source [default: all]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// Your application, which gets each event as hookgate-worker would post it, unsigned [default: they are only printed]
+    /// Your application's URL; each event is posted as hookgate-worker would post it, but unsigned [default: only print
+    /// the events]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
-    /// Begin after this sequence; 0 for all that stand in the queue [default: with the next that comes]
+    /// Start after this sequence number; 0 includes all queued events [default: only new events]
     #[arg(long, value_name = "SEQUENCE")]
     after: Option<u64>,
     /// Print each event's body too
     #[arg(long)]
     body: bool,
-    /// Where the admin listener is
+    /// The location of the admin listener
     #[command(flatten)]
     admin: AdminAddress,
 }
@@ -64,7 +65,7 @@ struct ListedEvent {
     body: String,
 }
 
-/// Listens until the process is ended, or nobody reads the output.
+/// Runs until the process is terminated or the output is closed.
 pub(super) fn run(listen: &ListenCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let ended = listen
         .prepare(out)
@@ -77,14 +78,14 @@ impl ListenCommand {
         &'a self,
         out: &'a mut dyn Write,
     ) -> Result<EventForwarder<'a>, AdminClientError> {
-        // With `--admin` the sources are not known.
+        // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let (Some(named), Some(loaded)) = (self.source.as_deref(), self.admin.configuration()?) {
             let known = source::meant(Some(named), &loaded.settings);
             known.map_err(|error| AdminClientError::Absent(error.to_string()))?;
         }
         let to = self.to.as_deref().map(|url| {
             Endpoint::of_url(url, None).map_err(|error| {
-                // The URL is not repeated: it may hold a token.
+                // The error does not quote the URL, which may contain a token.
                 AdminClientError::Absent(format!(
                     "`--to`: {error}\nhint: write it as http://localhost:3000/hooks"
                 ))
@@ -102,7 +103,7 @@ impl ListenCommand {
 struct EventForwarder<'a> {
     command: &'a ListenCommand,
     from: AdminClient,
-    /// The application, and the path and query that it is called with.
+    /// The application's endpoint, and the path and query to request.
     to: Option<(Endpoint, String)>,
     out: &'a mut dyn Write,
 }
@@ -117,7 +118,7 @@ impl EventForwarder<'_> {
                 Err(AdminClientError::Client(_)) => {
                     if !is_away {
                         writeln!(self.out, "the gateway is away: waiting for it")?;
-                        // For a gateway that is too old to name its runs.
+                        // Older gateways report no run id, so the cursor cannot detect their restart. Rewind it here.
                         cursor.after = 0;
                         is_away = true;
                     }
@@ -149,9 +150,9 @@ impl EventForwarder<'_> {
             .await
     }
 
-    /// Says what will happen, and returns the place from which it does.
+    /// Prints the `ready:` line and returns a cursor at the starting position.
     async fn begin(&mut self, after: Option<u64>) -> Result<QueueCursor, AdminClientError> {
-        // No event has an empty id, so only places come back.
+        // No event has an empty id, so this filter returns only queue positions and no events.
         let mut page = self.page(0, "&id=").await?;
         while page.more && after.is_none() {
             page = self.page(page.next, "&id=").await?;
@@ -207,7 +208,7 @@ impl EventForwarder<'_> {
         self.post(sequence, &event).await
     }
 
-    /// Posts an event once, as soon as the application takes a connection.
+    /// Posts an event once, waiting until the application accepts a connection.
     async fn post(&mut self, sequence: u64, event: &Received<'_>) -> Result<(), AdminClientError> {
         let Some((to, target)) = self.to.clone() else {
             return Ok(());

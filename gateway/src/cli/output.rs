@@ -2,8 +2,8 @@
 
 use std::io::{self, ErrorKind, Write};
 
-/// An output whose reader may leave before the end, as `head` does: the command then goes on to its end and keeps its
-/// exit code, and nothing is said of what nobody reads.
+/// A writer that discards output after its reader has closed the pipe, as `head` does. The command then runs to
+/// completion, keeps its exit code and reports no write error.
 pub(super) struct IgnoreBrokenPipe<'a> {
     out: &'a mut dyn Write,
     is_left: bool,
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes so many bytes, then is a pipe without a reader.
+    /// Accepts the given number of bytes, then fails like a closed pipe.
     struct ClosingPipe(usize);
 
     impl Write for ClosingPipe {
@@ -68,7 +68,7 @@ mod tests {
         }
     }
 
-    /// A disk without room.
+    /// Fails every write like a full disk.
     struct FullDisk;
 
     impl Write for FullDisk {

@@ -1,7 +1,7 @@
-//! `hookgate plugin new | build | inspect | test | bench | export`: the tools of who writes a plugin.
+//! `hookgate plugin new | build | inspect | test | bench | export`: tools for plugin authors.
 //!
-//! Prints to the writers it is given and never ends the process; the caller turns what is returned into an
-//! exit code. A plugin is built, shown and tested by itself: only recorded deliveries need a configuration.
+//! The commands print to the writers that they are given and never exit the process. The caller converts the result to
+//! an exit code. Only testing with recorded deliveries requires a gateway configuration.
 
 mod bench;
 mod error;
@@ -29,11 +29,11 @@ use verify::VectorTest;
 
 pub use error::PluginCommandError;
 
-/// Makes, builds, shows, tests and measures provider plugins.
+/// The subcommands of `plugin`.
 #[derive(Debug, clap::Subcommand)]
 pub enum PluginCommand {
-    /// Makes the crate of a new plugin: a plain HMAC of the body, or a copy of one of the project's own; or a preset,
-    /// of a captured request and its secret
+    /// Create a plugin crate (a plain HMAC of the body, or a copy of a built-in plugin), or derive a preset from a
+    /// captured request and its secret
     #[command(after_help = help::PLUGIN_NEW)]
     New {
         /// The provider's name: lower-case letters, digits and hyphens
@@ -41,111 +41,114 @@ pub enum PluginCommand {
         /// The plugin to start from: github, shopify, slack, standard-webhooks, stripe or twilio
         #[arg(long, value_name = "PLUGIN")]
         like: Option<String>,
-        /// Write a preset of the plugin hmac or token, which needs no code: find out how the request was signed
+        /// Detect how the request was signed, and write a preset for the hmac or token plugin, which needs no code
         #[arg(long, requires_all = ["request", "secret"], conflicts_with = "like")]
         preset: bool,
-        /// A request of the provider as it was captured: HTTP/1.1, the body unchanged after an empty line
+        /// A captured request from the provider, in HTTP/1.1 format, with the unmodified body after an empty line
         #[arg(long, value_name = "FILE", requires = "preset")]
         request: Option<PathBuf>,
-        /// Where the secret is that it was signed with, as env:NAME or file:PATH
+        /// The secret that the request was signed with, as env:NAME or file:PATH
         #[arg(long, value_name = "WHERE", requires = "preset")]
         secret: Option<String>,
-        /// Where the crate or the preset goes [default: a directory of the plugin's name, or the preset NAME.json]
+        /// Where to write the crate or preset [default: the directory NAME, or NAME.json for a preset]
         #[arg(long, value_name = "PATH")]
         out: Option<PathBuf>,
-        /// Where a preset's plugin is
+        /// The location of a preset's plugin
         #[command(flatten)]
         upon: BasePluginArgs,
     },
-    /// Builds the plugins of a crate or workspace: cargo, then a component around each module
+    /// Build the plugins in a crate or workspace with cargo, and wrap each module in a WebAssembly component
     #[command(after_help = help::PLUGIN_BUILD)]
     Build {
         /// The directory of the crate or workspace
         #[arg(value_name = "DIR")]
         directory: PathBuf,
-        /// Where the components go [default: target/plugins of the workspace around the current directory]
+        /// Where to write the components [default: target/plugins in the workspace that contains the current directory]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
     },
-    /// Shows what a plugin says of itself: its schemes, secrets and options
+    /// Show a plugin's manifest, including its signature schemes, secrets and options
     #[command(after_help = help::PLUGIN_INSPECT)]
     Inspect {
-        /// The component, a preset's JSON, or the name of a shipped provider
+        /// A plugin file, a preset's JSON file, or the name of a built-in provider
         file: PathBuf,
-        /// Where a preset's plugin is
+        /// The location of a preset's plugin
         #[command(flatten)]
         upon: BasePluginArgs,
-        /// What the plugin may be and cost
+        /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
     },
-    /// Runs published signatures or recorded deliveries through a plugin
+    /// Run test vectors or recorded deliveries through a plugin
     #[command(after_help = help::PLUGIN_TEST)]
     Test {
-        /// The component, a preset's JSON, or the name of a shipped provider; of a preset, its provider's signatures are run
+        /// A plugin file, a preset's JSON file, or the name of a built-in provider; for a preset, only its provider's
+        /// vectors are run
         file: PathBuf,
-        /// Where a preset's plugin is
+        /// The location of a preset's plugin
         #[command(flatten)]
         upon: BasePluginArgs,
-        /// The signatures, and what must come of each (see Vectors in docs/guides/plugins.md): a file, or a directory of them
+        /// A file or directory of test vectors: signed requests with their expected results (see Vectors in
+        /// docs/guides/plugins.md)
         #[arg(long, value_name = "PATH")]
         vectors: PathBuf,
-        /// The configuration that has the sources of recorded deliveries
+        /// The configuration that defines the sources of recorded deliveries
         #[command(flatten)]
         config: ConfigFile,
-        /// The options of a generic plugin by "scheme/provider" or "scheme"
+        /// A file with the options for a generic plugin, keyed by "scheme/provider" or "scheme"
         #[arg(long, value_name = "FILE")]
         options: Option<PathBuf>,
-        /// Try other key forms, hashes, spellings and bodies where a signature does not fit, and say which does
+        /// If a signature does not match, try other key forms, hashes, encodings and bodies, and report which one
+        /// matches
         #[arg(long)]
         explain: bool,
-        /// What the plugin may be and cost
+        /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
     },
-    /// Measures what a delivery costs in the sandbox, beside the same hashing without one
+    /// Measure the time to verify a delivery in the sandbox, compared with native hashing of the same body
     #[command(after_help = help::PLUGIN_BENCH)]
     Bench {
-        /// The component, or the name of a shipped one
+        /// A plugin file, or the name of a built-in plugin
         file: PathBuf,
-        /// Signatures, of which the first valid one is measured [default: the plugin's sample, signed]
+        /// A file of test vectors; the first valid one is measured [default: the plugin's sample, signed]
         #[arg(long, value_name = "FILE")]
         vectors: Option<PathBuf>,
-        /// The options of a generic plugin by "scheme/provider" or "scheme"
+        /// A file with the options for a generic plugin, keyed by "scheme/provider" or "scheme"
         #[arg(long, value_name = "FILE")]
         options: Option<PathBuf>,
-        /// What the plugin may be and cost
+        /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
     },
-    /// Writes shipped providers as files: to change a preset, or to keep a provider as it is over an upgrade
+    /// Write built-in providers to files, to customize a preset or to keep a provider unchanged across an upgrade
     #[command(after_help = help::PLUGIN_EXPORT)]
     Export(export::ExportCommand),
 }
 
-/// Where a preset's plugin is.
+/// Arguments that locate the plugin on which a preset is based.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct BasePluginArgs {
-    /// The directory of the plugin that a preset is for [default: the preset's own, then the shipped]
+    /// The directory that contains a preset's plugin [default: the preset's directory, then the built-in plugins]
     #[arg(long, value_name = "DIR")]
     plugins: Option<PathBuf>,
 }
 
-/// What a plugin may be and cost.
+/// Arguments that select the sandbox limits.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct RuntimeLimits {
-    /// Take a plugin that brings a language's runtime, as with `plugins.runtimes`
+    /// Allow a plugin that bundles a language runtime, like `plugins.runtimes` in the configuration
     #[arg(long)]
     runtimes: bool,
 }
 
-/// Whether what was asked for came out well.
+/// The result of a command that ran to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub enum CommandOutcome {
-    /// It did: exit code 0.
+    /// The command succeeded: exit code 0.
     Good,
-    /// It did not, and that is printed: exit code 1.
+    /// The command found a failure and printed it: exit code 1.
     Bad,
 }
 
@@ -159,7 +162,7 @@ impl CommandOutcome {
     }
 }
 
-/// Carries out a command. `out` gets what was asked for, `err` progress and warnings.
+/// Runs a `plugin` subcommand. Results are written to `out`, and progress and warnings to `err`.
 pub fn run(
     command: PluginCommand,
     out: &mut dyn Write,
@@ -264,7 +267,7 @@ fn build_plugins(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
-    // Progress that cannot be shown is no reason not to build.
+    // A failure to print progress must not stop the build.
     let built = hookgate_plugin_build::build(directory, to, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;

@@ -1,4 +1,5 @@
-//! `hookgate providers`: what the shipped providers and the files at hand are for, and how well each is known.
+//! `hookgate providers`: lists the built-in providers and those in the plugin directory, with their signature schemes,
+//! their retry behavior and the evidence for each scheme.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -13,24 +14,25 @@ use crate::config;
 use crate::config::settings::PluginDirectory;
 use crate::providers::registry::{Loader, PinnedDigests, Registry};
 
-/// How far a column is padded: the few longer schemes move the rest of their own rows.
+/// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
 const WIDEST: usize = 75;
 
-/// Where the plugins are.
+/// The arguments of `providers`.
 #[derive(Debug, clap::Args)]
 pub struct ProvidersCommand {
-    /// The configuration whose plugin directory is listed with the shipped providers [default: hookgate.toml, if it is there]
+    /// The configuration whose plugin directory is listed along with the built-in providers [default: hookgate.toml, if
+    /// it exists]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The plugin directory to list with them instead
+    /// A plugin directory to list instead of the configured one
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     plugins: Option<PathBuf>,
-    /// Print one JSON object: `providers`, each with its manifest, and `refused`, the files that are none
+    /// Print one JSON object with `providers` (each with its manifest) and `refused` (files that could not be loaded)
     #[arg(long)]
     json: bool,
 }
 
-/// Runs the command.
+/// Lists the providers and returns the exit code.
 pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let default = Some(Path::new("hookgate.toml")).filter(|file| file.exists());
     let file = command.config.as_deref().or(default);
@@ -103,8 +105,8 @@ fn write_json(
     )
 }
 
-/// Returns a provider's facts for a script: numbers as the manifest has them, `null` where it says nothing. A shipped
-/// provider has no file.
+/// Returns a provider's description as JSON. Numbers keep the manifest's units, and fields that the manifest omits are
+/// `null`. `file` is `null` for a built-in provider.
 fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
     json!({
         "name": manifest.name,
@@ -168,8 +170,9 @@ fn write_table(
     Ok(())
 }
 
-/// Returns name, evidence, whether there is an id, how long the provider retries and waits, whether it tries who listens,
-/// its scheme, by what an event is known and what is not signed. Scripts read these columns: new ones go to the end.
+/// Returns a provider's table row: name, evidence, whether events have an id, retry period, response timeout, whether
+/// there is a handshake, signature scheme, event identity and unsigned parts. Scripts parse these columns, so add new
+/// columns at the end.
 fn row(manifest: &Manifest) -> [String; 9] {
     let shown = |time: Duration| humantime::format_duration(time).to_string();
     let retries = manifest.retries().unwrap_or_else(|| "unknown".into());
@@ -186,7 +189,7 @@ fn row(manifest: &Manifest) -> [String; 9] {
         retries,
         waits,
         manifest.handshake.as_ref().map_or("", |_| "yes").to_owned(),
-        // Some sign line breaks.
+        // Some schemes include newlines in the signed text. Escape them to keep the row on one line.
         manifest.scheme().replace('\n', "\\n"),
         manifest.identity().into(),
         manifest.not_signed().join(", "),

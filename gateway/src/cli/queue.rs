@@ -1,6 +1,7 @@
-//! `hookgate queue`: access keys for consumers of the embedded queue.
+//! `hookgate queue`: creates access keys for consumers of the embedded queue.
 //!
-//! Standard output is for a shell, standard error for the person. No key is ever overwritten, and no configuration edited.
+//! Standard output is meant to be evaluated by a shell, and messages for the user go to standard error. The command
+//! never overwrites a key or edits the configuration.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -19,18 +20,18 @@ use crate::http::sqs::access_secret::new_secret;
 use crate::http::sqs::{key_id, queue_url};
 use crate::queue::consume::QueueId;
 
-/// The commands on the embedded queue.
+/// The subcommands of `queue`.
 #[derive(Debug, Subcommand)]
 pub enum QueueCommand {
-    /// Manage the access keys that consumers sign with
+    /// Manage the access keys with which consumers sign their requests
     #[command(subcommand, after_help = help::QUEUE)]
     Keys(KeysCommand),
 }
 
-/// The commands on access keys.
+/// The subcommands of `queue keys`.
 #[derive(Debug, Subcommand)]
 pub enum KeysCommand {
-    /// Make an access key, and print the lines that point an AWS SDK or the AWS CLI at the queue
+    /// Create an access key, and print shell commands that point an AWS SDK or the AWS CLI at the queue
     #[command(after_help = help::QUEUE)]
     New {
         /// The key's id [default: the first configured key that has no secret yet, else a new one]
@@ -56,10 +57,10 @@ enum KeysError {
     Output(#[from] io::Error),
 }
 
-/// Runs a command.
+/// Runs a `queue` subcommand and returns its exit code.
 pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let QueueCommand::Keys(KeysCommand::New { id, file }) = command;
-    // Read in spite of its errors: the lack of a key is one.
+    // Tolerate errors in the configuration, because having no access key yet is one of them.
     let settings = match config::read(&file.config, &AwsEnvironment::text_of(&file.config)) {
         Ok(loaded) => loaded.settings,
         Err(problems) => {
@@ -150,7 +151,8 @@ fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
     }
 }
 
-/// Prints the environment of a consumer. Any region does; boto3 reads another variable for it than the other SDKs.
+/// Prints a consumer's environment variables. Any region is accepted. The region is set twice because boto3 reads a
+/// different variable than the other SDKs.
 fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> io::Result<()> {
     let endpoint = match &settings.consumers {
         Some(listener) if listener.tls.is_some() => {
@@ -169,6 +171,6 @@ fn exports(id: &str, secret: &str, settings: &Settings, out: &mut dyn Write) -> 
     ] {
         writeln!(out, "export {name}={value}")?;
     }
-    // One that is left from a login to AWS would be sent along, and refused.
+    // A session token left over from an AWS login would be sent with each request, and the queue would reject it.
     writeln!(out, "unset AWS_SESSION_TOKEN")
 }

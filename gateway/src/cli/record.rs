@@ -1,4 +1,4 @@
-//! `hookgate record`: stands in front of a running gateway, and keeps each delivery as a file.
+//! `hookgate record`: runs a proxy in front of a gateway and saves each delivery as a file.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -18,25 +18,26 @@ use crate::http::recorder::{Exchange, Recorder, RecorderEvent};
 use crate::http::{self, ListenError, route};
 use crate::plugin_tools::recordings::Recordings;
 
-/// What to record, and where.
+/// The arguments of `record`.
 #[derive(Debug, clap::Args)]
 pub struct RecordCommand {
-    /// The source whose deliveries are kept; those of others only go on [default: all]
+    /// The source to record; deliveries to other sources are only forwarded [default: all]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// The directory of the files
+    /// The directory in which to save the deliveries
     #[arg(long, value_name = "DIR", default_value = "deliveries")]
     out: PathBuf,
-    /// Where deliveries are taken: point the provider, or its tunnel, here
+    /// The address to listen on; point the provider or its tunnel here
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8082")]
     listen: SocketAddr,
-    /// Write at most this many files; later deliveries only go on
+    /// Maximum number of files to write; later deliveries are only forwarded
     #[arg(long, default_value_t = 1000)]
     limit: usize,
-    /// The configuration that names the sources
+    /// The configuration that defines the sources
     #[command(flatten)]
     config: ConfigFile,
-    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: the listen address in the
+    /// configuration]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
 }
@@ -57,7 +58,7 @@ enum RecordError {
     Output(#[from] io::Error),
 }
 
-/// Records until the process is ended; returns only where it cannot start.
+/// Records until the process is terminated. Returns only on failure.
 pub(super) fn run(record: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let settings = match config::open(&record.config.config) {
         Ok(loaded) => loaded.settings,
@@ -116,7 +117,7 @@ impl RecordCommand {
         Ok(())
     }
 
-    /// Returns the providers of the sources that are recorded, by TENANT/SOURCE.
+    /// Returns the provider name of each recorded source, keyed by TENANT/SOURCE.
     fn providers(&self, settings: &Settings) -> Result<BTreeMap<String, String>, SourceError> {
         let named = self.source.as_deref();
         let only = named.map(|named| source::meant(Some(named), settings));
@@ -131,12 +132,13 @@ impl RecordCommand {
 struct RecordingWriter {
     files: Recordings,
     providers: BTreeMap<String, String>,
-    /// How many files may still be written.
+    /// The number of files that may still be written.
     left: usize,
 }
 
 impl RecordingWriter {
-    /// Writes a delivery's file, and returns a line that says what became of it.
+    /// Saves a delivery, and returns an output line with the gateway's status and the file name, or the reason for not
+    /// saving.
     fn keep(&mut self, exchange: &Exchange) -> String {
         let answer = match &exchange.reply {
             Ok(reply) => reply.status.to_string(),
@@ -164,7 +166,7 @@ impl RecordingWriter {
     }
 }
 
-/// Returns a path as far as it names a source: its rest and its query may hold a token.
+/// Returns only the part of the path that names the source, because the rest and the query may contain a token.
 fn shown(target: &str) -> String {
     route(target).map_or("(no source)".into(), |(source, _)| format!("/in/{source}"))
 }

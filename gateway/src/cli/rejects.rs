@@ -1,6 +1,6 @@
-//! `hookgate rejects`: the newest deliveries that a running gateway has refused, and why.
+//! `hookgate rejects`: shows the deliveries that a running gateway most recently rejected, and the reasons.
 //!
-//! All that is printed here may be a stranger's text.
+//! Any text printed here may come from an untrusted sender and must be escaped.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -15,35 +15,36 @@ use uuid::Uuid;
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
 use super::{help, table};
 
-/// The commands on refused deliveries.
+/// The subcommands of `rejects`.
 #[derive(Debug, Subcommand)]
 pub enum RejectsCommand {
-    /// List the newest refused deliveries, each with its cause
+    /// List the most recently rejected deliveries, with the reason for each
     #[command(after_help = help::REJECTS_LIST)]
     List {
-        /// Show at most this many
+        /// Maximum number of rejections to show
         #[arg(long, default_value_t = 20)]
         limit: usize,
-        /// Which of them
+        /// The rejections to include
         #[command(flatten)]
         filter: RejectFilter,
-        /// Where the admin listener is
+        /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
-        /// Print one JSON object: `rejects`, each whole, and `total`
+        /// Print one JSON object with `rejects` (in full) and `total`
         #[arg(long)]
         json: bool,
     },
-    /// Show one refused delivery: its cause, its headers without credentials, and its body's size and digest
+    /// Show one rejected delivery: the reason, its headers without credentials, and its body's size and digest
     #[command(after_help = help::REJECTS_SHOW)]
     Show {
-        /// Its id, as `list`, the log and the answer's Hookgate-Delivery show it; without one, the newest
+        /// The delivery's id, from `list`, the log or the Hookgate-Delivery response header; if omitted, the most
+        /// recent rejection
         #[arg(conflicts_with_all = ["source", "status"], value_parser = delivery_id)]
         delivery: Option<Uuid>,
-        /// Which of them
+        /// The rejections to choose from
         #[command(flatten)]
         filter: RejectFilter,
-        /// Where the admin listener is
+        /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
         /// Print JSON
@@ -57,19 +58,19 @@ fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
     id.map_err(|_| "it is no delivery's id: `hookgate rejects list` shows them")
 }
 
-/// Which refusals are wanted: those that fit all that is given.
+/// Filter arguments. A rejection must match every argument that is given.
 #[derive(Debug, clap::Args)]
 pub struct RejectFilter {
-    /// Only of this source
+    /// Only rejections for this source
     #[arg(long, value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// Only with this status; 404 for unknown sources
+    /// Only rejections with this HTTP status; use 404 for unknown sources
     #[arg(long, value_parser = clap::value_parser!(u16).range(400..600))]
     status: Option<u16>,
 }
 
 impl RejectFilter {
-    /// Returns what the admin listener is asked for so many.
+    /// Returns the path and query that request up to `limit` matching rejections from the admin listener.
     fn target(&self, limit: usize) -> String {
         let mut target = format!("/rejects?limit={limit}");
         if let Some(source) = &self.source {
@@ -83,7 +84,7 @@ impl RejectFilter {
     }
 }
 
-/// Runs a command.
+/// Runs a `rejects` subcommand and returns its exit code.
 pub(super) fn run(command: &RejectsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     exit_code(print(command, out), err)
 }
@@ -187,7 +188,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-/// Returns what explains a refusal, by names in words.
+/// Returns the fields of a rejection's explanation as name and value pairs, with spaces for underscores in the names.
 fn clues(reject: &Value) -> impl Iterator<Item = (String, String)> {
     let all = reject["explanation"].as_object().into_iter().flatten();
     all.map(|(name, clue)| (escape::line(&name.replace('_', " ")), text(clue)))
@@ -202,7 +203,7 @@ fn time(reject: &Value) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
 }
 
-/// Returns a value as text that no terminal obeys.
+/// Formats a value with control characters escaped, so that it is safe to print to a terminal.
 fn text(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),

@@ -1,4 +1,4 @@
-//! `hookgate replay`: recorded deliveries to a running gateway, as they came or signed anew.
+//! `hookgate replay`: sends recorded deliveries to a running gateway, unchanged or with new signatures.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,19 +18,20 @@ use crate::http::route;
 use crate::outcome::Outcome;
 use crate::plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 
-/// What to send again, and where to.
+/// The arguments of `replay`.
 #[derive(Debug, clap::Args)]
 pub struct ReplayCommand {
-    /// Files of `hookgate record`, or directories of them
+    /// Files written by `hookgate record`, or directories that contain them
     #[arg(value_name = "PATH", required = true)]
     files: Vec<PathBuf>,
-    /// Sign each that its file calls valid anew, for this moment and with the source's secret
+    /// Re-sign each delivery that its file marks as valid, using the current time and the source's secret
     #[arg(long)]
     sign: bool,
-    /// The configuration that says where the gateway is, and how the sources are verified
+    /// The configuration with the gateway's address and the sources' settings
     #[command(flatten)]
     config: ConfigFile,
-    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: the listen address in the
+    /// configuration]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
 }
@@ -51,7 +52,7 @@ enum ReplayError {
     Output(#[from] io::Error),
 }
 
-/// Sends; 0 where each was answered as its file expects.
+/// Sends the deliveries. Returns exit code 0 if every response matched the expectation in its file.
 pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let loaded = config::open(&replay.config.config);
     let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
@@ -68,14 +69,15 @@ pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Wri
 }
 
 impl ReplayCommand {
-    /// Returns how many were answered otherwise than expected.
+    /// Sends the deliveries and returns the number of unexpected responses.
     fn run(&self, loaded: &LoadedConfig, out: &mut dyn Write) -> Result<usize, ReplayError> {
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let mut files = Vec::new();
         for path in &self.files {
             files.extend(vectors::files(path)?);
         }
-        // Nothing is sent where a file is bad, and one file at a time is in memory.
+        // Validate all files first, so that nothing is sent if one is invalid. Each file is read again below, which
+        // keeps only one file in memory at a time.
         files.iter().try_for_each(|file| read(file).map(drop))?;
         let sources = self
             .sign
@@ -129,7 +131,7 @@ fn says(reply: &BufferedResponse, kind: RejectKind) -> bool {
     reply.body == Outcome::Rejected(kind).answer(None).body
 }
 
-/// Returns the requests of a file, and what is expected of each.
+/// Returns the requests in a file, each with its expected result.
 fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, ReplayError> {
     let request = |vector: Vector| {
         let request = SampleRequest {

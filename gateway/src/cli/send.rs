@@ -1,7 +1,9 @@
-//! `hookgate send`: the sample of a source's plugin, signed with the source's secret, to a running gateway.
+//! `hookgate send`: signs the sample event of a source's plugin with the source's secret, and sends it to a running
+//! gateway.
 //!
-//! Needs no signer per scheme: what is to be signed is what the plugin asks the host to verify. Reads the same
-//! configuration as the gateway, so it needs its secrets; they are printed no more than the gateway does.
+//! No signing code per scheme is needed, because the command signs whatever the plugin passes to the host for
+//! verification. The command reads the gateway's configuration and needs access to the source's secrets. Like the
+//! gateway, it never prints them.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -17,28 +19,29 @@ use super::{ConfigFile, FAILED, OK};
 use crate::config;
 use crate::http::client::{self, BufferedResponse, ClientError, Endpoint};
 
-/// What to send, and where to.
+/// The arguments of `send`.
 #[derive(Debug, clap::Args)]
 pub struct SendCommand {
-    /// The source [default: the configuration's only one]
+    /// The source to send to [default: the only source in the configuration]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// The configuration that says how the source is verified
+    /// The configuration that defines the source
     #[command(flatten)]
     config: ConfigFile,
-    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: the listen address in the
+    /// configuration]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
-    /// The event's id; with --count, all deliveries have it [default: a new one for each]
+    /// The event id, shared by all deliveries if --count is given [default: a new id for each delivery]
     #[arg(long)]
     id: Option<String>,
-    /// How often to send it, one after the other
+    /// Number of deliveries to send, one after another
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     count: u32,
-    /// A file to send in the place of the sample's body, as it is
+    /// A file to send unchanged instead of the sample's body
     #[arg(long, value_name = "FILE")]
     body: Option<PathBuf>,
-    /// A header in the place of the sample's, or beside them; {id} and {timestamp} are filled in
+    /// Add a header, or replace one of the sample's headers; {id} and {timestamp} are substituted
     #[arg(long = "header", value_name = "NAME:VALUE", value_parser = header)]
     headers: Vec<(String, String)>,
 }
@@ -48,7 +51,7 @@ fn header(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Why nothing was sent, or nothing came back.
+/// An error that prevented sending a delivery or receiving its response.
 #[derive(Debug, thiserror::Error)]
 enum SendError {
     #[error(transparent)]
@@ -63,7 +66,7 @@ enum SendError {
     Output(#[from] io::Error),
 }
 
-/// Sends; 0 where every answer was a 2xx.
+/// Sends the deliveries. Returns exit code 0 if every response had a 2xx status.
 pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     match send.run(out) {
         Ok(true) => OK,
@@ -79,7 +82,7 @@ impl SendCommand {
     fn run(&self, out: &mut dyn Write) -> Result<bool, SendError> {
         let mut loaded = config::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::meant(self.source.as_deref(), &loaded.settings)?;
-        // No other source's secret is fetched.
+        // Drop the other sources, so that their secrets are not fetched.
         let all = &mut loaded.settings.sources;
         all.retain(|source| format!("{}/{}", source.tenant, source.name) == name);
         let sources = ConfiguredSources::of(&loaded)?;
@@ -133,7 +136,7 @@ pub(super) async fn post(
     client::deliver(to, &method, &target, &headers, body).await
 }
 
-/// Prints the status, the headers that say what became of the delivery, and the body.
+/// Prints the response's status, its `hookgate-*` and `retry-after` headers, and its body.
 pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", reply.status)?;
     let tells = |name: &str| name.starts_with("hookgate-") || name == "retry-after";
@@ -143,7 +146,7 @@ pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<
         }
     }
     if !reply.body.is_empty() {
-        // The answer to a handshake repeats its sender's text.
+        // Escape the body, because the response to a handshake echoes text from the request.
         let body = String::from_utf8_lossy(&reply.body);
         writeln!(out, "{}", escape::lines(body.trim_end()))?;
     }

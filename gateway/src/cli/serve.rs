@@ -1,4 +1,4 @@
-//! `hookgate serve`: says where the gateway listens, and why it does not serve.
+//! `hookgate serve`: runs the gateway, and prints its listen addresses or the reason why it failed.
 
 use std::io::Write;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use super::{CONFIG, FAILED, OK};
 use crate::service::{Service, ServiceError};
 
-/// Serves until a signal.
+/// Runs the gateway until a signal stops it, and returns the exit code.
 pub(super) fn run(file: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let served = Service::start(file).and_then(|service| {
         service.serve(|at| {

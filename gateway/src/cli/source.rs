@@ -1,4 +1,5 @@
-//! What the commands share that act for a source: which one is meant, how it is verified, and where its gateway is.
+//! Shared code for commands that act on a source: resolves its name, loads its plugin and secrets, and finds the
+//! gateway's address.
 
 use std::sync::Arc;
 
@@ -13,10 +14,10 @@ use crate::http::client::{Endpoint, UrlError};
 use crate::providers::registry::Registry;
 use crate::tenants::{SourcePolicy, Tenants};
 
-/// The most sources that are named to somebody who named one that is none.
+/// Maximum number of sources listed in the hint for an unknown source.
 const MOST_NAMED: usize = 20;
 
-/// Why nothing can be done for a source.
+/// An error in selecting or loading a source, or in locating its gateway.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     #[error("{0}")]
@@ -35,7 +36,7 @@ pub enum SourceError {
     Address(String),
 }
 
-/// Returns the source that is meant, as TENANT/SOURCE: the one that is named, or the only one.
+/// Returns the selected source as TENANT/SOURCE: `named` if given, or else the only configured source.
 pub(super) fn meant(named: Option<&str>, settings: &Settings) -> Result<String, SourceError> {
     let all = settings.sources.iter();
     let mut all: Vec<_> = all.map(|s| format!("{}/{}", s.tenant, s.name)).collect();
@@ -47,7 +48,7 @@ pub(super) fn meant(named: Option<&str>, settings: &Settings) -> Result<String, 
     }
 }
 
-/// Says which source was meant or, where none is near, which there are.
+/// Returns a hint that suggests a source with a similar name, or lists the sources if none is similar.
 fn known(named: &str, mut all: Vec<String>) -> String {
     all.sort_unstable();
     let hint = nearest(named, "sources", all.iter().map(String::as_str));
@@ -58,11 +59,11 @@ fn known(named: &str, mut all: Vec<String>) -> String {
     format!("sources: {}, and {more} more", all[..MOST_NAMED].join(", "))
 }
 
-/// Returns where the gateway takes deliveries: at `to`, or where its configuration says.
+/// Returns the endpoint at which the gateway receives deliveries: `to` if given, or else the configured listen address.
 pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint, SourceError> {
     let own = settings.tls.as_ref().map(tls::own_certificate).transpose();
     let (url, own) = if let Some(to) = to {
-        // A certificate that cannot be read is no matter where another gateway is spoken to.
+        // `--to` may name a different gateway, so an unreadable local certificate is not an error.
         (to.to_owned(), own.ok().flatten())
     } else {
         let own = own.map_err(|error| SourceError::Tls(error.to_string()))?;
@@ -82,18 +83,18 @@ pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint,
     }
 }
 
-/// The sources of a configuration, with their plugins and secrets, as the gateway has them.
+/// The sources of a configuration, with their plugins and secrets loaded as in the gateway.
 pub(super) struct ConfiguredSources<'a> {
     loaded: &'a LoadedConfig,
     registry: Registry,
     tenants: Tenants,
-    /// Where the values of their secrets are.
+    /// The environment from which the sources' secrets are read.
     pub secrets: AwsEnvironment,
-    /// Ends the sandboxes' clock when it is dropped.
+    /// Kept alive because dropping the sandbox stops the clock that enforces the plugins' time limit.
     _sandbox: Sandbox,
 }
 
-/// A source that can work.
+/// A source whose plugin and secrets loaded without errors.
 pub(super) struct UsableSource<'a> {
     pub plugin: &'a WasmPlugin,
     pub setup: &'a Arc<SourceSetup>,

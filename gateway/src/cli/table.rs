@@ -1,8 +1,8 @@
-//! Rows for a terminal.
+//! Prints aligned tables for a terminal.
 
 use std::io::{self, Write};
 
-/// Writes columns as wide as their widest cell.
+/// Writes a table in which each column is as wide as its widest cell.
 pub(super) fn write<const N: usize>(
     titles: &[String; N],
     rows: &[[String; N]],

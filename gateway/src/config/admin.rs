@@ -1,4 +1,4 @@
-//! Who may ask the admin listener: the token's value, made into a key.
+//! Loads the bearer token that protects the admin listener.
 
 use hookgate_process::admin::AdminToken;
 
@@ -7,7 +7,8 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef};
 
 impl LoadedConfig {
-    /// Returns the admin listener's token; `None` where none is configured or, with a problem, where it is of no use.
+    /// Reads the admin listener's token. Returns `None` if no token is configured, or `None` and an error if it is
+    /// unusable.
     pub fn admin_token(&self, surroundings: &impl Environment) -> (Option<AdminToken>, Problems) {
         let mut problems = self.problems.none();
         let path = KeyPath::new(&["admin", "token"]);
@@ -25,7 +26,7 @@ impl LoadedConfig {
     }
 }
 
-/// Returns a token as it stands in a header, or why it cannot.
+/// Reads a token and checks that it is long enough and valid in an HTTP header.
 pub fn token(at: &SecretRef, surroundings: &impl Environment) -> Result<AdminToken, String> {
     let value = at.read(surroundings)?;
     AdminToken::new(value.expose()).map_err(|error| format!("{at}: {error}"))

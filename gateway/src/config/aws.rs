@@ -1,4 +1,4 @@
-//! `[aws]`: the region and the endpoint, which a DynamoDB store, an SQS queue and secrets share.
+//! The `[aws]` section: the region and endpoint shared by the DynamoDB store, the SQS queue and secrets in AWS.
 
 use std::time::Duration;
 
@@ -8,28 +8,31 @@ use serde::Deserialize;
 use super::problem::{KeyPath, Problem, Problems};
 use super::units::Time;
 
-/// Where AWS is, for `"dynamodb"`, `"sqs"` and secrets. Credentials are never written here: they come from the
-/// environment, a profile, the container or the instance, as for every program that uses AWS.
+/// AWS settings for the `"dynamodb"` store, the `"sqs"` queue and secrets. Credentials are never configured here. As in
+/// other AWS programs, they come from the environment, a profile, the container or the instance.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Aws {
-    /// The region. Default: the environment's; for SQS and secrets the one in the queue's URL.
+    /// The AWS region. Default: for SQS and secrets, the region in the queue's URL; otherwise the region from the
+    /// environment.
     pub region: Option<String>,
-    /// The endpoint of all services, such as `"http://127.0.0.1:4566"`, for stand-ins. Default: AWS's own.
+    /// The endpoint for all AWS services, such as `"http://127.0.0.1:4566"` for an emulator. Default: the standard AWS
+    /// endpoints.
     pub endpoint: Option<String>,
-    /// How often the secrets that are named `"secretsmanager:NAME"` or `"ssm:NAME"` are read again. Default `"1m"`;
-    /// `"0s"` for only at SIGHUP and with a change of the configuration.
+    /// Interval at which `"secretsmanager:NAME"` and `"ssm:NAME"` secrets are fetched again. Default `"1m"`. With
+    /// `"0s"`, they are fetched again only on SIGHUP and when the configuration changes.
     pub secret_refresh: Option<Time>,
 }
 
 impl Aws {
-    /// Returns the time between two readings of the secrets; `None` for never.
+    /// Returns the interval at which secrets are refreshed, or `None` if periodic refresh is disabled.
     pub(super) fn secret_refresh(&self) -> Option<Duration> {
         let every = self.secret_refresh.unwrap_or(Time::seconds(60)).0;
         (!every.is_zero()).then_some(every)
     }
 
-    /// Returns the settings of a client. `of_url` is the region in the URL of its queue, if there is one.
+    /// Validates the section and returns the settings for an AWS client. `of_url` is the region in the queue's URL, if
+    /// any.
     pub(super) fn settings(&self, of_url: Option<&str>, problems: &mut Problems) -> AwsSettings {
         let written = self.region.as_deref();
         if let (Some(written), Some(of_url)) = (written, of_url)
@@ -49,7 +52,8 @@ impl Aws {
         self.unchecked(of_url)
     }
 
-    /// Returns the same for a client that may never be needed, and tells what is wrong when it is.
+    /// Like `settings`, but without validation. This is for a client that may never be used, and that reports any error
+    /// on first use.
     pub(super) fn unchecked(&self, of_url: Option<&str>) -> AwsSettings {
         AwsSettings {
             region: self.region.as_deref().or(of_url).map(str::to_owned),

@@ -1,7 +1,8 @@
-//! What a configuration needs of AWS: its own text, where that is in S3, and the secrets that it names.
+//! Fetches a configuration from S3, and the secrets that it refers to from Secrets Manager and Parameter Store.
 //!
-//! These are fetched first, and then read like files and variables. What cannot be fetched again keeps its last value.
-//! Fetching blocks, so it is for plain threads. Where nothing names AWS, nothing is asked.
+//! The values are fetched in advance and then read through [`Environment`], like files and variables. If a refresh
+//! fails, the previous value is kept. Fetching blocks, so it must not run on an async runtime's threads. No request is
+//! sent unless the configuration is in S3 or refers to a secret in AWS.
 
 use std::io;
 use std::path::Path;
@@ -18,10 +19,10 @@ use hookgate_net::aws::secret_cache::SecretCache;
 use super::secret::{Environment, ProcessEnvironment, SecretRef, SecretValue};
 use super::{Settings, s3_cache};
 
-/// The reason that a secret has no value where none is fetched.
+/// The error for a secret in AWS that was not fetched because of `--offline`.
 pub const OFFLINE: &str = "AWS is not asked offline";
 
-/// The process's surroundings, and what was fetched from AWS.
+/// The process's environment variables and files, plus the values fetched from AWS.
 #[derive(Default)]
 pub struct AwsEnvironment {
     object: Option<S3Object>,
@@ -34,14 +35,14 @@ pub struct AwsEnvironment {
 }
 
 impl AwsEnvironment {
-    /// Fetches the configuration's text, where that is in S3.
+    /// Creates an environment, and fetches the configuration's text if `file` is an S3 URL.
     pub fn text_of(file: &Path) -> Self {
         let mut fetched = Self::default();
         fetched.fetch_text(file);
         fetched
     }
 
-    /// Fetches those of these secrets that are at AWS.
+    /// Creates an environment, and fetches the secrets in `places` that are stored in AWS.
     pub fn secrets_of<'a>(
         settings: &Settings,
         places: impl IntoIterator<Item = &'a SecretRef>,
@@ -51,7 +52,7 @@ impl AwsEnvironment {
         fetched
     }
 
-    /// Makes one that gives AWS less time for each answer.
+    /// Creates an environment with a custom timeout for each request to AWS.
     pub fn within(patience: Duration) -> Self {
         Self {
             patience: Some(patience),
@@ -59,12 +60,12 @@ impl AwsEnvironment {
         }
     }
 
-    /// Has no secret fetched from now on.
+    /// Disables fetching secrets from now on.
     pub fn go_offline(&mut self) {
         self.is_offline = true;
     }
 
-    /// Fetches the configuration's text, where that is in S3 and has changed.
+    /// Fetches the configuration's text if `file` is an S3 URL and the object has changed.
     pub fn fetch_text(&mut self, file: &Path) {
         self.text.failure = in_s3(file).and_then(|path| self.read_object(path).err());
     }
@@ -74,7 +75,7 @@ impl AwsEnvironment {
             Some(object) => object,
             none => none.insert(S3Object::parse(path)?),
         };
-        // `[aws]` stands in the object, so the environment alone can say where that is.
+        // The `[aws]` section is inside the object, so the region and endpoint can only come from the environment.
         let (settings, patience) = (AwsSettings::default(), self.patience);
         let read = async |round: &ReadSession<'_>| object.read(round).await;
         if let Some(text) = self.to_s3.run(&settings, patience, read)?? {
@@ -83,17 +84,17 @@ impl AwsEnvironment {
         Ok(())
     }
 
-    /// Returns the text of a configuration in S3.
+    /// Returns the current text of a configuration that is stored in S3.
     pub fn text(&self) -> Option<&[u8]> {
         self.text.value.as_deref()
     }
 
-    /// Puts a text in the place of the object's, until that is fetched again.
+    /// Uses `text` instead of the S3 object's contents until the next fetch.
     pub fn hold(&mut self, text: Vec<u8>) {
         (self.object, self.text.value) = (None, Some(text));
     }
 
-    /// Fetches those of these secrets that are at AWS.
+    /// Fetches the secrets in `places` that are stored in AWS.
     pub fn fetch_secrets<'a>(
         &mut self,
         settings: &Settings,
@@ -105,7 +106,7 @@ impl AwsEnvironment {
         }
     }
 
-    /// Returns what the last attempts could not fetch, each with its reason.
+    /// Returns a message, with the reason, for each item whose most recent fetch failed.
     pub fn troubles(&self, file: &Path) -> impl Iterator<Item = String> {
         let text = self.text.trouble(&file.display());
         text.into_iter().chain(self.secrets.failures())

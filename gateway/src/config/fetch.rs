@@ -1,4 +1,4 @@
-//! The keys by URL that sources share: who vouches for the hosts that they are fetched from.
+//! Sets up the shared cache of keys that are fetched over HTTPS, and loads the certificate authorities that it trusts.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::problem::{KeyPath, Problem, Problems};
 use crate::telemetry::SharedTelemetry;
 
 impl LoadedConfig {
-    /// Returns what fetches keys by URL; `None` where no source does.
+    /// Creates the cache that fetches providers' keys over HTTPS. Returns `None` if no source has `key_hosts`.
     pub fn keys(
         &self,
         clock: &SharedClock,

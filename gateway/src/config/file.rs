@@ -1,4 +1,4 @@
-//! The sections of `hookgate.toml`. The documentation of the fields becomes `docs/reference/configuration.md`.
+//! Defines the sections of `hookgate.toml`. The fields' doc comments become `docs/reference/configuration.md`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,78 +17,78 @@ use super::store::Store;
 use crate::delivery::Ordering;
 use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 
-/// The whole file.
+/// The root of the configuration file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The listener that providers call.
+    /// The listener that receives deliveries from providers.
     pub server: Server,
     /// The listener for health checks and metrics.
     pub admin: Admin,
-    /// The providers' plugins and what they may cost.
+    /// The location of plugins, and their resource limits.
     pub plugins: Plugins,
-    /// The claim store, which knows what became of every event.
+    /// The claim store, which keeps a record (a claim) of each event in order to detect duplicates.
     pub store: Store,
-    /// The queue that accepted events go to.
+    /// The queue to which accepted events are written.
     pub queue: Queue,
-    /// Where AWS is, for `"dynamodb"`, `"sqs"` and secrets. Credentials are never written here: they come from the
-    /// environment, a profile, the container or the instance, as for every program that uses AWS.
+    /// AWS settings for the `"dynamodb"` store, the `"sqs"` queue and secrets.
     pub aws: Aws,
-    /// How keys and certificates are fetched from providers, by HTTPS. Only for sources with `key_hosts`.
+    /// Settings for fetching keys and certificates from providers over HTTPS.
     pub fetch: Fetch,
-    /// The tenants by name: lower-case letters, digits and hyphens, at most 63.
+    /// The tenants, by name. A name has at most 63 lower-case letters, digits and hyphens.
     pub tenants: BTreeMap<String, Tenant>,
 }
 
-/// The listener that providers call.
+/// The listener that receives deliveries from providers.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Server {
-    /// The address and port. Default `"127.0.0.1:8080"`; port 0 takes a free one.
+    /// The IP address and port to listen on. Default `"127.0.0.1:8080"`. Port 0 selects a free port.
     pub listen: String,
-    /// The certificate for TLS and those between it and the authority, as PEM: a file, or an environment
-    /// variable as `"env:NAME"`. Default: no TLS. With it HTTP/2 and HTTP/1.1 are served as the client prefers;
-    /// without it too, in clear.
+    /// The TLS certificate and its intermediate certificates in PEM format, as a file path or as `"env:NAME"` for an
+    /// environment variable. Default: no TLS. Clients can use HTTP/2 or HTTP/1.1, with or without TLS.
     pub tls_certificate: Option<PathBuf>,
-    /// The certificate's private key, as PEM: a file, or `"env:NAME"`.
+    /// The certificate's private key in PEM format, as a file path or `"env:NAME"`. Required with `tls_certificate`.
     pub tls_key: Option<PathBuf>,
-    /// The largest body. Default `"1MiB"`. A larger one is answered 413.
+    /// Maximum size of a request body. Default `"1MiB"`. Larger requests get 413.
     pub max_body: Option<Size>,
-    /// The largest head of a request. Default `"32KiB"`; less than 8 KiB counts as that. A larger one is
-    /// answered 431.
+    /// Maximum size of the request line and headers. Default `"32KiB"`. Values below 8 KiB are treated as 8 KiB. Larger
+    /// requests get 431.
     pub max_header_bytes: Size,
-    /// The most headers of a request. Default 100.
+    /// Maximum number of headers in a request. Default 100.
     pub max_headers: usize,
-    /// How long a head may take to arrive. Default `"15s"`.
+    /// Timeout for receiving the request line and headers. Default `"15s"`.
     pub header_timeout: Time,
-    /// How long a connection is kept on which nothing is asked. Default `"75s"`, or `header_timeout` where that is
-    /// longer. Longer than load balancers keep theirs (60 s mostly; Google's 600 s): they send on a connection that
-    /// the gateway has just closed, and answer the provider 502. The longest idle go first where connections run out.
+    /// How long an idle connection stays open. Default `"75s"`, or `header_timeout` if that is longer. It must exceed
+    /// the load balancer's idle timeout (usually 60 s, and 600 s at Google). Otherwise the load balancer may reuse a
+    /// connection that the gateway has just closed, and respond to the provider with 502. At the connection limit, the
+    /// connections that have been idle longest are closed first.
     pub idle_timeout: Option<Time>,
-    /// How long a body may take to arrive, counted from its head. Default `"10s"`.
+    /// Timeout for receiving the body, measured from the arrival of the headers. Default `"10s"`.
     pub body_timeout: Time,
-    /// How fast a body has to arrive once its first 5 seconds are over. Default `"1KiB/s"`; `"0B/s"` for at any
-    /// rate. A slower one is answered 408.
+    /// Minimum rate at which a body must arrive after its first 5 seconds. Default `"1KiB/s"`. `"0B/s"` disables the
+    /// limit. Slower requests get 408.
     pub min_body_rate: Rate,
-    /// The most connections at once; more wait to be accepted. Default 10000.
+    /// Maximum number of open connections. Default 10000. Further connections wait to be accepted.
     pub max_connections: usize,
-    /// The most connections of one address at once, an IPv6 network of 64 bits being one; more are closed.
-    /// Default 0, for no such limit: behind load balancers and proxies all connections are theirs.
+    /// Maximum number of open connections from one IP address. An IPv6 /64 network counts as one address. Further
+    /// connections are closed. Default 0 (no limit), because behind a load balancer or proxy all connections come from
+    /// its addresses.
     pub max_connections_per_address: usize,
-    /// The most requests in flight at once, from their head to their answer; a source may have a quarter of
-    /// them. Default 20000. More are answered 503.
+    /// Maximum number of requests in flight, counted from the headers to the response. One source may use a quarter of
+    /// this limit. Default 20000. Further requests get 503.
     pub max_requests: usize,
-    /// What all deliveries may hold at once, taken as their bytes arrive. Default `"256MiB"`. A source may hold a
-    /// quarter, a connection an eighth, and each at least one body of `max_body`. Beyond it deliveries are
-    /// answered 503.
+    /// Maximum total memory for deliveries in flight, counted as their bytes arrive. Default `"256MiB"`. One source may
+    /// use a quarter and one connection an eighth, but always enough for one body of `max_body`. Deliveries that exceed
+    /// the budget get 503.
     pub memory_budget: Size,
-    /// How long to serve on after SIGTERM, with `/readyz` failing, before connections are closed. Default
-    /// `"10s"`. Longer than load balancers take to notice.
+    /// How long the gateway keeps serving after SIGTERM before it closes connections. `/readyz` fails during this time.
+    /// Default `"10s"`. It should exceed the time that the load balancer needs to notice the failure.
     pub drain_delay: Time,
 }
 
 impl Server {
-    /// Returns the largest body, in bytes.
+    /// Returns the maximum body size in bytes.
     pub(super) fn max_body(&self) -> usize {
         let default = crate::http::ConnectionLimits::default().max_body;
         self.max_body.map_or(default, |size| size.0)
@@ -122,17 +122,17 @@ impl Default for Server {
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Admin {
-    /// The address and port. Default `"127.0.0.1:8081"`. Without `token` it authenticates nobody: keep it from the
-    /// public.
+    /// The IP address and port to listen on. Default `"127.0.0.1:8081"`. Without `token`, requests are not
+    /// authenticated, so do not expose this listener publicly.
     pub listen: String,
-    /// The names that it is reached by, without port, such as `"hookgate-admin.internal"`. Requests to others than
-    /// these, IP addresses and `localhost` are answered 403, and so are those with an `Origin`, as web pages send
-    /// them. Default: none.
+    /// Additional host names that clients may use, without a port, such as `"hookgate-admin.internal"`. IP addresses
+    /// and `localhost` are always allowed. Requests for any other host get 403, as do requests with an `Origin` header,
+    /// which browsers send for web pages. Default: none.
     pub hosts: Vec<String>,
-    /// Where a token is, as `"env:NAME"` or `"file:PATH"`, that requests must have as `Authorization: Bearer TOKEN`:
-    /// at least 16 characters. Without it `/healthz` answers, `/readyz` says no more than yes or no, and all else
-    /// is answered 401. The commands `events`, `claims` and `health` send it where they read this file. Default:
-    /// none, and nobody needs one.
+    /// A reference (`"env:NAME"` or `"file:PATH"`) to a token of at least 16 characters, which requests must send as
+    /// `Authorization: Bearer TOKEN`. For requests without the token, `/healthz` works, `/readyz` reports only whether
+    /// the gateway is ready, and every other path returns 401. The commands `events`, `rejects`, `claims` and `health`
+    /// send the token when they read this file. Default: none, so no token is required.
     pub token: Option<SecretRef>,
 }
 
@@ -146,41 +146,44 @@ impl Default for Admin {
     }
 }
 
-/// The providers' plugins and what they may cost.
+/// The location of plugins, and their resource limits.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Plugins {
-    /// Where your own plugins (`*.wasm`) and presets (`*.json`) are. Each goes before the shipped provider of its name.
-    /// Default: `"plugins"`, if that is there. Like every path here, it starts at this file's directory unless it is
-    /// absolute.
+    /// The directory of your own plugins (`*.wasm`) and presets (`*.json`). Each overrides the built-in provider of the
+    /// same name. Default `"plugins"`, if that directory exists. Like every relative path in the configuration, it is
+    /// resolved against the configuration file's directory.
     pub directory: Option<PathBuf>,
-    /// Where compiled plugins are kept for the next start. Default: nowhere. Whoever can write there can run
-    /// code in the gateway.
+    /// The directory in which compiled plugins are cached for the next start. Default: no cache. Anyone who can write
+    /// to this directory can run code in the gateway.
     pub cache: Option<PathBuf>,
-    /// Computation of one delivery, in units of fuel: about one a WebAssembly instruction, and one a byte that
-    /// the host hashes, scans or copies. Default 20000000, some 20 ms at most; 160 more for each byte of the body.
+    /// Computation limit for one delivery, in units of fuel. A WebAssembly instruction costs about one unit, as does
+    /// each byte that the host hashes, scans or copies. Default 20000000, which is at most about 20 ms. Each byte of
+    /// the body adds 160 units to the limit.
     pub fuel: u64,
-    /// Linear memory of one delivery, beside six times its body. Default `"16MiB"`.
+    /// WebAssembly linear memory limit for one delivery. Six times the body's size is added to it. Default `"16MiB"`.
     pub memory: Size,
-    /// The backstop for one delivery's computation by the wall clock. Default `"1s"`, and half a second more for
-    /// each MiB of the body. Generous, for busy machines: `fuel` is the limit that honest plugins are held to.
+    /// Wall-clock time limit for one delivery. Half a second is added for each MiB of the body. Default `"1s"`. This is
+    /// a fallback that is generous enough for busy machines. `fuel` is the limit that normally applies.
     pub wall_clock: Time,
-    /// How many deliveries may be in plugins at once. Default 64. Address space for all of them is reserved at
-    /// start.
+    /// Maximum number of deliveries that plugins process concurrently. Default 64. Address space for all of them is
+    /// reserved at startup.
     pub concurrent_calls: u32,
-    /// What a plugin may hand to the host in one call, beside six times the body. Default `"1MiB"`.
+    /// Maximum amount of data that a plugin may pass to the host in one call. Six times the body's size is added to it.
+    /// Default `"1MiB"`.
     pub output: Size,
-    /// Whether plugins are taken that bring a language's runtime, such as those written in JavaScript or Python.
-    /// They may have larger tables, and may import WASI, which gives them nothing: no files, network,
-    /// environment or clock. Default `false`. They cost more than ten times as much, which
-    /// `hookgate plugin bench --runtimes` shows, and compiling one takes seconds: set `cache`.
+    /// Whether to allow plugins that bundle a language runtime, such as plugins written in JavaScript or Python. They
+    /// may have larger tables and may import WASI, which gives them no access to files, the network, the environment or
+    /// a clock. Default `false`. Such plugins are more than ten times as expensive to run, which you can measure with
+    /// `hookgate plugin bench --runtimes`. Compiling one takes seconds, so also set `cache`.
     pub runtimes: bool,
-    /// The SHA-256 that a plugin's file, or a preset's, must have, by the plugin's name, in hexadecimal as
-    /// `sha256sum` and `hookgate plugin inspect` print it. Anything else of that name is refused, a shipped provider too.
+    /// The required SHA-256 digest of each plugin or preset file, by plugin name. Digests are hexadecimal, as printed
+    /// by `sha256sum` and `hookgate plugin inspect`. A plugin of that name with a different digest is rejected, even if
+    /// it is built in. Default: none.
     pub pinned: BTreeMap<String, String>,
-    /// How often the directory, this file (in S3 too) and the files of secrets are looked at for changes, which then take
-    /// effect: all of them or, where there is any mistake, none. Default `"2s"`; `"0s"` never looks. SIGHUP has
-    /// them looked at at once.
+    /// Interval at which the plugin directory, the configuration (also in S3) and secret files are checked for changes.
+    /// All changes take effect together, or none does if there is any error. Default `"2s"`. `"0s"` disables polling.
+    /// SIGHUP triggers a check immediately.
     pub watch: Time,
 }
 
@@ -202,18 +205,18 @@ impl Default for Plugins {
     }
 }
 
-/// How keys and certificates are fetched from providers, by HTTPS. Only for sources with `key_hosts`.
+/// Settings for fetching keys and certificates from providers over HTTPS. They apply only to sources with `key_hosts`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Fetch {
-    /// The certificate authorities that are trusted, as PEM. Default: the system's.
+    /// A PEM file with the certificate authorities to trust. Default: the system's certificate authorities.
     pub certificate_authorities: Option<PathBuf>,
-    /// Where hosts are, as `"ADDRESS:PORT"` by name, in the place of what DNS says: private endpoints. Other
-    /// hosts are never connected to at private addresses.
+    /// Addresses to use instead of DNS, as `"ADDRESS:PORT"` by host name, for private endpoints. The gateway never
+    /// connects to a private address for any other host. Default: none.
     pub addresses: BTreeMap<String, String>,
 }
 
-/// What to do about a delivery that the provider was asked for by hand.
+/// The policy for a delivery that a person manually requested from the provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Redelivery {
@@ -221,89 +224,97 @@ pub(crate) enum Redelivery {
     Forward,
 }
 
-/// A tenant.
+/// A named group of sources.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Tenant {
-    /// The tenant's sources by name, written as the tenant's; each is served at `/in/TENANT/SOURCE`.
+    /// The tenant's sources, by name. Source names follow the same rules as tenant names. Each source is served at
+    /// `/in/TENANT/SOURCE`.
     pub sources: BTreeMap<String, Source>,
 }
 
-/// One endpoint of one tenant for one provider.
+/// A source is one tenant's endpoint for one provider.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Source {
-    /// The plugin's name, as in its manifest. Required.
+    /// The plugin's name, as given in its manifest. Required.
     pub plugin: Option<String>,
-    /// The secrets by the plugin's names for them: for each a list of where its active values are, as
-    /// `"env:NAME"`, `"file:PATH"`, `"secretsmanager:NAME"` or `"ssm:NAME"`. All of them verify, which is how a
-    /// secret is rotated. One newline at a file's end is dropped.
+    /// The secrets, by the names that the plugin uses for them. Each is a list of references to its active values:
+    /// `"env:NAME"`, `"file:PATH"`, `"secretsmanager:NAME"` or `"ssm:NAME"`. Every value in the list is accepted, which
+    /// allows a secret to be rotated. One trailing newline in a file is ignored. Default: none.
     pub secrets: BTreeMap<String, SecretRefs>,
-    /// How the values of a secret become keys, by the secret's name: `"raw"` (its bytes), `"named"` (its bytes
-    /// after the first colon, before which is the key's name), `"hex"`, `"base64"`,
-    /// `"whsec"` (base64 after an optional `whsec_`, itself after an optional `v1,`; several with `|` between them),
-    /// `"nfkd"` (the bytes of its compatibility decomposition), `"whpk"` (a public key in base64 after an optional
-    /// `whpk_`), `"pem"` or `"jwk"` (public keys), `"sha1"` or `"sha256"` (its digest). What a public key decodes
-    /// to is the raw key of Ed25519 or of an uncompressed P-256 or P-384 point, or DER. Default: as the plugin
-    /// says.
+    /// How each secret is decoded into a key, by secret name: `"raw"` (the bytes as they are), `"named"` (a key name, a
+    /// colon and the key's bytes), `"hex"`, `"base64"`, `"whsec"` (base64 after the optional prefixes `v1,` and
+    /// `whsec_`, in that order; several keys may be separated by vertical bars), `"nfkd"` (the Unicode compatibility
+    /// decomposition of the text), `"whpk"` (a base64 public key after the optional prefix `whpk_`), `"pem"` or `"jwk"`
+    /// (public keys), `"sha1"` or `"sha256"` (the secret's digest). A decoded public key must be a raw Ed25519 key, an
+    /// uncompressed P-256 or P-384 point, or DER. Default: the form that the plugin specifies.
     pub key_forms: BTreeMap<String, KeyForm>,
-    /// The URL that the provider is told to call, exactly as it is told. Required where the provider signs it. A fragment
-    /// is left out, and what a request has beyond it in path and query is added.
+    /// The source's URL, exactly as it is registered with the provider. Required if the provider signs the URL. A
+    /// fragment is ignored, and any additional path and query of a request are appended. Default: none.
     pub public_url: Option<String>,
-    /// The plugin's options: text as it is, anything else as JSON.
+    /// The plugin's options. Strings are passed unchanged, and other values are passed as JSON. Default: the plugin's
+    /// defaults.
     pub options: BTreeMap<String, toml::Value>,
-    /// The hosts, of those that the plugin names, that keys and certificates are fetched from and handshakes
-    /// confirmed at; a `*` is one label, as in `"sns.*.amazonaws.com"`. A path may follow, in which a `*` is any
-    /// text without `/` and `?`; without it, the paths that the plugin names. Default: none, and what needs them
-    /// is refused.
+    /// The hosts that the gateway may contact to fetch keys and certificates and to confirm handshakes. Each must also
+    /// be listed by the plugin. A `*` matches one label, as in `"sns.*.amazonaws.com"`. A host may be followed by a
+    /// path, in which `*` matches any text without `/` or `?`. Without a path, the plugin's paths apply. Default: none,
+    /// so deliveries that need such a request are rejected.
     pub key_hosts: Vec<String>,
-    /// Whether the answer to a handshake may hold a MAC under the source's secret, as Zoom's and X's must. Only
-    /// of 1 to 256 letters, digits and `+/=_-`, which no delivery consists of. Default `false`.
+    /// Whether the response to a handshake may contain a MAC computed with the source's secret, as Zoom and X require.
+    /// The gateway signs only challenges of 1 to 256 letters, digits and `+/=_-`, a form that no delivery has. Default
+    /// `false`.
     pub sign_challenges: bool,
-    /// What stays in order in the queue: `"key"` (default): events with the same ordering key; `"source"`: all
-    /// of the source; `"none"`.
+    /// Which events stay in order in the queue. `"key"` (default): events with the same ordering key. `"source"`: all
+    /// events of the source. `"none"`: no order is kept.
     pub ordering: Ordering,
-    /// Of a body with a `Content-Encoding` (gzip, deflate or br): whether its bytes as sent are signed, `"wire"`, or
-    /// what they stand for, `"decoded"`. Default: as the plugin says, else `"wire"`. The message holds what was sent.
+    /// Which bytes the provider signs when a body has a `Content-Encoding` (gzip, deflate or br). `"wire"`: the bytes
+    /// as sent. `"decoded"`: the decompressed bytes. Default: the plugin's setting, or else `"wire"`. The queue message
+    /// always contains the bytes as sent.
     pub signed_body: Option<SignedBody>,
-    /// How old a signature may be, inclusive. Default: as the plugin says, else `"300s"`. Where the provider signs
-    /// the event's time and not the attempt's, no shorter than it goes on retrying.
+    /// Maximum age of a signature's timestamp, inclusive. Default: the plugin's setting, or else `"300s"`. If the
+    /// provider signs the time of the event instead of the time of each attempt, this should be at least as long as the
+    /// provider's retry period.
     pub max_age: Option<Time>,
-    /// How far ahead of the gateway's clock a signature may be, inclusive. Default `"300s"`.
+    /// Maximum time by which a signature's timestamp may be ahead of the gateway's clock, inclusive. Default `"300s"`.
     pub max_future: Option<Time>,
-    /// What to do with an event that has no id: `"hash"`: it is known by its content; `"reject"`: answer 400, which most
-    /// providers take as final. Default `"reject"` where the plugin says that every delivery has an id, else `"hash"`. An
-    /// id that is there and cannot be read refuses nothing: the content stands for it.
+    /// How to handle an event without an id. `"hash"`: identify the event by its content. `"reject"`: respond with 400,
+    /// which most providers do not retry. Default `"reject"` if the plugin declares that every delivery has an id,
+    /// otherwise `"hash"`. An id that is present but unreadable never causes a rejection, and the event is identified
+    /// by its content.
     pub no_event_id: Option<NoEventId>,
-    /// What another content under a known id is: `"distinct"`: another event; `"duplicate"`: the same one, which is not
-    /// sent. Default: another event, whose message is flagged `same-id`; with `"distinct"`, and where the plugin says
-    /// that retries carry the same bytes, no flag is needed: id and content are the key of each event.
+    /// How to handle a delivery with a known id but different content. `"distinct"`: treat it as a separate event.
+    /// `"duplicate"`: treat it as the same event and do not queue it. Default: treat it as a separate event and flag
+    /// its message `same-id`. With `"distinct"`, or if the plugin declares that retries have identical bodies, the id
+    /// and the content together identify every event, so no flag is needed.
     pub same_id_other_body: Option<SameIdPolicy>,
-    /// What a delivery is that equals an earlier one: `"duplicate"`: a copy of it; `"deliver"`: another event, whatever
-    /// came before, flagged `possible-duplicate`. For providers that only say that something changed. Default: as the
-    /// plugin says, else `"duplicate"`.
+    /// How to handle a delivery that is identical to an earlier one. `"duplicate"`: treat it as a duplicate.
+    /// `"deliver"`: treat every delivery as a separate event, flagged `possible-duplicate`, which suits providers that
+    /// only report that something changed. Default: the plugin's setting, or else `"duplicate"`.
     pub repeat: Option<RepeatPolicy>,
-    /// What a delivery does about one of the same event that is still at work: `"wait"`, then tell the provider
-    /// to come again, or `"take_over"`. Default `"take_over"` where the provider retries at most once or too
-    /// soon, else `"wait"`.
+    /// How to handle a delivery if another delivery of the same event is still being processed after a short wait.
+    /// `"wait"`: ask the provider to retry. `"take_over"`: take over the processing of the event. Default `"take_over"`
+    /// if the provider retries at most once or before the first delivery can finish, otherwise `"wait"`.
     pub in_flight: Option<InFlightPolicy>,
-    /// What to do with an authentic event while the claim store is out of reach: `"reject"` (default): answer
-    /// 503; `"forward"`: send it, flagged `possible-duplicate`: only the queue's window keeps copies apart then.
+    /// How to handle an authentic event while the claim store is unreachable. `"reject"` (default): respond with 503.
+    /// `"forward"`: queue the event, flagged `possible-duplicate`. Only the queue's deduplication window then
+    /// suppresses duplicates.
     pub claim_outage: ClaimOutage,
-    /// What a delivery is of an event that was accepted longer ago than `redelivery_after`: `"suppress"`
-    /// (default): a duplicate; `"forward"`: a redelivery that somebody asked the provider for, and one more
-    /// message of the event. Only for providers that never retry by themselves, or no longer by then.
+    /// How to handle a delivery of an event that was accepted more than `redelivery_after` ago. `"suppress"` (default):
+    /// treat it as a duplicate. `"forward"`: treat it as a manually requested redelivery, and queue the event again.
+    /// Use `"forward"` only if the provider never retries automatically, or has stopped retrying by then.
     pub redelivery: Option<Redelivery>,
-    /// From when on after its event was accepted a delivery is a redelivery. Default `"10m"`, or as long as the provider
-    /// goes on retrying.
+    /// The time after an event's acceptance from which a delivery counts as a redelivery. Default `"10m"`, or the
+    /// provider's retry period if that is longer.
     pub redelivery_after: Option<Time>,
-    /// How long an event is remembered. Default: `store.claim_ttl`. Longer than the provider goes on retrying.
+    /// How long an event is remembered for deduplication. Default: `store.claim_ttl`. It must be longer than the
+    /// provider's retry period.
     pub claim_ttl: Option<Ttl>,
-    /// How long an event that is known by its content is remembered: equal genuine events within it count as one, unless
-    /// `repeat` is `"deliver"`. Default: as long as the provider goes on retrying, and never less than `queue.window`
-    /// and a lease.
+    /// How long an event that is identified by its content is remembered. Separate events with identical content within
+    /// this time count as one event, unless `repeat` is `"deliver"`. Default: the provider's retry period, but at least
+    /// `queue.window` plus one lease (the time for which a gateway owns an unfinished claim).
     pub content_ttl: Option<Time>,
-    /// Whether keys of fewer than 16 bytes are taken. Default `false`.
+    /// Whether to accept keys shorter than 16 bytes. Default `false`.
     pub allow_weak_key: bool,
 }
 

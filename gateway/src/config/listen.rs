@@ -1,6 +1,7 @@
-//! Consumers of the embedded queue: where they are listened for, what their messages' life is, and their access keys.
+//! Validates the settings for consumers of the embedded queue: the listener, message retention and access keys.
 //!
-//! Without `[queue.listen]` nobody is listened for. The keys' secrets are read as all secrets are.
+//! Without `[queue.listen]`, the gateway opens no listener for consumers. Access keys use the same secret references as
+//! all other secrets.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,14 +20,14 @@ use crate::http::sqs::access_secret::AccessSecret;
 use crate::http::sqs::{AccessKeys, key_id};
 use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
 
-/// Where consumers call, and who they are.
+/// The settings of the listener for consumers of the embedded queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerSettings {
-    /// The address.
+    /// The address to listen on.
     pub listen: SocketAddr,
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
-    /// Where the secrets of the access keys are, by their ids.
+    /// References to the secrets of the access keys, by key id.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
 
@@ -34,7 +35,7 @@ fn at(key: &str) -> KeyPath {
     KeyPath::new(&["queue", "listen", key])
 }
 
-/// Returns the settings that `[queue.listen]` asks for.
+/// Validates `[queue.listen]` and returns its settings, or `None` if the section is absent.
 pub(super) fn consumers(
     config: &Config,
     directory: &Path,
@@ -103,7 +104,7 @@ fn tls_files(listen: &Listen, directory: &Path, problems: &mut Problems) -> Opti
     None
 }
 
-/// Returns how long messages are kept and hidden.
+/// Validates `[queue.embedded]` and returns the retention and visibility settings.
 pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let at = |key| KeyPath::new(&["queue", "embedded", key]);
@@ -132,7 +133,7 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
         max_receives: embedded.max_receives,
         visibility,
         is_consumed: config.queue.listen.is_some(),
-        // An embedded store beside another queue may still hold messages of earlier days.
+        // An embedded store that is now used with another kind of queue may still contain old messages.
         limits_from: match config.queue.kind.is_embedded() {
             true => embedded.limits_from,
             false => LimitsFrom::FirstConsumer,
@@ -141,7 +142,8 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
 }
 
 impl LoadedConfig {
-    /// Returns the access keys of consumers, and what serves TLS to them; a problem for each that cannot be had.
+    /// Loads the consumers' access keys and the listener's TLS acceptor. Reports a problem for each that cannot be
+    /// loaded.
     pub fn consumers(
         &self,
         surroundings: &impl Environment,

@@ -1,4 +1,4 @@
-//! What a configuration names on this machine beside plugins and secrets: its certificate, and its databases' directories.
+//! Loads the gateway's TLS certificate, and checks the directories of its embedded databases.
 
 use hookgate_net::tls::server as tls;
 use tokio_rustls::TlsAcceptor;
@@ -8,8 +8,8 @@ use super::problem::{KeyPath, Problem, Problems};
 use crate::embedded;
 
 impl LoadedConfig {
-    /// Reads the certificate and its key; `None` where there is no TLS or, with a problem at the key of the file that is
-    /// at fault, none can be had.
+    /// Loads the certificate and its private key. Returns `None` if TLS is not configured or loading fails. A failure
+    /// is reported at `server.tls_certificate` or `server.tls_key`, depending on which file caused it.
     pub fn tls(&self) -> (Option<TlsAcceptor>, Problems) {
         let mut problems = self.problems.none();
         let Some(files) = &self.settings.tls else {
@@ -29,7 +29,8 @@ impl LoadedConfig {
         (loaded.ok(), self.located(problems))
     }
 
-    /// Tries the directories of databases on this machine, and changes nothing: a gateway may be running on them.
+    /// Checks that the directories of embedded databases are usable. Changes nothing, because a running gateway may be
+    /// using them.
     pub fn databases(&self) -> Problems {
         let mut problems = self.problems.none();
         let backend = &self.settings.backend;
@@ -39,7 +40,7 @@ impl LoadedConfig {
         ] {
             if let Some(Err(error)) = directory.map(embedded::try_directory) {
                 let at = KeyPath::new(&[section, "path"]);
-                // Another user, or another machine, may be the gateway's.
+                // This is only a warning, because the gateway may run as another user or on another machine.
                 problems.add(Problem::warning(at, error.to_string()));
             }
         }

@@ -1,8 +1,7 @@
-//! What holds for a source's deliveries, from what the operator wrote and what the plugin says of its
-//! provider.
+//! Derives and checks a source's policy from its configuration and its plugin's manifest.
 //!
-//! Pure rules, those of the delivery protocol's sections *In flight*, *Identity* and *Addresses*; what a
-//! manifest leaves out counts as unknown, never as zero.
+//! The policy covers leases, concurrent deliveries of one event, event identity and the lifetime of claims. The
+//! functions here do no I/O. A value that the manifest omits is treated as unknown, not as a stated zero.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,24 +19,26 @@ use crate::tenants::{
     IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
 };
 
-/// The longest lease that a slow provider gives, and that of one whose retries are unknown.
+/// The maximum lease, which is also used if the provider's retry delay is unknown. A lease is the time for which one
+/// gateway owns an unfinished claim.
 pub(super) const MAX_LEASE: Duration = Duration::from_secs(30);
 
-/// The longest that a delivery waits for its answer.
+/// Maximum time that a delivery waits for its response.
 const MAX_ANSWER: Duration = Duration::from_secs(5);
 
-/// What the claim TTL `auto` follows until a queue says how long it keeps messages: SQS's longest retention of
-/// 14 days (SQS quotas, message retention) and a day, so that a move to SQS forgets no sooner.
+/// The lifetime of claims under `claim_ttl = "auto"` until the queue reports its retention. It is SQS's maximum
+/// retention of 14 days (SQS quotas, message retention) plus one day, so that claims live long enough after a move to
+/// SQS.
 pub const AUTO_TTL: Duration = Duration::from_secs(15 * DAY);
 const DAY: u64 = 24 * 60 * 60;
 
-/// From when on a delivery is a redelivery, unless the source says otherwise or the provider retries for longer.
+/// The default for `redelivery_after`, unless the provider retries for longer.
 const REDELIVERY_AFTER: Duration = Duration::from_mins(10);
 
 const TTL_HINT: &str =
     "use \"auto\", or more, here or in `store.claim_ttl` where that is what holds";
 
-/// What is known of a provider.
+/// The provider's behavior, as declared in the plugin's manifest.
 #[derive(Debug, Clone, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct ProviderFacts {
@@ -46,13 +47,13 @@ pub(super) struct ProviderFacts {
     retry_window: Option<Duration>,
     retry_window_warns: bool,
     max_attempts: Option<u32>,
-    /// What a delivery without an id is, where none comes without.
+    /// The default policy for a delivery without an id. Set only if the provider always sends an id.
     no_event_id: Option<NoEventId>,
     body_stable: bool,
     is_thin: bool,
     signed_time: Option<SignedTime>,
     max_age: Option<Duration>,
-    /// Whether the signature seems to cover a time at all.
+    /// Whether the signature appears to cover a timestamp.
     signs_time: bool,
 }
 
@@ -83,7 +84,7 @@ impl ProviderFacts {
         }
     }
 
-    /// Returns how long others let an owner work.
+    /// Returns the lease: how long a claim's owner may work before another delivery can take the claim over.
     fn lease(&self, floor: Duration) -> Duration {
         floor.max(self.first_retry.unwrap_or(MAX_LEASE).min(MAX_LEASE))
     }
@@ -93,7 +94,8 @@ impl ProviderFacts {
             .map_or(MAX_ANSWER, |timeout| MAX_ANSWER.min(timeout * 7 / 10))
     }
 
-    /// Takes over for who retries at most once, or sooner than an owner can finish, and would not come again in time.
+    /// Chooses `TakeOver` if the provider retries at most once, or sooner than a claim's owner can finish. Such a
+    /// provider cannot be relied on to retry after the lease has expired.
     fn in_flight(&self, floor: Duration) -> InFlightPolicy {
         let at_most_once = self.max_attempts.is_some_and(|attempts| attempts <= 2);
         let too_soon = self.first_retry.is_some_and(|delay| delay < floor);
@@ -104,12 +106,13 @@ impl ProviderFacts {
         }
     }
 
-    /// Returns how long the provider may go on retrying an event that is known by its content.
+    /// Returns the provider's retry period, or zero if it is unknown.
     fn retries_for(&self) -> Duration {
         self.retry_window.unwrap_or_default()
     }
 
-    /// Returns the problem of a time that is shorter than the provider's retries.
+    /// Creates the problem for a duration that is shorter than the provider's retry period. It is an error unless the
+    /// manifest sets `retry_window_warns`.
     fn outlasts(&self, path: KeyPath, what: String) -> Problem {
         match self.retry_window_warns {
             true => Problem::warning(path, what),
@@ -136,7 +139,7 @@ fn holds_time(sample: &Sample) -> bool {
     parts.any(|part| part.contains("{timestamp"))
 }
 
-/// Returns the source's policy.
+/// Builds the source's policy. Configured values take precedence over defaults derived from the manifest.
 pub(super) fn policy(
     source: &SourceSettings,
     provider: &ProviderFacts,
@@ -180,7 +183,7 @@ pub(super) fn policy(
     }
 }
 
-/// Returns what the provider's ways have against the policy.
+/// Returns the conflicts between the policy and the provider's behavior.
 pub(super) fn check(
     settings: &SourceSettings,
     policy: &SourcePolicy,
@@ -197,7 +200,7 @@ pub(super) fn check(
     problems
 }
 
-/// Checks that the provider's own retries do not count as redeliveries that somebody asked for.
+/// Checks that the provider's automatic retries are not mistaken for manually requested redeliveries.
 fn check_redelivery(
     policy: &SourcePolicy,
     provider: &ProviderFacts,
@@ -328,16 +331,17 @@ fn check_max_age(
     }
 }
 
-/// Returns by what the source's events are told from one another.
+/// Returns the rules that distinguish the source's events from one another.
 pub(super) fn identity(
     manifest: &Manifest,
     options: &BTreeMap<String, String>,
     source: &SourceSettings,
 ) -> IdentityRules {
     let public_url = source.public_url.as_deref();
-    // What a preset says of its id it does not say of one that the source reads instead.
+    // A preset's `id_per_attempt` describes the preset's own id, so it does not apply if the source overrides the `id`
+    // option.
     let replaces_id = has_default(manifest, "id") && source.options.contains_key("id");
-    // The time beside a signature in the query changes with it from attempt to attempt.
+    // If the signature is in the query, a timestamp in the query also changes with each attempt and is not content.
     let in_query = options.get("header").filter(|at| at.starts_with("query:"));
     let places = ["token", "header"]
         .into_iter()
@@ -356,7 +360,8 @@ pub(super) fn identity(
     }
 }
 
-/// Returns the rule that tells a source's events from one another, and why it is that one, for its operator.
+/// Describes for the operator how the source's events are identified, and why. Returns `None` if the source is
+/// unavailable.
 pub fn rule(source: &Source) -> Option<String> {
     let ready = source.state.as_ref().ok()?;
     let (rules, policy) = (&ready.identity, &source.policy);

@@ -1,7 +1,7 @@
-//! `[queue]`: the section as the operator writes it, the kinds of queue, and the settings of each kind.
+//! The `[queue]` section: its keys, the kinds of queue, and the settings of each kind.
 //!
-//! Each question about a kind is a method here with an exhaustive match, so a new kind does not compile until it has
-//! answered them all. Rules between store and queue are in `validate`; those for consumers are in `listen`.
+//! Every property of a kind is a method with an exhaustive `match`, so a new kind does not compile until it defines
+//! them all. Rules that involve both store and queue are in `validate`, and rules for consumers are in `listen`.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -27,34 +27,34 @@ pub const QUEUE_LISTEN: &str = "127.0.0.1:9324";
 /// The deduplication window of SQS FIFO (SQS developer guide, "Exactly-once processing").
 const SQS_WINDOW: Duration = Duration::from_secs(300);
 
-/// In how many of its messages an SQS FIFO queue looks for groups that are free (SQS developer guide, "FIFO queue
+/// The number of messages that an SQS FIFO queue scans for available message groups (SQS developer guide, "FIFO queue
 /// quotas").
 const SQS_LOOKS_AT: u64 = 120_000;
 
 /// The longest retention of an SQS queue or dead-letter queue (SQS quotas, message retention).
 pub(super) const SQS_MOST: Duration = Duration::from_hours(14 * 24);
 
-/// The queue that accepted events go to.
+/// The queue to which accepted events are written.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Queue {
-    /// `"embedded"` (default), `"sqs"`: a FIFO queue, or `"memory"`: for measuring only, since nothing is durable,
-    /// and only the newest 16384 messages are kept.
+    /// `"embedded"` (default): a database on the local disk. `"sqs"`: an SQS FIFO queue. `"memory"`: for benchmarks
+    /// only, because nothing is durable and only the newest 16384 messages are kept.
     pub kind: QueueKind,
-    /// The directory of an embedded queue whose store is not embedded. Default `"data"`.
+    /// The directory of the embedded queue, if the store is not also embedded. Default `"data"`.
     pub path: Option<PathBuf>,
-    /// The time for which the queue remembers a deduplication id. Default `"300s"`, which is SQS FIFO's.
+    /// The deduplication window: how long the queue remembers a deduplication id. Default `"300s"`, as in SQS FIFO.
     pub window: Time,
-    /// The largest message, body and attributes. Default `"1MiB"`. An event whose message would be larger is
-    /// answered 413.
+    /// Maximum size of a message, including its attributes. Default `"1MiB"`. An event whose message would be larger
+    /// gets 413.
     pub max_message: Size,
-    /// The queue of `kind = "sqs"`.
+    /// Settings for `kind = "sqs"`.
     pub sqs: Sqs,
-    /// The queue of `kind = "embedded"`.
+    /// Settings for `kind = "embedded"`.
     pub embedded: EmbeddedQueue,
-    /// The listener for consumers of the embedded queue, which speaks SQS. Default: none.
+    /// The SQS-compatible listener for consumers of the embedded queue. Default: none.
     pub listen: Option<Listen>,
-    /// When new events are refused because too much waits.
+    /// Backpressure: the limits at which new events are rejected.
     pub pressure: Pressure,
 }
 
@@ -73,22 +73,24 @@ impl Default for Queue {
     }
 }
 
-/// The queue of `kind = "embedded"`, and its dead-letter queue.
+/// Settings for `kind = "embedded"`: the queue and its dead-letter queue.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct EmbeddedQueue {
-    /// The lifetime of a message that no consumer deletes. Default `"14days"`, which is the most. It is deleted then,
-    /// with an error in the log. The time counts from `limits_from` and from the gateway's last start at the earliest.
+    /// How long a message is kept if no consumer deletes it. Default `"14days"`, which is the maximum. An expired
+    /// message is deleted, and an error is logged. The time is measured from no earlier than the moment set by
+    /// `limits_from` and the gateway's last start.
     pub retention: Time,
-    /// The same for the dead-letter queue, counted from a message's arrival there. Default `"14days"`.
+    /// How long a message is kept in the dead-letter queue, measured from its arrival there. Default `"14days"`.
     pub dead_letter_retention: Time,
     /// The number of receives after which a message is moved to the dead-letter queue. Default 5.
     pub max_receives: u32,
-    /// The time that a received message stays hidden, unless the consumer names one. Default `"30s"`, at most 12
-    /// hours.
+    /// The visibility timeout: how long a received message stays hidden, unless the consumer specifies a timeout.
+    /// Default `"30s"`. The maximum is 12 hours.
     pub visibility: Time,
-    /// The moment from which retention and the water marks of `[queue.pressure]` hold: `"first-consumer"` (default), the
-    /// first receive ever, or `"start"`. Messages that are there by then never count against the water marks.
+    /// When retention and the water marks of `[queue.pressure]` take effect. `"first-consumer"` (default): when a
+    /// consumer receives for the first time. `"start"`: when the gateway starts. Messages that are already queued at
+    /// that moment never count towards the water marks.
     pub limits_from: LimitsFrom,
 }
 
@@ -105,20 +107,21 @@ impl Default for EmbeddedQueue {
     }
 }
 
-/// The listener for consumers of the embedded queue: SQS's own protocol and SDKs, with the queues `events.fifo` and
-/// `events-dead.fifo`. See [consuming](../guides/consuming.md).
+/// The listener for consumers of the embedded queue. It implements the SQS protocol, so the AWS SDKs work with it, and
+/// serves the queues `events.fifo` and `events-dead.fifo`. See [Consuming events](../guides/consuming.md).
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Listen {
-    /// The address and port. Default `"127.0.0.1:9324"`; port 0 takes a free one.
+    /// The IP address and port to listen on. Default `"127.0.0.1:9324"`. Port 0 selects a free port.
     pub address: String,
-    /// The certificate for TLS, as `server.tls_certificate`. Default: no TLS. Requests are signed, but what they
-    /// bring is readable on its way without it.
+    /// The TLS certificate, in the same format as `server.tls_certificate`. Default: no TLS. Without TLS, requests are
+    /// still signed, but messages are readable in transit.
     pub tls_certificate: Option<PathBuf>,
-    /// The certificate's private key, as `server.tls_key`.
+    /// The certificate's private key, in the same format as `server.tls_key`. Required with `tls_certificate`.
     pub tls_key: Option<PathBuf>,
-    /// Where the secrets of the access keys are, as `"env:NAME"` or `"file:PATH"`, by the keys' ids: at least 16
-    /// characters each. Required; `hookgate queue keys new` makes one. Several are good at once, and a change needs no restart.
+    /// References (`"env:NAME"` or `"file:PATH"`) to the secrets of the access keys, by key id. Each secret needs at
+    /// least 16 characters. Required. `hookgate queue keys new` creates a key. Several keys can be valid at the same
+    /// time, and changing them needs no restart.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
 
@@ -133,16 +136,16 @@ impl Default for Listen {
     }
 }
 
-/// The queue of `kind = "sqs"`.
+/// Settings for `kind = "sqs"`.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Sqs {
-    /// The queue's URL. Required. A FIFO queue, so it ends in `.fifo`.
+    /// The URL of a FIFO queue, which ends in `.fifo`. Required.
     pub url: Option<String>,
-    /// The time that a batch waits to be filled while others are on their way. Default `"2ms"`. Longer makes fewer
-    /// requests, which are what SQS charges for.
+    /// How long a batch waits for more messages while other batches are in flight. Default `"2ms"`. A longer time
+    /// results in fewer requests, and SQS charges per request.
     pub linger: Time,
-    /// The most batches on their way at once. Default 64.
+    /// Maximum number of batches in flight. Default 64.
     pub batches: usize,
 }
 
@@ -156,21 +159,23 @@ impl Default for Sqs {
     }
 }
 
-/// When new events are refused because too much waits. Duplicates and handshakes are answered as always.
+/// Backpressure: the limits at which new events are rejected because the backlog is too large. Duplicates and
+/// handshakes still get their usual responses.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Pressure {
-    /// The most messages in the queue, in flight and delayed ones included. Default 100000. From here on
-    /// every new event is answered 429, until half of the way to `low_water` is worked off.
+    /// Maximum number of messages in the queue, including in-flight and delayed messages. Default 100000. Once the
+    /// queue reaches this depth, every new event gets 429 until the depth has fallen halfway to `low_water`.
     pub high_water: u64,
-    /// From how many messages on tenants above their fair share of the accepted events are answered 429.
-    /// Default: four fifths of `high_water`.
+    /// The queue depth from which tenants that exceed their fair share of accepted events get 429. Default: four fifths
+    /// of `high_water`.
     pub low_water: Option<u64>,
-    /// The time between readings of the queue's depth. Default `"5s"`. A reading six times as old counts no more.
+    /// Interval at which the queue's depth is read. Default `"5s"`. A reading is ignored once it is six intervals old.
     pub poll: Time,
-    /// The most events at work in this process. Default 10000. More are answered 429.
+    /// Maximum number of events that this process handles concurrently. Default 10000. Further events get 429.
     pub max_running: usize,
-    /// The average time of a send above which the queue counts as between the marks. Default `"1s"`.
+    /// If sending to the queue takes longer than this on average, the queue is treated as if its depth were between
+    /// `low_water` and `high_water`. Default `"1s"`.
     pub slow_send: Time,
 }
 
@@ -187,7 +192,8 @@ impl Default for Pressure {
     }
 }
 
-/// The kinds of queue. Without `PartialEq`, since a comparison would answer for a new kind unasked.
+/// The kinds of queue. `PartialEq` is deliberately not derived: unlike a `match`, a comparison would still compile when
+/// a kind is added.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum QueueKind {
@@ -197,7 +203,7 @@ pub(crate) enum QueueKind {
 }
 
 impl QueueKind {
-    /// Returns whether what it holds outlives this process.
+    /// Returns whether the queue's messages survive a restart of this process.
     pub(super) fn is_durable(self) -> bool {
         match self {
             Self::Embedded | Self::Sqs => true,
@@ -205,7 +211,7 @@ impl QueueKind {
         }
     }
 
-    /// Returns whether it lives in this process, and has no clock but its own.
+    /// Returns whether the queue runs inside this process, so that clock skew cannot occur.
     pub(super) fn is_local(self) -> bool {
         match self {
             Self::Embedded | Self::Memory => true,
@@ -221,7 +227,7 @@ impl QueueKind {
         }
     }
 
-    /// Returns a warning if such a queue works badly with `high_water` messages in it.
+    /// Returns a warning if this kind of queue performs poorly when it contains `high_water` messages.
     pub(super) fn too_deep(self, high_water: u64) -> Option<Problem> {
         match self {
             Self::Sqs => (high_water > SQS_LOOKS_AT).then(sqs_too_deep),
@@ -230,24 +236,24 @@ impl QueueKind {
     }
 }
 
-/// The queue.
+/// The validated settings of the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QueueSettings {
-    /// The store's database.
+    /// An embedded queue that shares the claim store's database.
     Store,
-    /// A database on this machine of its own.
+    /// An embedded queue with a separate local database.
     Embedded {
-        /// Its directory.
+        /// The database's directory.
         path: PathBuf,
     },
-    /// A FIFO queue of SQS.
+    /// An SQS FIFO queue.
     Sqs(SqsSettings),
-    /// Nothing durable.
+    /// An in-memory queue, which is not durable.
     Memory,
 }
 
 impl QueueSettings {
-    /// Returns whether it is elsewhere.
+    /// Returns whether the queue is an external service.
     pub fn is_remote(&self) -> bool {
         match self {
             Self::Store | Self::Embedded { .. } | Self::Memory => false,
@@ -255,7 +261,7 @@ impl QueueSettings {
         }
     }
 
-    /// Returns the longest retention that a remote queue may turn out to have, or `None` if the queue is local.
+    /// Returns the maximum retention that a remote queue can have, or `None` if the queue is local.
     pub fn longest_retention(&self) -> Option<Retention> {
         match self {
             Self::Sqs(_) => Some(Retention {
@@ -275,7 +281,7 @@ impl QueueSettings {
     }
 }
 
-/// Returns the settings of the chosen kind.
+/// Validates and returns the settings for the configured kind of queue.
 pub(super) fn settings(
     config: &Config,
     directory: &Path,
@@ -331,7 +337,7 @@ fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
     }
 }
 
-/// Returns the region in a queue's URL at AWS.
+/// Extracts the region from an SQS queue URL. Returns `None` if the URL is not a standard AWS URL.
 pub(super) fn region_of(url: &str) -> Option<&str> {
     let host = url.strip_prefix("https://sqs.")?.split('/').next()?;
     host.split_once(".amazonaws.com").map(|(region, _)| region)

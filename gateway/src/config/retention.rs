@@ -1,7 +1,8 @@
-//! Invariant 6 against a live queue: a claim outlives every message that it stands for.
+//! Checks that claims outlive the queue's messages (invariant 6 in the crate documentation).
 //!
-//! A claim that ends first makes a new event of the provider's or an operator's next delivery, beside the
-//! message that still waits. A dead-letter queue of FIFO starts the clock anew, so both retentions add up.
+//! If a claim expired first, the next retry or manual redelivery would count as a new event while the original message
+//! was still queued. A message's age is reset when it moves to a FIFO dead-letter queue, so the two retention periods
+//! are added.
 
 use std::time::Duration;
 
@@ -16,18 +17,19 @@ use crate::queue::consume::LimitsFrom;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Returns how long claims live at least where that follows the queue: longer than the rule demands.
+/// Returns the minimum lifetime of claims under `claim_ttl = "auto"`: the total retention plus two days, which is a day
+/// more than the limit that `outlives` checks.
 pub fn follows(retention: Retention) -> Duration {
     retention.total() + 2 * DAY
 }
 
-/// Returns the same before the queue has said how long it keeps messages: as if that were as long as can be.
+/// Like [`follows`], for use before the queue has reported its retention. Assumes the maximum possible retention.
 pub fn follows_unknown(queue: &QueueSettings) -> Duration {
     queue.longest_retention().map_or(AUTO_TTL, follows)
 }
 
 impl LoadedConfig {
-    /// Tells what becomes of the messages in an embedded queue, and finds the TTLs that do not outlive them.
+    /// Reports the embedded queue's retention and depth limits, and any claim TTL that is too short for that retention.
     pub fn embedded_limits(&self) -> Problems {
         let mut problems = self.problems.none();
         let backend = &self.settings.backend;
@@ -65,7 +67,8 @@ impl LoadedConfig {
         self.located(problems)
     }
 
-    /// Returns the fixed TTLs that do not outlive what the queue keeps, and the most that any of them lacks.
+    /// Returns an error for each fixed claim TTL that is too short for `retention`, and the largest shortfall among
+    /// them.
     pub fn outlives(&self, retention: Retention) -> (Problems, Duration) {
         let needs = retention.total() + DAY;
         let mut problems = self.problems.none();
@@ -80,7 +83,7 @@ impl LoadedConfig {
         let of_store = self.settings.claim_ttl;
         check(KeyPath::new(&["store", "claim_ttl"]), of_store);
         for source in &self.settings.sources {
-            // What holds for all was said once.
+            // A TTL equal to `store.claim_ttl` was already checked above.
             let own = source.claim_ttl.filter(|ttl| Some(*ttl) != of_store);
             check(source.path().then("claim_ttl"), own);
         }

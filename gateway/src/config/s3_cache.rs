@@ -1,4 +1,4 @@
-//! A configuration in S3: whether it is whole, and its last good copy on this machine.
+//! Detects a truncated configuration in S3, and keeps a local copy of the last valid configuration.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -11,15 +11,17 @@ use hookgate_plugin_host::crypto;
 
 use super::problem::io_reason;
 
-/// The variable that names the directory of copies. No key can: a copy is for when no key can be read.
+/// The environment variable that sets the cache directory. This cannot be a configuration key, because the cache is
+/// needed when the configuration cannot be read.
 const DIRECTORY: &str = "HOOKGATE_CONFIG_CACHE";
 
-/// Returns whether the first line is `# begin`, which promises a last line `# end`.
+/// Returns whether the first line is `# begin`, which requires the last line to be `# end`.
 pub fn is_marked(text: &[u8]) -> bool {
     is_comment(lines(text).next(), "begin")
 }
 
-/// Refuses a text that is known to be cut short. TOML that is cut between two lines is still TOML.
+/// Rejects text that is empty or lacks its `# end` marker. The marker is needed because TOML that is truncated between
+/// two lines still parses.
 pub(super) fn check_whole(text: &[u8]) -> Result<(), &'static str> {
     match lines(text).next_back() {
         None => Err("it is empty\nhint: upload the whole configuration"),
@@ -43,14 +45,14 @@ fn is_comment(line: Option<&[u8]>, word: &str) -> bool {
     comment.is_some_and(|text| text.trim_ascii().eq_ignore_ascii_case(word.as_bytes()))
 }
 
-/// The file that holds the text that a gateway last took.
+/// The local copy of the configuration that a gateway most recently accepted.
 pub struct LastGoodCopy {
-    /// Where it is.
+    /// The path of the copy.
     pub path: PathBuf,
 }
 
 impl LastGoodCopy {
-    /// Returns the copy of a configuration; `None` where that is not in S3.
+    /// Locates the copy of a configuration. Returns `None` if `file` is not an S3 URL.
     pub fn of(file: &Path) -> Option<Self> {
         let name = HEXLOWER.encode(&crypto::sha256(in_s3(file)?.as_bytes())[..8]);
         let directory = std::env::var_os(DIRECTORY).filter(|named| !named.is_empty());
@@ -59,14 +61,14 @@ impl LastGoodCopy {
         Some(Self { path })
     }
 
-    /// Returns its text, where it has one.
+    /// Reads the copy. Returns `None` if it is missing or unreadable.
     pub fn read(&self) -> Option<Vec<u8>> {
         fs::read(&self.path).ok()
     }
 
-    /// Replaces it, whole or not at all.
+    /// Replaces the copy atomically.
     pub fn write(&self, text: &[u8]) -> Result<(), String> {
-        // Gateways may share the directory.
+        // The temporary file has a random name, because several gateways may share the directory.
         let new = self.path.with_extension(fastrand::u64(..).to_string());
         self.write_through(&new, text).map_err(|error| {
             let _ = fs::remove_file(&new);

@@ -1,4 +1,4 @@
-//! Secrets as [`hookgate_config::secret`] reads them, and the passwords of Redis.
+//! Re-exports the types of [`hookgate_config::secret`], and reads Redis passwords.
 
 pub use hookgate_config::secret::{
     Environment, ProcessEnvironment, SecretRef, SecretRefs, SecretValue,
@@ -6,7 +6,7 @@ pub use hookgate_config::secret::{
 
 use crate::store::redis::Password;
 
-/// Returns a password: the value as text, or why it cannot be had.
+/// Reads a Redis password. Fails if the value is unavailable or is not UTF-8.
 pub fn password(at: &SecretRef, from: &impl Environment) -> Result<Password, String> {
     let value = at.read(from)?;
     if let Some(oddity) = value.oddity() {

@@ -1,6 +1,7 @@
-//! The gateway's settings: plain values, made of the operator's configuration.
+//! The gateway's settings: plain values derived from the configuration.
 //!
-//! Paths are absolute or start at the working directory, times are durations, and what must hold between them holds.
+//! Paths are absolute or relative to the working directory, times are `Duration`s, and the constraints between values
+//! have been validated.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -33,63 +34,63 @@ pub(super) const TOLERANCE: Duration = Duration::from_mins(5);
 /// The settings of one gateway.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Where providers call.
+    /// The address at which deliveries are received.
     pub listen: SocketAddr,
-    /// Where health checks and metrics are.
+    /// The address of the admin listener, which serves health checks and metrics.
     pub admin_listen: SocketAddr,
-    /// The names that those are asked by, beside addresses and `localhost`.
+    /// The host names that the admin listener accepts, in addition to IP addresses and `localhost`.
     pub admin_hosts: Vec<String>,
-    /// Where the token is that those want.
+    /// A reference to the admin listener's bearer token.
     pub admin_token: Option<SecretRef>,
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
-    /// The limits of connections and requests.
+    /// The limits on connections and requests.
     pub http: http::ConnectionLimits,
-    /// The time that the gateway serves on after SIGTERM.
+    /// How long the gateway keeps serving after SIGTERM.
     pub drain_delay: Duration,
-    /// Where the plugins are.
+    /// The directory of the operator's own plugins.
     pub plugin_directory: PluginDirectory,
-    /// The digests that plugins' files must have.
+    /// The required SHA-256 digests of plugin files.
     pub pins: PinnedDigests,
-    /// The time between looks for changed files; `None` if the gateway never looks.
+    /// The interval at which files are checked for changes, or `None` if polling is disabled.
     pub watch: Option<Duration>,
-    /// The limits of a plugin, and the directory of compiled ones.
+    /// The plugins' resource limits, and the cache directory for compiled plugins.
     pub plugin: SandboxLimits,
     /// The claim store and the queue.
     pub backend: BackendSettings,
-    /// When new events are refused because too much waits.
+    /// The backpressure limits at which new events are rejected.
     pub pressure: pressure::PressureLimits,
     /// The listener for consumers of the embedded queue, if any.
     pub consumers: Option<ConsumerSettings>,
-    /// The settings for keys by URL.
+    /// The settings for fetching providers' keys over HTTPS.
     pub fetch: FetchSettings,
-    /// Where a stand-in for AWS is.
+    /// The endpoint of an AWS emulator, if any.
     pub aws_endpoint: Option<String>,
-    /// Where the secrets are that AWS keeps.
+    /// The region and endpoint for fetching secrets from AWS.
     pub secrets_at: AwsSettings,
-    /// The time between two readings of those; `None` for never.
+    /// The interval at which secrets in AWS are refreshed, or `None` if periodic refresh is disabled.
     pub secret_refresh: Option<Duration>,
-    /// The lifetime of claims; `None` follows the queue.
+    /// The lifetime of claims. If `None`, it is derived from the queue's retention.
     pub claim_ttl: Option<Duration>,
-    /// The bounds on time, the window among them.
+    /// The timeouts, the allowed clock skew and the queue's deduplication window.
     pub timing: Timing,
-    /// The largest message that the queue takes, in bytes.
+    /// The maximum size of a queue message, in bytes.
     pub max_message: usize,
-    /// All sources.
+    /// The sources of all tenants.
     pub sources: Vec<SourceSettings>,
 }
 
 /// The directory of the operator's own plugins and presets.
 #[derive(Debug, Clone)]
 pub struct PluginDirectory {
-    /// Where it is.
+    /// The path of the directory.
     pub path: PathBuf,
-    /// False for the default one, which need not be there.
+    /// Whether the path was given explicitly. The default directory does not have to exist.
     pub is_named: bool,
 }
 
 impl PluginDirectory {
-    /// Makes one of what a file in `directory` names, or of the default.
+    /// Resolves the configured path, or the default `plugins`, against `directory`.
     pub fn of(directory: &Path, named: Option<&Path>) -> Self {
         Self {
             path: directory.join(named.unwrap_or(Path::new("plugins"))),
@@ -97,7 +98,8 @@ impl PluginDirectory {
         }
     }
 
-    /// Returns the path to read; `None` for a default that is not there. A link that leads nowhere is there.
+    /// Returns the path to read, or `None` if it is the default and does not exist. A dangling symbolic link counts as
+    /// existing.
     pub fn to_read(&self) -> Option<&Path> {
         let found = self.path.symlink_metadata();
         let is_absent = found.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
@@ -106,24 +108,24 @@ impl PluginDirectory {
 }
 
 impl Settings {
-    /// Returns where all secrets are.
+    /// Returns all secret references.
     pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let changing = self.source_secrets().chain(self.access_keys());
         changing.chain(self.fixed_secrets())
     }
 
-    /// Returns where the sources' secrets are.
+    /// Returns the secret references of all sources.
     pub fn source_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let sources = self.sources.iter();
         sources.flat_map(|source| source.secrets.values().flatten())
     }
 
-    /// Returns where the secrets of consumers are.
+    /// Returns the secret references of the consumers' access keys.
     pub fn access_keys(&self) -> impl Iterator<Item = &SecretRef> {
         self.consumers.iter().flat_map(|of| of.access_keys.values())
     }
 
-    /// Returns where the secrets are that keep their value from the start: the admin token, and the passwords of Redis.
+    /// Returns references to the secrets that are read only at startup: the admin token and the Redis passwords.
     pub fn fixed_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let passwords = match &self.backend.store {
             StoreSettings::Redis(servers) => [&servers.password, &servers.sentinel_password],
@@ -132,9 +134,10 @@ impl Settings {
         passwords.into_iter().flatten().chain(&self.admin_token)
     }
 
-    /// Puts what a running gateway cannot change back to what it was, and tells the sections that this is in.
+    /// Restores from `before` the settings that cannot change without a restart. Returns the names of the sections in
+    /// which such settings differed.
     pub fn keep_fixed(&mut self, before: &Self) -> Vec<&'static str> {
-        // Access keys change while the listener stays.
+        // Access keys can be reloaded, although the rest of `[queue.listen]` cannot.
         let mut before = before.clone();
         if let (Some(before), Some(now)) = (&mut before.consumers, &self.consumers) {
             before.access_keys.clone_from(&now.access_keys);
@@ -167,13 +170,13 @@ impl Settings {
 /// The settings for fetching keys and certificates from providers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FetchSettings {
-    /// The authorities that are trusted; none takes the system's.
+    /// A file with the certificate authorities to trust. If `None`, the system's are used.
     pub certificate_authorities: Option<PathBuf>,
-    /// Where hosts are, by their names in lower case.
+    /// Addresses to use instead of DNS, by lowercase host name.
     pub addresses: HashMap<String, SocketAddr>,
 }
 
-/// The claim store and the queue.
+/// The settings of the claim store and the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackendSettings {
     /// The claim store.
@@ -185,7 +188,7 @@ pub struct BackendSettings {
 }
 
 impl BackendSettings {
-    /// Returns the directory of the embedded queue, or `None` if the queue is another.
+    /// Returns the directory of the embedded queue, or `None` if the queue is not embedded.
     pub fn queue_directory(&self) -> Option<&Path> {
         let of_store = self
             .store
@@ -194,12 +197,12 @@ impl BackendSettings {
         of_store.or(self.queue.directory())
     }
 
-    /// Returns whether any of it is elsewhere.
+    /// Returns whether the store or the queue is an external service.
     pub fn is_remote(&self) -> bool {
         self.store.is_remote() || self.queue.is_remote()
     }
 
-    /// Returns the same with nothing in place of what is on this machine.
+    /// Returns a copy in which a local store or queue is replaced by an in-memory one.
     #[must_use]
     pub fn remote_only(&self) -> Self {
         let mut remote = self.clone();
@@ -213,7 +216,7 @@ impl BackendSettings {
     }
 }
 
-/// A source as it was written, with what follows from the file alone.
+/// The settings of one source, derived from the configuration without its plugin or secrets.
 #[derive(Debug, Clone)]
 pub struct SourceSettings {
     /// The tenant's name.
@@ -222,56 +225,57 @@ pub struct SourceSettings {
     pub name: Name,
     /// The plugin's name.
     pub plugin: String,
-    /// Where the active values of its secrets are.
+    /// References to the active values of each secret, by secret name.
     pub secrets: BTreeMap<String, Vec<SecretRef>>,
-    /// The forms of the secrets' keys, where they differ from the plugin's.
+    /// Overrides of the plugin's key forms, by secret name.
     pub key_forms: BTreeMap<String, KeyForm>,
-    /// The URL that the provider is told to call.
+    /// The source's URL as registered with the provider.
     pub public_url: Option<String>,
     /// The plugin's options.
     pub options: BTreeMap<String, String>,
     /// The hosts that keys may be fetched from.
     pub key_hosts: Vec<HostPattern>,
-    /// True if the answer to a handshake may hold a MAC.
+    /// Whether the response to a handshake may contain a MAC.
     pub sign_challenges: bool,
     /// The scope within which events stay in order.
     pub ordering: Ordering,
-    /// The signed form of a coded body; `None` leaves it to the plugin.
+    /// Whether the compressed or the decompressed body is signed. If `None`, the plugin decides.
     pub signed_body: Option<SignedBody>,
-    /// The greatest age of a signature; `None` leaves it to the plugin.
+    /// The maximum age of a signature's timestamp. If `None`, the plugin decides.
     pub max_age: Option<Duration>,
-    /// The most that a signature's time may be ahead.
+    /// The maximum time by which a signature's timestamp may be in the future.
     pub max_future: Duration,
-    /// The policy for an event without an id; `None` leaves it to the plugin.
+    /// The policy for an event without an id. If `None`, the plugin decides.
     pub no_event_id: Option<NoEventId>,
-    /// The policy for another content under a known id; `None` leaves it to the plugin.
+    /// The policy for different content under a known id. If `None`, the plugin decides.
     pub same_id_other_body: Option<SameIdPolicy>,
-    /// The policy for a delivery that equals an earlier one; `None` leaves it to the plugin.
+    /// The policy for a delivery that is identical to an earlier one. If `None`, the plugin decides.
     pub repeat: Option<RepeatPolicy>,
-    /// The policy for an event whose owner is at work; `None` leaves it to the plugin.
+    /// The policy for a delivery whose event is still being processed. If `None`, the plugin decides.
     pub in_flight: Option<InFlightPolicy>,
-    /// The policy while the claim store is out of reach.
+    /// The policy while the claim store is unreachable.
     pub claim_outage: ClaimOutage,
-    /// True if a late delivery of an accepted event asks for one more message.
+    /// Whether a late delivery of an accepted event queues the event again.
     pub redelivery: bool,
-    /// The time after which a delivery is late; `None` takes the default.
+    /// The time after acceptance from which a delivery counts as late. If `None`, the default applies.
     pub redelivery_after: Option<Duration>,
-    /// The lifetime of a claim; `None` follows the queue and the provider.
+    /// The lifetime of a claim. If `None`, it is derived from the queue's retention and the provider's retry period.
     pub claim_ttl: Option<Duration>,
-    /// The lifetime of the claim of an event known by its content; `None` follows the provider.
+    /// The lifetime of a claim for an event that is identified by its content. If `None`, it is derived from the
+    /// provider's retry period.
     pub content_ttl: Option<Duration>,
-    /// True if short keys are taken.
+    /// Whether keys shorter than 16 bytes are accepted.
     pub allow_weak_key: bool,
 }
 
 impl SourceSettings {
-    /// Returns where the source stands in the file.
+    /// Returns the key path of this source's table in the configuration.
     pub fn path(&self) -> KeyPath {
         source_path(self.tenant.as_str(), self.name.as_str())
     }
 }
 
-/// Returns where a source of these names stands in the file.
+/// Returns the key path of a source's table in the configuration.
 pub(super) fn source_path(tenant: &str, source: &str) -> KeyPath {
     KeyPath::new(&["tenants", tenant, "sources", source])
 }

@@ -1,15 +1,16 @@
-//! Sizes that contradict each other: a body that the listener takes in, and that no message of the queue can hold.
+//! Detects a `server.max_body` that admits bodies too large for a queue message.
 
 use super::Config;
 use super::problem::{KeyPath, Problem};
 use crate::delivery::MAX_MESSAGE;
 use crate::http::ConnectionLimits;
 
-/// What a message holds beside its body, in bytes: the attribute `hookgate`, of at most 8 KiB, and the others, which
-/// are shorter together.
+/// Upper bound on the size of a message's attributes, in bytes. The `hookgate` attribute has at most 8 KiB, and all
+/// other attributes together are smaller.
 const ATTRIBUTES: usize = 12 << 10;
 
-/// Compares the largest body with the largest message, where somebody chose the body's limit or a smaller message.
+/// Compares the maximum body size with the maximum message size. The check is skipped if the body limit has its default
+/// value and the message limit was not lowered.
 pub(super) fn contradiction(config: &Config) -> Option<Problem> {
     let (body, message) = (config.server.max_body(), config.queue.max_message.0);
     let is_chosen = body != ConnectionLimits::default().max_body || message < MAX_MESSAGE;
@@ -17,7 +18,7 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         return None;
     }
     let text = message.saturating_sub(ATTRIBUTES);
-    // Four characters for three bytes.
+    // Binary bodies are base64-encoded, which uses four characters for every three bytes.
     let binary = text / 4 * 3;
     let at = || KeyPath::new(&["server", "max_body"]);
     let room = format!(
@@ -30,7 +31,7 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         let hint = "lower it, or raise `queue.max_message` where the queue takes more";
         return Some(match config.server.max_body {
             Some(_) => Problem::warning(at(), what).hint(hint),
-            // Whoever leaves it out takes what the queue holds.
+            // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
             None => Problem::note(at(), what),
         });
     }

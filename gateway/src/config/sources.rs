@@ -1,7 +1,7 @@
-//! The live snapshot from settings, plugins and secrets: the second stage of checking.
+//! Builds the snapshot of all sources from the settings, plugins and secrets. This is the second stage of validation.
 //!
-//! A source that has an error is in the snapshot as unavailable, with the reason, and stops no other; whoever
-//! only checks takes the problems.
+//! A source with an error is included in the snapshot as unavailable, with the reason, and does not affect other
+//! sources. Callers that only validate use the returned problems.
 
 mod options;
 mod plugins;
@@ -27,7 +27,8 @@ use secrets::SourceSecrets;
 pub use plugins::PluginCatalog;
 
 impl LoadedConfig {
-    /// Returns the live snapshot, and every problem of its sources. A source with an error is in it as unavailable.
+    /// Builds the snapshot of all sources and returns it with their problems. A source with an error is marked
+    /// unavailable.
     pub fn tenants(
         &self,
         plugins: &impl PluginCatalog,
@@ -57,7 +58,7 @@ impl LoadedConfig {
     }
 }
 
-/// What all sources share.
+/// Services that all sources share.
 struct SourceContext<'a> {
     keys: Option<&'a Arc<KeyCache>>,
     telemetry: &'a Telemetry,
@@ -165,8 +166,8 @@ fn ready(
     }
 }
 
-/// Returns the options as the plugin finds them: the source's, else the manifest's defaults, which are a preset's
-/// options.
+/// Returns the options that the plugin receives: the source's options merged over the manifest's defaults. A preset's
+/// options are among those defaults.
 pub(super) fn with_defaults(
     manifest: &Manifest,
     source: &SourceSettings,
@@ -182,7 +183,8 @@ pub(super) fn with_defaults(
     defaults.chain(given).collect()
 }
 
-/// Returns the options that hold the names of a secret's values, where nothing else gives them.
+/// Computes the options that the manifest declares with `names_of`, unless they are already set. Each lists the key
+/// names found in the values of one secret.
 fn key_names(
     source: &SourceSettings,
     manifest: &Manifest,
@@ -207,7 +209,7 @@ fn key_names(
     named.filter(|(_, names)| !names.is_empty()).collect()
 }
 
-/// Returns what the plugin asks of the source, and what it does not know.
+/// Checks the source against the manifest, and reports missing, unknown and invalid settings.
 fn check_manifest(
     source: &SourceSettings,
     manifest: &Manifest,
@@ -272,7 +274,8 @@ fn check_manifest(
     problems
 }
 
-/// Returns whether the answer to a handshake holds a MAC: where the plugin has an option for the answer, by that.
+/// Returns whether the response to a handshake contains a MAC. If the plugin has an `answer` option, this depends on
+/// whether the option contains `{mac}`.
 fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> bool {
     let says_how = manifest.options.iter().any(|known| known.name == "answer");
     let answer = options
@@ -282,8 +285,8 @@ fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> 
     manifest.challenge.is_some() && (!says_how || answer.contains("{mac}"))
 }
 
-/// Returns the options that are missing and without which others than the provider's own customer are believed, each with
-/// what happens then.
+/// Returns the unset options that would prevent forged events, such as events from another customer of the same
+/// provider. Each is paired with a description of the risk.
 pub(super) fn unguarded<'a>(
     source: &'a SourceSettings,
     options: &'a BTreeMap<String, String>,
@@ -297,7 +300,8 @@ pub(super) fn unguarded<'a>(
     })
 }
 
-/// Hosts that the plugin has not named, and hosts that it has and nobody approved.
+/// Checks `key_hosts`. Reports hosts that the plugin does not list, and an empty list if the plugin needs to fetch
+/// keys.
 fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Vec<Problem> {
     let (plugin, path) = (&manifest.name, path.then("key_hosts"));
     let known: Vec<_> = manifest
@@ -315,7 +319,7 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
         let what =
             format!("it is missing: the plugin `{plugin}` verifies with keys that are fetched");
         let hint = format!("write it as key_hosts = [\"{all}\"], or only those that you use");
-        // A plugin may take a token in a signature's place.
+        // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
         let problem = match source.secrets.is_empty() {
             true => Problem::error(path, what),
             false => Problem::warning(path, what),
@@ -352,8 +356,8 @@ fn missing_secrets(
     missing_ones.chain(no_secret(source, manifest, path))
 }
 
-/// Checks that of secrets that are all optional, one at least is there: without any, and without keys to be fetched,
-/// nothing could be authentic.
+/// Checks that at least one secret is configured if all of the plugin's secrets are optional. Without a secret or
+/// fetched keys, no delivery could be authenticated.
 fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Option<Problem> {
     let specs = &manifest.secrets;
     let is_served = |spec: &SecretSpec| spec.required || source.secrets.contains_key(&spec.name);
@@ -373,7 +377,7 @@ fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Op
     Some(Problem::error(path.then("secrets"), what).hint(hint))
 }
 
-/// Something that a plugin needs and the source lacks.
+/// Creates the error for a required secret or option that the source does not set.
 fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
     let what = format!("it is missing, but the plugin `{plugin}` needs it");
     let hint = format!("{description}\nwrite it as {example}");

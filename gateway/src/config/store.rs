@@ -1,7 +1,7 @@
-//! `[store]`: the section as the operator writes it, the kinds of claim store, and the settings of each kind.
+//! The `[store]` section: its keys, the kinds of claim store, and the settings of each kind.
 //!
-//! Each question about a kind is a method here with an exhaustive match, so a new kind does not compile until it has
-//! answered them all. Rules between store and queue are in `validate`.
+//! Every property of a kind is a method with an exhaustive `match`, so a new kind does not compile until it defines
+//! them all. Rules that involve both store and queue are in `validate`.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -17,23 +17,25 @@ use crate::pipeline::Timing;
 use crate::store::dynamodb::DynamoSettings;
 use crate::store::redis::{RedisSettings, RedisTimeouts};
 
-/// The claim store, which knows what became of every event.
+/// The claim store, which keeps a record (a claim) of each event in order to detect duplicates.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Store {
-    /// `"embedded"` (default): a database on this machine's disk, one with the queue where that is embedded
-    /// too. `"dynamodb"`: a table that many gateways share. `"redis"`: a Redis or Valkey that they share.
-    /// `"memory"`: for measuring only, since nothing is durable, and only the newest 16384 claims are kept.
+    /// `"embedded"` (default): a database on the local disk, shared with the queue if that is also embedded.
+    /// `"dynamodb"`: a DynamoDB table that several gateways can share. `"redis"`: a Redis or Valkey server that several
+    /// gateways can share. `"memory"`: for benchmarks only, because nothing is durable and only the newest 16384 claims
+    /// are kept.
     pub kind: StoreKind,
     /// The directory of the embedded database. Default `"data"`. For `kind = "embedded"` only.
     pub path: Option<PathBuf>,
-    /// The time for which an event is remembered, so that its deliveries are duplicates: a duration, or `"auto"`
-    /// (default): a day longer than the queue and its dead-letter queue keep messages, 15 days for a queue in memory;
-    /// and a day longer than the provider goes on retrying.
+    /// How long an event is remembered, so that further deliveries of it are recognized as duplicates. Either a
+    /// duration or `"auto"` (default). `"auto"` is at least a day longer than the combined retention of the queue and
+    /// its dead-letter queue (15 days for an in-memory queue), and at least a day longer than the provider's retry
+    /// period.
     pub claim_ttl: Ttl,
-    /// The table of `kind = "dynamodb"`.
+    /// Settings for `kind = "dynamodb"`.
     pub dynamodb: DynamoDb,
-    /// The servers of `kind = "redis"`.
+    /// Settings for `kind = "redis"`.
     pub redis: Redis,
 }
 
@@ -49,43 +51,45 @@ impl Default for Store {
     }
 }
 
-/// The table of `kind = "dynamodb"`.
+/// Settings for `kind = "dynamodb"`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct DynamoDb {
-    /// The table's name. Required. Its key is `pk`, a string; its time to live is on `expires_at`.
+    /// The table's name. Required. The table must have the string partition key `pk`, and time to live enabled on
+    /// `expires_at`.
     pub table: Option<String>,
 }
 
-/// The servers of `kind = "redis"`: Redis 5 or newer, or Valkey.
+/// Settings for `kind = "redis"`, which requires Redis 5 or newer, or Valkey.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Redis {
-    /// Where they are, as `"redis://HOST:PORT"`, or `"rediss://HOST:PORT"` for TLS: the server, or some of the
-    /// cluster's, or the sentinels. Required.
+    /// The URLs of a single server, of some nodes of a cluster, or of the sentinels. Each is `"redis://HOST:PORT"`, or
+    /// `"rediss://HOST:PORT"` for TLS. Required.
     pub nodes: Vec<String>,
-    /// `true` if the nodes are a cluster. Default `false`.
+    /// Whether `nodes` belong to a Redis cluster. Default `false`.
     pub cluster: bool,
-    /// The name by which sentinels know the primary: the nodes are sentinels then.
+    /// The name under which the sentinels monitor the primary. If this is set, `nodes` are sentinels. Default: none.
     pub sentinel_master: Option<String>,
-    /// Where the sentinels' password is, as `"env:NAME"` or `"file:PATH"`.
+    /// A reference (`"env:NAME"` or `"file:PATH"`) to the sentinels' password. Default: none.
     pub sentinel_password: Option<SecretRef>,
-    /// The user. Default: the server's default user.
+    /// The Redis user name. Default: the server's default user.
     pub username: Option<String>,
-    /// Where the user's password is, as `"env:NAME"` or `"file:PATH"`.
+    /// A reference (`"env:NAME"` or `"file:PATH"`) to the user's password. Default: none.
     pub password: Option<SecretRef>,
-    /// The certificate authorities that TLS trusts, as PEM. Default: the system's.
+    /// A PEM file with the certificate authorities to trust for TLS. Default: the system's certificate authorities.
     pub certificate_authorities: Option<PathBuf>,
-    /// `true` accepts a server that may evict claims when its memory is full. Default `false`: such a
-    /// server is refused.
+    /// Whether to accept a server that may evict claims when its memory is full. Default `false`, which rejects such a
+    /// server.
     pub allow_eviction: bool,
-    /// `true` refuses a server that does not log its writes (AOF). Default `false`: it is warned of.
+    /// Whether to reject a server that does not log its writes to an append-only file (AOF). Default `false`, which
+    /// only produces a warning.
     pub require_persistence: bool,
-    /// The number of replicas that have to confirm a settled event. Where fewer do within half a second, it counts as
-    /// settled all the same, and `hookgate_unreplicated` counts it. Default 0: none, and a failover may forget the newest
-    /// claims.
+    /// The number of replicas that must confirm the write that settles a claim (records that its event is queued). If
+    /// fewer confirm within half a second, the claim is still treated as settled, and `hookgate_unreplicated` is
+    /// incremented. Default 0, with which a failover may lose the newest claims.
     pub wait_replicas: u32,
-    /// The beginning of every key. Default `"hookgate:"`.
+    /// The prefix of every Redis key. Default `"hookgate:"`.
     pub key_prefix: String,
 }
 
@@ -108,7 +112,8 @@ impl Default for Redis {
     }
 }
 
-/// The kinds of claim store. Without `PartialEq`, since a comparison would answer for a new kind unasked.
+/// The kinds of claim store. `PartialEq` is deliberately not derived: unlike a `match`, a comparison would still
+/// compile when a kind is added.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum StoreKind {
@@ -119,7 +124,7 @@ pub(crate) enum StoreKind {
 }
 
 impl StoreKind {
-    /// Returns whether what it holds outlives this process.
+    /// Returns whether the store's claims survive a restart of this process.
     pub(super) fn is_durable(self) -> bool {
         match self {
             Self::Embedded | Self::DynamoDb | Self::Redis => true,
@@ -127,7 +132,7 @@ impl StoreKind {
         }
     }
 
-    /// Returns whether it lives in this process, and has no clock but its own.
+    /// Returns whether the store runs inside this process, so that clock skew cannot occur.
     pub(super) fn is_local(self) -> bool {
         match self {
             Self::Embedded | Self::Memory => true,
@@ -144,35 +149,35 @@ impl StoreKind {
     }
 }
 
-/// The claim store.
+/// The validated settings of the claim store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreSettings {
-    /// A database on this machine.
+    /// An embedded database on the local disk.
     Embedded {
-        /// Its directory.
+        /// The database's directory.
         path: PathBuf,
     },
-    /// A table of DynamoDB.
+    /// A DynamoDB table.
     DynamoDb(DynamoSettings),
-    /// Servers of Redis.
+    /// Redis or Valkey servers.
     Redis(RedisServers),
-    /// Nothing durable.
+    /// An in-memory store, which is not durable.
     Memory,
 }
 
-/// Servers of Redis, and where their passwords are.
+/// The Redis connection settings, with references to the passwords.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedisServers {
-    /// All but the passwords.
+    /// All settings except the passwords.
     pub settings: RedisSettings,
-    /// Where the user's password is.
+    /// A reference to the user's password.
     pub password: Option<SecretRef>,
-    /// Where the sentinels' password is.
+    /// A reference to the sentinels' password.
     pub sentinel_password: Option<SecretRef>,
 }
 
 impl StoreSettings {
-    /// Returns whether it is elsewhere.
+    /// Returns whether the store is an external service.
     pub fn is_remote(&self) -> bool {
         match self {
             Self::Embedded { .. } | Self::Memory => false,
@@ -189,7 +194,7 @@ impl StoreSettings {
     }
 }
 
-/// Returns the settings of the chosen kind.
+/// Validates and returns the settings for the configured kind of store.
 pub(super) fn settings(
     config: &Config,
     directory: &Path,

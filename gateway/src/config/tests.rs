@@ -1,4 +1,4 @@
-//! What an operator sees, whole; and what settings and sources come of a file.
+//! Tests the reports that an operator sees, and the settings and sources derived from a configuration.
 
 use std::collections::HashMap;
 use std::io;
@@ -31,7 +31,7 @@ struct World {
 }
 
 impl World {
-    /// Makes a configuration, and a good secret in `GOOD`.
+    /// Creates an environment with this configuration and a valid secret in the variable `GOOD`.
     fn of(text: &str) -> Self {
         let mut world = Self::default();
         world.files.insert(FILE, text.as_bytes().to_vec());
@@ -60,7 +60,7 @@ impl World {
             .0
     }
 
-    /// Returns all that a check of everything would print.
+    /// Returns the report of all problems in the configuration and its sources.
     fn report(&self) -> String {
         let loaded = match self.load() {
             Ok(loaded) => loaded,
@@ -82,7 +82,7 @@ impl Environment for World {
 
     fn file(&self, path: &Path) -> io::Result<Vec<u8>> {
         let found = path.to_str().and_then(|path| self.files.get(path));
-        // As the system says it, with its number.
+        // Use a real OS error (ENOENT), whose message includes the error number.
         found
             .cloned()
             .ok_or_else(|| io::Error::from_raw_os_error(2))
@@ -134,7 +134,7 @@ impl PluginCatalog for Catalogue {
     }
 }
 
-/// Returns one source of GitHub, and these lines in it.
+/// Returns a configuration with one GitHub source, followed by `lines`.
 fn github(lines: &str) -> World {
     World::of(&format!(
         "[tenants.acme.sources.gh]\nplugin = \"github\"\nsecrets.secret = [\"env:GOOD\"]\n{lines}\n"
@@ -383,7 +383,7 @@ public_url = \"hooks.example.com/in/acme/vague\"
     insta::assert_snapshot!(World::of(text).report());
 }
 
-/// Returns a source of a plugin that verifies with a secret or a public key.
+/// Returns a configuration with one source whose plugin accepts either a secret or a public key.
 fn either(lines: &str) -> World {
     let text = format!("[tenants.a.sources.s]\nplugin = \"either\"\n{lines}\n");
     World::of(&text)
@@ -598,7 +598,7 @@ fn paths_start_at_the_files_directory() {
 
 #[test]
 fn one_newline_at_a_secret_files_end_is_dropped() {
-    // 33 digits would not be hexadecimal, nor would a second newline.
+    // A leftover newline makes the value invalid hexadecimal, so the source works only if no newline remains.
     let source = |file: &str| {
         format!(
             "[tenants.a.sources.{file}]\nplugin = \"github\"\nkey_forms.secret = \"hex\"\n\
@@ -696,11 +696,11 @@ fn the_stores_claim_ttl_holds_where_a_source_has_none() {
             .as_secs()
             / 86_400
     };
-    // `auto` is the provider's part alone: the queue's is added when it is known.
+    // Here `auto` reflects only the provider's retry period. The queue's retention is applied later, once it is known.
     assert_eq!(["store", "auto"].map(days), [2, 1]);
 }
 
-/// In the place of a word that is one of a few, with the marks around such words in the deserializer's messages.
+/// The secret is given as an enum value and contains the backticks with which serde quotes names in its errors.
 #[test]
 fn a_secret_in_the_wrong_place_is_not_told_whatever_marks_it_holds() {
     for secret in [

@@ -1,5 +1,5 @@
-//! From what was written to [`Settings`]: what the file says by itself is checked here, without plugins or
-//! secrets. Collects every problem.
+//! Converts the parsed configuration to [`Settings`], and collects every problem that can be found without plugins or
+//! secrets.
 
 mod backends;
 mod public_url;
@@ -21,7 +21,8 @@ use super::{Config, listen, queue, sizes};
 use crate::http;
 use crate::providers::registry::PinnedDigests;
 
-/// Returns the settings that the file asks for. Where problems were added they are not to be used.
+/// Validates the configuration and returns its settings. The settings must not be used if an error was added to
+/// `problems`.
 pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problems) -> Settings {
     positive(config, problems);
     let queue_region = config.queue.sqs.url.as_deref().and_then(queue::region_of);
@@ -131,7 +132,7 @@ fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSet
     }
 }
 
-/// Returns the certificate and its key, which are of no use without each other.
+/// Returns the locations of the certificate and its private key. Reports an error if only one of them is configured.
 fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<TlsFiles> {
     let server = &config.server;
     let (given, missing) = match (&server.tls_certificate, &server.tls_key) {
@@ -152,7 +153,7 @@ fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<Tls
     None
 }
 
-/// Refuses limits that would let nothing through.
+/// Reports limits that are zero, which would block every request.
 fn positive(config: &Config, problems: &mut Problems) {
     let (server, plugins) = (&config.server, &config.plugins);
     let zero = [
@@ -204,7 +205,8 @@ fn address(text: &str, section: &str, problems: &mut Problems) -> SocketAddr {
 fn http_limits(config: &Config) -> http::ConnectionLimits {
     let server = &config.server;
     let plain = http::ConnectionLimits::default();
-    // It was part of `header_timeout` once: who made that longer for a balancer keeps its connections.
+    // Released configurations raise `header_timeout` to keep a load balancer's idle connections open, so the default
+    // idle timeout is never shorter than `header_timeout`.
     let idle_timeout = plain.idle_timeout.max(server.header_timeout.0);
     http::ConnectionLimits {
         max_body: server.max_body(),

@@ -1,4 +1,4 @@
-//! A secret that AWS keeps: its reference, and the part of its text that is the value. Fetching is the gateway's.
+//! Parses references to secrets in AWS, and extracts the value from a secret's text. This module sends no requests.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,38 +7,39 @@ use serde_json::value::RawValue;
 
 use super::{SecretValue, without_newline};
 
-/// The service that keeps a secret.
+/// The AWS service that stores a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SecretService {
-    /// Secrets Manager.
+    /// AWS Secrets Manager.
     SecretsManager,
-    /// The Parameter Store of Systems Manager.
+    /// AWS Systems Manager Parameter Store.
     Ssm,
 }
 
-/// `secretsmanager:NAME` or `ssm:NAME`, with an optional `#key`.
+/// A reference of the form `secretsmanager:NAME` or `ssm:NAME`, with an optional `#key`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AwsSecret {
-    /// The service.
+    /// The service that stores the secret.
     pub keeper: SecretService,
-    /// Its name there, or its ARN.
+    /// The secret's name or ARN.
     pub name: String,
-    /// The key of the value, where the secret is a JSON object.
+    /// The key to extract, if the secret is a JSON object.
     pub key: Option<String>,
 }
 
 impl AwsSecret {
-    /// Reads what follows the colon. No name at AWS holds a `#` or a blank.
+    /// Parses the text after the colon. Splitting at `#` and trimming are safe, because AWS allows neither `#` nor
+    /// spaces in a name.
     pub(super) fn parse(keeper: SecretService, text: &str) -> Option<Self> {
         let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
         let (name, key) = (parts.next()?, parts.next());
         (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
     }
 
-    /// Returns the value in the secret's text. The error repeats nothing of that text.
+    /// Extracts the value from the secret's text. The error never quotes that text.
     pub fn value_in(&self, text: &str) -> Result<SecretValue, &'static str> {
         let Some(key) = &self.key else {
-            // `--secret-string file://…` keeps the file's last newline.
+            // A secret that was stored with `--secret-string file://…` includes the file's trailing newline.
             return Ok(SecretValue::new(without_newline(text.into())));
         };
         let object = serde_json::from_str(text.trim_start_matches('\u{feff}'));

@@ -1,14 +1,14 @@
-//! What editors, shells and files of variables add to a secret.
+//! Detects text that editors, shells and `.env` files accidentally add to a secret.
 //!
-//! Nothing is taken off, since any bytes may be a secret: an oddity is only named, by a fixed text that holds no part of
-//! the value.
+//! Nothing is removed, because any byte sequence can be a valid secret. Each finding is reported with a fixed message
+//! that contains no part of the value.
 
-/// Returns the first thing that is odd about a value.
+/// Returns a description of the first likely mistake in a secret's value.
 pub(super) fn of(value: &[u8]) -> Option<&'static str> {
     if is_utf16(value) {
         return Some("it is written as UTF-16, each character as two bytes");
     }
-    // What is no text may begin and end with anything.
+    // A binary secret may start and end with any bytes, so only UTF-8 text is checked.
     let text = std::str::from_utf8(value).ok()?;
     let is_document = text.starts_with("-----BEGIN") || text.starts_with('{');
     Some(if text.starts_with('\u{feff}') {
@@ -38,12 +38,12 @@ pub(super) fn of(value: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// Returns whether every other byte is zero, as in the UTF-16 of plain letters and digits.
+/// Returns whether every other byte is zero, as in ASCII text that is encoded as UTF-16.
 fn is_utf16(value: &[u8]) -> bool {
     let (text, zero) = match value {
         [0xff, 0xfe, text @ ..] => (text, 1),
         [0xfe, 0xff, text @ ..] => (text, 0),
-        // Without a byte order mark, a few bytes prove nothing.
+        // Without a byte order mark, a short value could match the pattern by chance.
         [first, ..] if value.len() >= 8 => (value, usize::from(*first != 0)),
         _ => return false,
     };
@@ -67,7 +67,8 @@ fn is_quoted(text: &str) -> bool {
     pairs.into_iter().any(is_between)
 }
 
-/// Returns whether it is a line of a shell's or a container's file of variables. Base64 that ends in `=` is not.
+/// Returns whether the text looks like a variable assignment from a shell script or a container's environment file.
+/// Base64 that ends in `=` does not count.
 fn is_assignment(text: &str) -> bool {
     let commands = ["export ", "set ", "$env:"];
     let commanded = commands
@@ -106,7 +107,7 @@ mod tests {
             (format!("\u{feff}{SECRET}").into(), "byte order mark"),
             (utf16(u16::to_le_bytes), "UTF-16"),
             (utf16(u16::to_be_bytes), "UTF-16"),
-            // The last newline is dropped without its other half.
+            // Removing the trailing newline from a UTF-16 file can split a two-byte character.
             (
                 [utf16(u16::to_le_bytes), b"\r\0".to_vec()].concat(),
                 "UTF-16",

@@ -1,4 +1,4 @@
-//! `hookgate plugin bench`: what a delivery costs in the sandbox, beside the same hashing without one.
+//! `hookgate plugin bench`: measures the time to verify a delivery in the sandbox, compared with native hashing.
 
 use std::hint::black_box;
 use std::io::{self, Write};
@@ -14,23 +14,23 @@ use super::{CommandOutcome, PluginCommandError};
 use crate::delivery::Delivery;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
-/// Calls of each kind in a round, and rounds by turns.
+/// Number of calls per batch. Each of the `ROUNDS` rounds runs a sandboxed batch and then a native batch.
 const CALLS: usize = 200;
 const ROUNDS: usize = 15;
-/// Calls before anything is measured.
+/// Number of warm-up calls before the measurement.
 const WARM_UP: usize = 500;
 
-/// Reads as raw, hexadecimal and base64 alike.
+/// A secret that is valid as raw bytes, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-/// The plugin's file, as it was loaded.
+/// A loaded plugin, with its file size and compilation time.
 pub(super) struct LoadedPlugin<'a> {
     pub plugin: &'a WasmPlugin,
     pub bytes: usize,
     pub compiled_in: Duration,
 }
 
-/// Measures one delivery: the sample, or the first valid vector.
+/// Measures one delivery: the first valid test vector, or else the plugin's sample.
 pub(super) fn run(
     loaded: &LoadedPlugin<'_>,
     vectors: &[Vector],
@@ -124,7 +124,7 @@ fn subject(
     Ok(("its sample, signed", request.delivery(&draft), setup))
 }
 
-/// Returns a source with the plugin's defaults, and one value for all that is a secret.
+/// Builds a source that uses the plugin's default options, and `SECRET` for every MAC secret.
 fn sample_setup(manifest: &Manifest) -> SourceSetup {
     let mut keys = manifest.keyring();
     let secrets = manifest
@@ -149,7 +149,7 @@ fn sample_setup(manifest: &Manifest) -> SourceSetup {
     }
 }
 
-/// Times of many calls.
+/// Summary statistics of call durations.
 struct Timings {
     median: Duration,
     p99: Duration,

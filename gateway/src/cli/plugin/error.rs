@@ -12,59 +12,58 @@ use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::VectorsError;
 use crate::providers::registry::{LoadError, PresetError};
 
-/// Why a command could not be carried out. Each says what was being done to what, and ends with a hint where
-/// there is one.
+/// An error from a `plugin` command. Messages name the operation and its target, and may end with a hint.
 #[derive(Debug, thiserror::Error)]
 pub enum PluginCommandError {
-    /// No plugin was built.
+    /// Building the plugins failed.
     #[error(transparent)]
     Build(#[from] BuildError),
     /// The file cannot be read.
     #[error("reading {}: {source}\nhint: `hookgate plugin build DIR` writes plugins to target/plugins; `hookgate providers` lists the shipped", path.display())]
     Unreadable {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file is no plugin.
+    /// The file is not a valid plugin.
     #[error("loading {}: {source}", path.display())]
     Refused {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The reason why the sandbox rejected the file.
         source: SandboxError,
     },
-    /// The file is no preset, or its plugin is not there.
+    /// The file is not a valid preset, or the preset's plugin was not found.
     #[error("loading {}: {source}{}", path.display(), preset_hint(source))]
     RefusedPreset {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The reason why the preset could not be loaded.
         source: Box<LoadError>,
     },
-    /// There is no sandbox to run it in.
+    /// The sandbox could not be created.
     #[error(transparent)]
     Sandbox(SandboxError),
-    /// No crate was made.
+    /// Creating the crate failed.
     #[error(transparent)]
     Scaffold(#[from] ScaffoldError),
-    /// No preset was made.
+    /// Creating the preset failed.
     #[error(transparent)]
     Preset(#[from] preset::PresetCommandError),
-    /// Not all files were written.
+    /// Exporting the providers failed.
     #[error(transparent)]
     Export(#[from] export::ExportError),
-    /// Nothing can be measured.
+    /// The benchmark could not run.
     #[error("{0}")]
     Bench(String),
-    /// The vectors or options cannot be used.
+    /// The test vectors or the options file are unusable.
     #[error(transparent)]
     Vectors(#[from] VectorsError),
-    /// A recorded delivery has no source.
+    /// The source of a recorded delivery could not be loaded from the configuration.
     #[error("recorded deliveries are verified with the secrets of their source in `--config`: {0}")]
     Recorded(#[from] SourceError),
-    /// The output is gone.
+    /// Writing the output failed.
     #[error("writing the output: {0}")]
     Output(#[from] io::Error),
 }

@@ -1,4 +1,4 @@
-//! `hookgate plugin export`: shipped providers as the files of a plugin directory. No file is overwritten.
+//! `hookgate plugin export`: writes built-in providers to files for a plugin directory. No file is overwritten.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -9,27 +9,27 @@ use hookgate_plugin_host::file;
 use super::{CommandOutcome, PluginCommandError};
 use crate::providers::shipped::{self, ShippedProvider};
 
-/// What to write, and where to.
+/// The arguments of `plugin export`.
 #[derive(Debug, clap::Args)]
 pub struct ExportCommand {
-    /// The providers [default: all]
+    /// The providers to export [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// The directory, which is made if it is missing
+    /// The output directory, which is created if necessary
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
 
-/// Why not all files were written.
+/// An error from `plugin export`.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// A name is none of the shipped.
+    /// No built-in provider has this name.
     #[error("no provider `{0}` is shipped\nhint: `hookgate providers` lists the names")]
     NotShipped(String),
-    /// Another file is in the way.
+    /// A file with different contents already exists at this path.
     #[error("{} is there, and is not the shipped one\nhint: remove it, or name another directory", .0.display())]
     Other(PathBuf),
-    /// The system's refusal.
+    /// Creating the directory or writing a file failed.
     #[error("writing {}: {_1}\nhint: name a directory that this user can write to", _0.display())]
     Io(PathBuf, io::Error),
 }
@@ -62,7 +62,8 @@ impl ExportCommand {
     }
 }
 
-/// Writes a new file, and leaves no part of one: it would go before the shipped provider, and be refused.
+/// Writes a new file, and removes it if writing fails. A partial file would override the built-in provider and then
+/// fail to load.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let written = File::create_new(path)?.write_all(bytes);
     written.inspect_err(|_| drop(fs::remove_file(path)))

@@ -28,7 +28,7 @@ pub(super) fn inspect(
     Ok(CommandOutcome::Good)
 }
 
-/// Returns one line for each thing that the manifest says, and nothing for what it leaves out.
+/// Prints one line for each field that the manifest sets.
 fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
     let one = one_by_one(manifest);
     let secrets = manifest.secrets.iter().map(|spec| ("secret", secret(spec)));

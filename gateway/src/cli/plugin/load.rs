@@ -24,16 +24,16 @@ pub(super) fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> 
     Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
 }
 
-/// The plugin or preset that a command is about.
+/// The plugin or preset file that was named on the command line.
 pub(super) struct PluginFile {
     path: PathBuf,
     pub(super) bytes: Vec<u8>,
-    /// Where a preset's plugin may be; `None` for a shipped one.
+    /// The directory in which to search for a preset's plugin. `None` for a built-in provider.
     directory: Option<PathBuf>,
 }
 
 impl PluginFile {
-    /// Reads a file or, where there is none of that name, takes the shipped provider.
+    /// Reads the file. If no such file exists, uses the built-in provider of that name.
     pub(super) fn read(file: &Path) -> Result<Self, PluginCommandError> {
         let shipped = file.to_str().filter(|_| !file.exists());
         Ok(match shipped.and_then(shipped::find) {
@@ -62,7 +62,7 @@ impl PluginFile {
         })
     }
 
-    /// Loads a component, or a preset upon its own.
+    /// Loads a plugin, or a preset together with the plugin on which it is based.
     pub(super) fn load_any(
         &self,
         upon: &BasePluginArgs,

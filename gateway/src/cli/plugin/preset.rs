@@ -1,5 +1,5 @@
-//! `hookgate plugin new --preset`: finds out how a captured request was signed, writes that as a preset, and has the real
-//! plugin take the request by it.
+//! `hookgate plugin new --preset`: detects how a captured request was signed, writes a matching preset, and verifies
+//! that the real plugin accepts the request with that preset.
 
 use std::fs;
 use std::io::{self, Write};
@@ -16,22 +16,22 @@ use crate::plugin_tools::discover::{self, CapturedError, CapturedRequest, Proof}
 use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
 
-/// What is asked for.
+/// The arguments of `plugin new --preset`.
 pub(super) struct PresetRequest {
     /// The provider's name.
     pub(super) name: String,
-    /// The file of the request.
+    /// The file that contains the captured request.
     pub(super) request: PathBuf,
-    /// Where its secret is.
+    /// A reference to the secret that the request was signed with.
     pub(super) secret: String,
-    /// The file of the preset.
+    /// The preset file to write.
     pub(super) to: PathBuf,
-    /// Where the plugin is.
+    /// The location of the plugin on which the preset is based.
     pub(super) upon: BasePluginArgs,
 }
 
 impl PresetRequest {
-    /// Returns what the command line asks for, which has a request and a secret.
+    /// Collects the command-line arguments. clap has already checked that `request` and `secret` are present.
     pub(super) fn new(
         name: String,
         request: Option<PathBuf>,
@@ -49,24 +49,25 @@ impl PresetRequest {
     }
 }
 
-/// Why no preset was made.
+/// An error from `plugin new --preset`.
 #[derive(Debug, thiserror::Error)]
 pub enum PresetCommandError {
-    /// The request cannot be used.
+    /// The captured request cannot be parsed.
     #[error(
         "reading {}: {source}\nhint: the file is to hold a request line, headers, an empty line, and the body byte for \
          byte, as `POST /hooks HTTP/1.1`", path.display()
     )]
     Request {
-        /// The file.
+        /// The file that contains the request.
         path: PathBuf,
-        /// Why.
+        /// The parse error.
         source: CapturedError,
     },
-    /// The secret cannot be had. What was given may be the secret itself, and is not repeated.
+    /// The secret is unavailable or unusable. An argument that is not a reference is never quoted, because it may be
+    /// the secret itself.
     #[error("the secret cannot be used: {0}")]
     Secret(String),
-    /// No way that was tried fits.
+    /// None of the signature schemes that were tried matches the request.
     #[error(
         "no way of signing that was tried fits {}: HMACs and digests of the body with time, headers, method and path, \
          in hexadecimal and base64, or the secret itself\n\
@@ -74,20 +75,20 @@ pub enum PresetCommandError {
          of a body that is written anew need options by hand: docs/guides/plugins.md", _0.display()
     )]
     NothingFits(PathBuf),
-    /// The plugin does not take the request by what was written.
+    /// The preset was written, but the plugin does not accept the request with it.
     #[error(
         "{} was written, but its plugin does not take the request by it: {reason}\nhint: `hookgate plugin inspect {}` \
          shows its options", path.display(), path.display()
     )]
     NotTaken {
-        /// The preset.
+        /// The preset file.
         path: PathBuf,
-        /// What the plugin says.
+        /// The reason why the request was not accepted.
         reason: String,
     },
 }
 
-/// Makes a preset.
+/// Derives a preset from the captured request, writes it and verifies it.
 pub(super) fn make(
     asked: &PresetRequest,
     out: &mut dyn Write,
@@ -107,7 +108,7 @@ pub(super) fn make(
     let secret = SecretRef::parse(&asked.secret).ok_or_else(|| none.to_owned());
     let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
-    // Every text ends with nothing: it would be a token wherever one looks.
+    // Every string ends with the empty string, so an empty secret would match as a token anywhere in the request.
     if secret.expose().is_empty() {
         return Err(PresetCommandError::Secret(format!("{} is empty", asked.secret)).into());
     }
@@ -192,7 +193,7 @@ fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
         })
 }
 
-/// Has the plugin take the request: what it says of the event.
+/// Runs the request through the plugin with the new preset, and returns a phrase that states the event's id.
 fn take(
     asked: &PresetRequest,
     request: &CapturedRequest,

@@ -1,4 +1,4 @@
-//! What `plugin test` needs for recorded deliveries, which hold no secrets: the sources that they came to.
+//! Loads the configured sources of recorded deliveries for `plugin test`. The recordings contain no secrets.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,10 +12,11 @@ use crate::delivery::Delivery;
 use crate::http::route;
 use crate::plugin_tools::vectors::{ConfiguredSource, Vector};
 
-/// The most keys by URL that are fetched for one delivery.
+/// Maximum number of remote keys fetched for one delivery.
 const MOST_FETCHES: usize = 3;
 
-/// Gives each of the plugin's recorded deliveries its source. The configuration is read only if there is one.
+/// Attaches the configured source to each recorded delivery of this plugin. The configuration is read only if there is
+/// such a delivery.
 pub(super) fn configure(
     vectors: &mut [Vector],
     of: &Manifest,
@@ -60,7 +61,7 @@ fn secrets(
         .collect()
 }
 
-/// A plugin for which keys by URL are fetched, as the gateway does.
+/// Wraps a plugin and fetches the remote keys that it requests, as the gateway does.
 pub(super) struct KeyFetchingPlugin<'a>(pub &'a WasmPlugin, pub Runtime);
 
 impl Plugin for KeyFetchingPlugin<'_> {

@@ -1,4 +1,4 @@
-//! The commands on files, with what they print as a whole.
+//! Runs the `plugin` commands on temporary files and checks their output.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
         {"name":"unit","default":"s"},{"name":"id"}],
     "later":true,"sooner":[]}"#;
 
-/// Returns a command's finding and what it wrote to both outputs.
+/// Runs a command and returns its result, standard output and standard error.
 fn carry_out(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let finding = run(command, &mut out, &mut err).map_err(|error| error.to_string());
@@ -162,7 +162,7 @@ fn a_directory_without_a_crate_builds_nothing() {
     assert!(out.is_empty() && !directory.path().join("out").exists());
 }
 
-/// A preset of the plugin in a directory, for a provider of its own.
+/// A preset that defines a new provider based on the plugin that `directory` writes.
 const PRESET: &str =
     r#"{"v":1,"name":"lighthouse","version":"2","of":"acme","options":{"header":"X-Light"}}"#;
 
@@ -199,7 +199,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     assert_eq!(finding, Ok(CommandOutcome::Good), "{out}");
     let end = "1 skipped, of other providers than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
     assert!(out.ends_with(end), "{out}");
-    // Away from its plugin it has to be told where that is.
+    // A preset in a different directory from its plugin needs `--plugins`.
     let elsewhere = tempfile::tempdir().unwrap();
     let moved = elsewhere.path().join("lighthouse.json");
     fs::rename(&file, &moved).unwrap();

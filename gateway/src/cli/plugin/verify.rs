@@ -9,7 +9,7 @@ use super::error::PluginCommandError;
 use super::recorded;
 use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport};
 
-/// A plugin, and what it is held to.
+/// A plugin and the test vectors to run through it.
 pub(super) struct VectorTest<'a> {
     pub(super) plugin: &'a WasmPlugin,
     pub(super) vectors: &'a [vectors::Vector],

@@ -1,4 +1,4 @@
-//! The protocol's examples of leases, and the other rules at their edges.
+//! Tests the leases for typical providers, and the other policy rules at their boundaries.
 
 use super::*;
 
@@ -44,7 +44,7 @@ fn resolved(says: &str) -> SourcePolicy {
     policy(&source(), &provider(says), &Timing::default())
 }
 
-/// Severity and key of each problem.
+/// Returns the severity and key of each problem.
 fn found(source: &SourceSettings, says: &str) -> Vec<String> {
     let (provider, timing) = (provider(says), Timing::default());
     let policy = policy(source, &provider, &timing);
@@ -188,7 +188,7 @@ fn redeliveries_are_for_providers_that_no_longer_retry_by_then() {
     let short = forwards(Some(3599 * S));
     assert_eq!(found(&short, retries), ["error redelivery"]);
     assert_eq!(found(&forwards(Some(3600 * S)), retries), [""; 0]);
-    // Left out, it never is too short: what a provider is known to do may change with the release.
+    // The default is never too short. This matters because a new release may change a provider's known retry period.
     assert_eq!(found(&forwards(None), retries), [""; 0]);
     let provider = provider(retries);
     let policy = policy(&forwards(None), &provider, &Timing::default());
@@ -234,12 +234,12 @@ fn signatures_of_the_events_time_must_be_taken_as_long_as_retries_come() {
         ages(S, r#""signed_time": "attempt", "retry_window_s": 3600"#),
         [""; 0]
     );
-    // The plugin may say by itself what is needed.
+    // The manifest can provide a sufficient `max_age` itself.
     let wide = r#""signed_time": "event", "retry_window_s": 3600, "max_age_s": 3600"#;
     assert_eq!(found(&source(), wide), [""; 0]);
     assert_eq!(found(&source(), event), ["warning max_age"]);
     assert_eq!(ages(3599 * S, wide), ["warning max_age"]);
-    // Nothing says that a time is signed at all.
+    // This manifest does not indicate that any timestamp is signed.
     assert_eq!(ages(S, r#""retry_window_s": 3600"#), [""; 0]);
     let sample = r#""retry_window_s": 3600, "sample": {"method": "POST", "body": "{timestamp}"}"#;
     assert_eq!(ages(300 * S, sample), ["warning max_age"]);

@@ -1,6 +1,7 @@
-//! What is wrong with a source's options: each by its grammar, and all together by trying the source out.
+//! Validates a source's plugin options: each against its grammar, and all together by running a sample delivery.
 //!
-//! A mistake is an error only where no delivery could pass with it. Any other is a warning: the source may work as it is.
+//! A problem is an error only if it would make every delivery fail. Other problems are warnings, because the source may
+//! still work.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::config::problem::{KeyPath, Problem, Severity, nearest};
 use crate::config::settings::SourceSettings;
 use crate::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
 
-/// Tells of options that the plugin needs and the source lacks.
+/// Reports required options that the source does not set.
 pub(super) fn missing_ones(
     source: &SourceSettings,
     manifest: &Manifest,
@@ -28,14 +29,14 @@ pub(super) fn missing_ones(
     })
 }
 
-/// Tells of options that the plugin does not list.
+/// Reports options that the manifest does not declare.
 pub(super) fn unknown_ones(
     source: &SourceSettings,
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let known = || manifest.options.iter().map(|option| option.name.as_str());
-    // A plugin that lists no options may read some all the same.
+    // A plugin that declares no options may still read some.
     let lists_some = !manifest.options.is_empty();
     let unknown = source
         .options
@@ -48,7 +49,7 @@ pub(super) fn unknown_ones(
     })
 }
 
-/// Tells of values that do not fit their grammar.
+/// Reports option values that do not match their grammar.
 pub(super) fn bad_ones(
     options: &BTreeMap<String, String>,
     manifest: &Manifest,
@@ -85,7 +86,7 @@ pub(super) fn bad_ones(
     bad.collect()
 }
 
-/// Tells of an answer to handshakes where nothing is one.
+/// Warns if the `answer` option sets a handshake response, but no option defines which requests are handshakes.
 pub(super) fn unused_answer(
     source: &SourceSettings,
     options: &BTreeMap<String, String>,
@@ -102,7 +103,8 @@ pub(super) fn unused_answer(
     })
 }
 
-/// Tries the source out: options that do not fit one another would refuse its genuine deliveries for good.
+/// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
+/// rejected permanently.
 pub(super) fn try_out(
     source: &SourceSettings,
     ready: &ReadySource,
@@ -139,11 +141,11 @@ pub(super) fn try_out(
     }
 }
 
-/// Returns whether the option `jwks` of a plugin for JSON Web Tokens names a key set that may not be fetched.
+/// Returns whether the `jwks` option of a JSON Web Token plugin is a URL that the source is not allowed to fetch.
 fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool {
     let is_approved = |url: &str| match &ready.setup.remote {
         Some(remote) => remote.is_approved(url),
-        // A command that fetches no keys has none, whatever is approved.
+        // Commands that fetch no keys have no `remote`, even if hosts are approved.
         None => !source.key_hosts.is_empty(),
     };
     let given = |name: &str| {
@@ -157,7 +159,7 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
     url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
 }
 
-/// Makes an error of a plugin's words, which mostly begin with the key at fault.
+/// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
 fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
     let (key, what) = words.split_once(' ').unwrap_or((words, "is of no use"));
     let options = path.then("options");
@@ -170,7 +172,8 @@ fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
     }
 }
 
-/// Returns an error with the hint of the warning about the same key, which it takes out of `known`: one mistake is told once.
+/// If `found` is an error and `known` has a warning for the same key, removes the warning so that the mistake is
+/// reported only once. The error inherits the warning's hint if it has none.
 pub(super) fn merged(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
     let is_same = |known: &Problem| known.severity == Severity::Warning && known.path == found.path;
     if let (Severity::Error, Some(at)) = (found.severity, known.iter().position(is_same)) {

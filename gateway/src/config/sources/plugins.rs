@@ -1,4 +1,4 @@
-//! The plugins that a configuration's sources name, and what is said where one cannot be had.
+//! Loads the plugins that the configured sources use, and explains why a plugin is unavailable.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,15 +11,15 @@ use crate::config::problem::{KeyPath, Problem, Problems, file_hint, io_reason, n
 use crate::providers::registry::{LoadError, Loader, Registry, UnavailableReason};
 use crate::providers::shipped;
 
-/// The plugins at hand.
+/// The set of available plugins.
 pub trait PluginCatalog {
-    /// Returns the plugin of that name.
+    /// Returns the plugin with this name.
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
 
-    /// Returns the names of all, in order.
+    /// Returns the names of all plugins, sorted.
     fn names(&self) -> Vec<&str>;
 
-    /// Returns the error of a source that names, at `path`, a plugin that is not at hand.
+    /// Returns the error for a source whose key at `path` names an unavailable plugin.
     fn lacks(&self, name: &str, path: KeyPath) -> Problem {
         no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
     }
@@ -56,7 +56,7 @@ impl PluginCatalog for Registry {
     }
 }
 
-/// Says in one line why a shipped provider does not serve, and what to do.
+/// Returns one line that explains why a built-in provider is unavailable and how to fix it.
 fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
     match why {
         Some(UnavailableReason::File(refused)) => {
@@ -81,13 +81,13 @@ fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
 }
 
 impl LoadedConfig {
-    /// Loads the directory's plugins and the shipped ones that sources name, and tells what keeps a file from being one.
-    /// With a directory that cannot be read there are none.
+    /// Loads the plugins in the plugin directory and the built-in plugins that sources use. Reports each file that
+    /// cannot be loaded. If the directory is unreadable, the registry is empty.
     pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {
         self.plugins_after(sandbox, &Registry::default())
     }
 
-    /// Returns the same, without compiling what another registry has.
+    /// Like [`Self::plugins`], but reuses the plugins that are already compiled in `before`.
     pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
         let (directory, pins) = (&self.settings.plugin_directory, &self.settings.pins);
         let loader = Loader {
@@ -107,7 +107,8 @@ impl LoadedConfig {
     }
 }
 
-/// Names the files that go before shipped providers: an upgrade does not renew them.
+/// Returns a note that lists the files that override built-in providers, because an upgrade does not update those
+/// files.
 fn replaced(registry: &Registry) -> Vec<Problem> {
     const NAMED: usize = 5;
     let files = registry
@@ -140,7 +141,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
             return vec![Problem::error(path, what).hint(file_hint(error))];
         }
     };
-    // Whether the file was wanted shows in the sources that name it.
+    // A rejected file is only a warning here. Each source that uses it reports an error.
     let refused = registry
         .refused
         .iter()

@@ -1,4 +1,4 @@
-//! A source's secrets, from where they are to keys. Their values pass through here and are told to nobody.
+//! Reads a source's secrets and decodes them into keys. Their values never appear in a message.
 
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::crypto::{Key, KeyError, KeyForm, Keyring, PublicKey};
@@ -8,14 +8,14 @@ use crate::config::problem::{KeyPath, Problem};
 use crate::config::secret::{Environment, SecretRef, SecretValue};
 use crate::config::settings::SourceSettings;
 
-/// The keys that can be had.
+/// The keys that were decoded from a source's secrets.
 pub(super) struct SourceSecrets {
     pub keys: Keyring,
-    /// Each value that is a key although it is odd, by where it is.
+    /// Warnings about values that are valid keys but look mistaken. Each starts with the secret's reference.
     pub oddities: Vec<String>,
 }
 
-/// Returns the values of secrets that cannot be had. What they would be keys of, only a plugin could tell.
+/// Returns an error for each secret that cannot be read. The values are not decoded, because that requires a plugin.
 pub(super) fn unreadable(
     source: &SourceSettings,
     surroundings: &impl Environment,
@@ -31,7 +31,7 @@ pub(super) fn unreadable(
     })
 }
 
-/// Returns the keys that can be had; what keeps others from it, and what is odd, is added to the problems.
+/// Reads and decodes the source's secrets. Adds an error for each unusable value and a warning for each suspicious one.
 pub(super) fn read(
     source: &SourceSettings,
     manifest: &Manifest,
@@ -61,7 +61,7 @@ pub(super) fn read(
             let added = add(&mut keys, spec, form, &value, source.allow_weak_key);
             match (added, lacks_key(at, &value, form).or(oddity(&value, form))) {
                 (Err(error), odd) => problems.push(Problem::error(path, no_key(at, error, odd))),
-                // A document that could be read has nothing in it that does harm.
+                // A PEM or JWK document that was parsed successfully needs no warning about stray characters.
                 (Ok(()), Some(odd)) if !is_document(form) => {
                     let what = format!("{at} is odd: {}", odd.what);
                     problems.push(Problem::warning(path, &what).hint(odd.hint));
@@ -71,7 +71,8 @@ pub(super) fn read(
             }
             values.extend(other_form.map(|form| (form, value)));
         }
-        // Last, since metrics number the keys. A value need not have the other form.
+        // Add the keys in the alternative form last, because metrics identify keys by their index. A value does not
+        // have to be valid in the alternative form.
         for (form, value) in values {
             let _ = add(&mut keys, spec, form, &value, source.allow_weak_key);
         }
@@ -79,7 +80,8 @@ pub(super) fn read(
     SourceSecrets { keys, oddities }
 }
 
-/// Adds the keys that one value holds: one, unless the provider shows several as one text.
+/// Decodes one value and adds its keys. A value contains one key, unless the provider displays several keys as one
+/// string.
 fn add(
     keys: &mut Keyring,
     spec: &SecretSpec,
@@ -101,7 +103,7 @@ fn add(
     Ok(())
 }
 
-/// What was most likely added to a value, and what to do about it.
+/// A likely mistake in a secret's value, and a hint for fixing it.
 #[derive(Clone, Copy)]
 struct SecretWarning {
     what: &'static str,
@@ -114,7 +116,7 @@ fn is_document(form: KeyForm) -> bool {
 
 fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
     let what = match is_document(form) {
-        // Its lines may end as they like.
+        // Ignore whitespace around a PEM or JWK document, including its final line ending.
         true => SecretValue::new(value.expose().trim_ascii().to_vec()).oddity(),
         false => value.oddity(),
     };
@@ -127,7 +129,7 @@ fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
         }))
 }
 
-/// Notices a secret of keys and values, as AWS's console makes by default, that is taken whole.
+/// Detects a key/value secret that is referenced without `#key`. The AWS console creates such JSON secrets by default.
 fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
     let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
     let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);

@@ -1,4 +1,4 @@
-//! Rules that hold for every kind of store and queue, and between the two: durability, water marks, bounds on time.
+//! Validates the rules that apply to every kind of store and queue or involve both: durability, water marks and timing.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(super) fn backend(
         ("store", !store.kind.is_durable()),
         ("queue", !queue.kind.is_durable()),
     ] {
-        // Said once where both are.
+        // Warn only once if both the store and the queue are in memory.
         if is_memory && (section == "store" || store.kind.is_durable()) {
             let what = "nothing is durable: every event is lost when the gateway stops";
             problems.add_new(
@@ -87,7 +87,8 @@ pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Pr
     }
 }
 
-/// Returns the bounds on time. What lives in this process has no clock but its own.
+/// Validates and returns the timing settings. Clock skew is zero if both the store and the queue run inside this
+/// process.
 pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
     let standard = Timing::default();
     let is_local = config.store.kind.is_local() && config.queue.kind.is_local();
@@ -114,7 +115,8 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
     timing
 }
 
-/// Checks the store's TTL: what is too short for any provider is no matter of the sources.
+/// Checks `store.claim_ttl`. A value that is too short for any provider is reported at that key instead of at each
+/// source.
 pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problems) {
     let least = timing.window + MAX_LEASE;
     if let Ttl::Fixed(ttl) = config.store.claim_ttl

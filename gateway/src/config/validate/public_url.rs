@@ -1,11 +1,12 @@
-//! A source's `public_url` that no provider can have called.
+//! Detects a `public_url` that cannot be the URL that the provider calls.
 //!
-//! Each finding is a warning, since the plugin gets the text as it stands. None repeats the URL, which may hold a password.
+//! No finding is an error, because the plugin receives the text unchanged. No message quotes the URL, which may contain
+//! a password.
 
 use crate::config::problem::{KeyPath, Problem};
 use crate::delivery::url::Url;
 
-/// Returns what is to be said of the URL of the source that is served at `route`.
+/// Checks the `public_url` of the source that is served at `route`, and returns the first problem.
 pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
     let url = Url::of(text);
     if let Some(what) = impossible(text, &url) {
@@ -46,7 +47,7 @@ fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
     )
 }
 
-/// Returns whether a template's marks are left in it. A query may hold brackets of its own.
+/// Returns whether the URL contains an unexpanded template placeholder. Plain brackets are allowed in the query.
 fn has_placeholder(url: &Url<'_>) -> bool {
     let text = url.text();
     url.host.contains(['$', '{', '<'])

@@ -1,4 +1,4 @@
-//! Sources, as far as the file alone tells.
+//! Validates the sources as far as possible without their plugins and secrets.
 
 use std::path::Path;
 
@@ -21,7 +21,8 @@ pub(super) fn sources(
         let tenant_name = name(tenant, &KeyPath::new(&["tenants", tenant]), problems);
         for (source, written) in &of_tenant.sources {
             let path = source_path(tenant, source);
-            // First, since a source that could not be read has no other mistakes.
+            // Check this before the name, which may add an error at the same path. A source that could not be parsed is
+            // skipped, because further errors would only be consequences.
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
             }
@@ -70,7 +71,7 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         .filter(|name| !source.secrets.contains_key(*name))
     {
         let secret = path.then("secrets").then(name);
-        // The secret may be there, but unreadable.
+        // The secret may be missing only because its entry was invalid, which has already been reported.
         if !problems.has_error_at(&secret) && !problems.has_error_at(&path.then("secrets")) {
             let path = path.then("key_forms").then(name);
             problems.add_new(Problem::error(
@@ -159,7 +160,7 @@ fn option(value: &toml::Value) -> String {
     }
 }
 
-/// Makes JSON of it: TOML's own serialization would make a table of a date.
+/// Converts a TOML value to JSON. Using the value's `Serialize` implementation would turn a date into a table.
 fn json(value: &toml::Value) -> serde_json::Value {
     match value {
         toml::Value::String(text) => text.as_str().into(),
