@@ -29,7 +29,7 @@ fn ship() -> Result<(), Box<dyn Error>> {
     let plugins = Path::new(PLUGINS).canonicalize();
     let plugins = plugins.map_err(|error| format!("reading {PLUGINS}: {error}"))?;
     watch(&plugins)?;
-    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo names no OUT_DIR")?);
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo did not set OUT_DIR")?);
     let shipped = out.join("shipped");
     if shipped.exists() {
         fs::remove_dir_all(&shipped)?;
@@ -70,7 +70,10 @@ fn watch(plugins: &Path) -> io::Result<()> {
 /// Copies a file. Fails if the destination exists, which means that two providers have the same name.
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
     if to.exists() {
-        return Err(format!("{}: another preset has its name", from.display()));
+        return Err(format!(
+            "{}: another preset has the same name",
+            from.display()
+        ));
     }
     let copied = fs::read(from).and_then(|bytes| fs::write(to, bytes));
     copied.map_err(|error| format!("copying {}: {error}", from.display()))

@@ -111,7 +111,7 @@ impl Document {
         let begin = before.rfind('\n').map_or(0, |end| end + 1);
         let whole = text.get(begin..)?.lines().next()?;
         let (path, what, hint) = if let Some(path) = header(whole) {
-            (path, "this table", "put what is in both into one")
+            (path, "this table", "merge the two tables")
         } else {
             let above = before[..begin]
                 .lines()
@@ -124,14 +124,14 @@ impl Document {
                 .cloned()
                 .chain(keys_of(whole)?)
                 .collect();
-            (path, "this key", "keep one of them")
+            (path, "this key", "remove one of the definitions")
         };
         let what = match self
             .first(&path, &before[..begin])
             .filter(|first| *first < line)
         {
-            Some(first) => format!("{what} stands in the file twice, first at line {first}"),
-            None => format!("{what} stands in the file twice"),
+            Some(first) => format!("{what} is defined twice, first at line {first}"),
+            None => format!("{what} is defined twice"),
         };
         Some(Problem::error(path, what).hint(hint).at(line))
     }
@@ -220,7 +220,7 @@ impl LineIndex {
 fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
     // The parser appends "expected nothing" to errors about trailing input, which does not help the reader.
     let message = error.message().trim_end_matches(", expected nothing");
-    let what = format!("it is not TOML: {message}");
+    let what = format!("invalid TOML: {message}");
     let problem = Problem::error(KeyPath::default(), what);
     let Some(span) = error.span() else {
         return problem;
@@ -274,9 +274,13 @@ fn config<T: Shape>(
         }
     }
     T::deserialize(Deserializer::from(root)).unwrap_or_else(|_| {
-        let what =
-            format!("it has more than {MAX_MISTAKES} such mistakes, and is not read further");
-        problems.add(Problem::error(KeyPath::default(), what).hint("mend these, and check again"));
+        let what = format!(
+            "the file has more than {MAX_MISTAKES} invalid entries, so the rest was not checked"
+        );
+        problems.add(
+            Problem::error(KeyPath::default(), what)
+                .hint("fix the reported errors and check again"),
+        );
         T::default()
     })
 }
@@ -292,7 +296,7 @@ fn refuse_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &m
             DeValue::Table(below) => refuse_lists::<T>(below, &path, problems),
             list @ DeValue::Array(_) => {
                 *list = DeValue::Table(DeTable::new());
-                let what = "it is a list, but must be a table";
+                let what = "the value is a list, but must be a table";
                 problems
                     .add(Problem::error(path.clone(), what).hint(format!("write it as [{path}]")));
             }
@@ -340,11 +344,10 @@ fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {
 /// Converts an error message from serde into a problem that an operator can understand.
 fn described(path: KeyPath, message: &str) -> Problem {
     if let Some((name, known)) = unknown(message, "unknown field ") {
-        return Problem::error(path, "unknown key").hint(nearest(name, "keys here", known));
+        return Problem::error(path, "unknown key").hint(nearest(name, "valid keys", known));
     }
     if let Some((name, known)) = unknown(message, "unknown variant ") {
-        return Problem::error(path, "it is not one of the values that it can have")
-            .hint(nearest(name, "values", known));
+        return Problem::error(path, "unknown value").hint(nearest(name, "valid values", known));
     }
     Problem::error(path, withheld(message))
 }
@@ -370,24 +373,24 @@ fn withheld(message: &str) -> String {
         Some((in_toml(found), in_toml(expected)))
     };
     if let Some((found, expected)) = mistake("invalid type: ") {
-        return format!("it is {found}, but must be {expected}");
+        return format!("the value is {found}, but must be {expected}");
     }
     match mistake("invalid value: ") {
-        Some((_, expected)) => format!("it must be {expected}"),
+        Some((_, expected)) => format!("the value must be {expected}"),
         None => message.to_owned(),
     }
 }
 
 fn in_toml(kind: &str) -> &str {
     match kind {
-        "string" | "a string" => "text",
+        "string" | "a string" => "a string",
         "integer" => "a number",
         "floating" => "a number with a fraction",
         "boolean" => "true or false",
         "a boolean" => "`true` or `false`",
         "sequence" | "a sequence" => "a list",
         "map" | "a map" => "a table",
-        "usize" | "u64" | "u32" => "a whole number, not negative and not too large",
+        "usize" | "u64" | "u32" => "a non-negative integer that is not too large",
         other if other.starts_with("struct ") => "a table",
         "path" => "a path",
         other => other,

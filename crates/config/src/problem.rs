@@ -314,12 +314,15 @@ pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -
         return readable(Ok(value), None, problems);
     }
     let problem = if name.is_empty() {
-        Problem::error(KeyPath::default(), "it names no environment variable")
-            .hint("write it as env:NAME")
+        Problem::error(
+            KeyPath::default(),
+            "the name of the environment variable is missing",
+        )
+        .hint("write it as env:NAME")
     } else {
-        let what = format!("the environment variable {name} is not set, or empty");
+        let what = format!("the environment variable {name} is not set or is empty");
         Problem::error(KeyPath::default(), what)
-            .hint("put the configuration's text into it, or name a file")
+            .hint("set the variable to the configuration's text, or specify a file")
     };
     problems.add(problem);
     None
@@ -342,17 +345,21 @@ pub(crate) fn readable(
         Ok(Ok(text)) => return Some(text),
         Ok(Err(error)) => {
             let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            Problem::error(whole, "it is not UTF-8, which TOML is written in")
+            Problem::error(whole, "the file is not UTF-8, which TOML requires")
                 .at(before.split(|b| *b == b'\n').count())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let path = "check the path; one that is not absolute starts at the working directory";
-            let first = written_by.map(|command| format!("\n`{command}` writes a first one"));
+            let path = "check the path; relative paths are resolved against the working directory";
+            let first =
+                written_by.map(|command| format!("\n`{command}` creates an initial configuration"));
             let hint = format!("{path}{}", first.unwrap_or_default());
-            Problem::error(whole, "there is no such file").hint(hint)
+            Problem::error(whole, "the file does not exist").hint(hint)
         }
-        Err(error) => Problem::error(whole, format!("cannot read it: {}", io_reason(&error)))
-            .hint(file_hint(&error)),
+        Err(error) => Problem::error(
+            whole,
+            format!("cannot read the file: {}", io_reason(&error)),
+        )
+        .hint(file_hint(&error)),
     };
     problems.add(problem);
     None
@@ -362,11 +369,11 @@ pub(crate) fn readable(
 pub fn file_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::NotFound => {
-            "check the path; one that is not absolute starts at the configuration file's directory"
+            "check the path; relative paths are resolved against the configuration file's directory"
         }
-        ErrorKind::PermissionDenied => "let the program's user read it",
-        ErrorKind::NotADirectory => "name a directory, not a file",
-        _ => "check what is there",
+        ErrorKind::PermissionDenied => "grant read permission to the user that runs the program",
+        ErrorKind::NotADirectory => "specify a directory, not a file",
+        _ => "check the type and contents of the file at that path",
     }
 }
 

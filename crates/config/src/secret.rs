@@ -21,8 +21,8 @@ pub use aws::{AwsSecret, SecretService};
 /// The end of the error message for text that is not a secret reference. The message does not quote the text, which may
 /// be the secret itself.
 const NO_REFERENCE: &str = "neither `env:NAME` nor `file:PATH`\n\
-    hint: a secret itself never stands here, only where it is\n\
-    for AWS, write `secretsmanager:NAME`, `secretsmanager:NAME#key` and `ssm:NAME`";
+    hint: give a reference to the secret, never the secret itself\n\
+    for AWS, write `secretsmanager:NAME`, `secretsmanager:NAME#key` or `ssm:NAME`";
 
 /// Access to environment variables, files and values fetched from AWS.
 pub trait Environment {
@@ -34,14 +34,16 @@ pub trait Environment {
 
     /// Returns the contents of a configuration that is stored in S3.
     fn object(&self) -> Result<Vec<u8>, String> {
-        Err("only the gateway reads S3\nhint: name a file, or `env:NAME`".into())
+        Err("only the gateway can read its configuration from S3\nhint: specify a file or `env:NAME`".into())
     }
 
     /// Returns the value of a secret that is stored in AWS.
     fn aws_secret(&self, _secret: &AwsSecret) -> Result<SecretValue, String> {
-        Err("secrets in AWS can be named only in a configuration file\n\
-             hint: hand it over as `env:NAME` or `file:PATH`"
-            .into())
+        Err(
+            "secrets in AWS can be referenced only in a configuration file\n\
+            hint: pass the secret as `env:NAME` or `file:PATH`"
+                .into(),
+        )
     }
 }
 
@@ -132,7 +134,7 @@ impl SecretRef {
     pub fn read(&self, from: &impl Environment) -> Result<SecretValue, String> {
         match self {
             Self::Env(name) => from.variable(name).map(SecretValue::new).ok_or_else(|| {
-                format!("the environment variable {name} is not set\nhint: set it before the program starts")
+                format!("the environment variable {name} is not set\nhint: set the variable before starting the program")
             }),
             Self::File(path) => {
                 let read = from.file(path).map_err(|error| {
@@ -173,7 +175,7 @@ fn without_newline(mut value: Vec<u8>) -> Vec<u8> {
 impl<'de> Deserialize<'de> for SecretRef {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        Self::parse(&text).ok_or_else(|| D::Error::custom(format!("it is {NO_REFERENCE}")))
+        Self::parse(&text).ok_or_else(|| D::Error::custom(format!("the value is {NO_REFERENCE}")))
     }
 }
 
@@ -193,18 +195,18 @@ impl<'de> Visitor<'de> for SecretRefsVisitor {
     type Value = SecretRefs;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of where its values are, such as [\"env:NAME\", \"file:PATH\"]")
+        f.write_str("a list of secret references, such as [\"env:NAME\", \"file:PATH\"]")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<SecretRefs, A::Error> {
         let mut refs = Vec::new();
         while let Some(text) = list.next_element::<String>()? {
-            let wrong = || A::Error::custom(format!("one of its values is {NO_REFERENCE}"));
+            let wrong = || A::Error::custom(format!("an element of the list is {NO_REFERENCE}"));
             refs.push(SecretRef::parse(&text).ok_or_else(wrong)?);
         }
         if refs.is_empty() {
             return Err(A::Error::custom(
-                "it has no values\nhint: name where one is, such as [\"env:NAME\"]",
+                "the list is empty\nhint: add a secret reference, such as [\"env:NAME\"]",
             ));
         }
         Ok(SecretRefs(refs))

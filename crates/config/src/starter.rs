@@ -24,7 +24,7 @@ impl fmt::Display for FileOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Wrote(path) => write!(f, "wrote {}", path.display()),
-            Self::Kept(path) => write!(f, "kept {}, which was there", path.display()),
+            Self::Kept(path) => write!(f, "kept {}, which already exists", path.display()),
         }
     }
 }
@@ -38,20 +38,20 @@ pub fn write(
     secrets: &[(&str, &str)],
 ) -> Result<Vec<FileOutcome>, String> {
     if config.to_string_lossy().starts_with("env:") {
-        return Err("a configuration is written to a file, not to `env:`: name one".into());
+        return Err("cannot write a configuration to `env:`; specify a file".into());
     }
     if in_s3(config).is_some() {
-        return Err("a configuration is written to a file, not to S3: name one".into());
+        return Err("cannot write a configuration to S3; specify a file".into());
     }
     if config.symlink_metadata().is_ok() {
         let config = config.display();
         return Err(format!(
-            "{config} is there already: use it, or name another file with `--config`"
+            "{config} already exists: use it, or specify another file with `--config`"
         ));
     }
     let cannot = |path: &Path, error: &io::Error| {
         let (path, reason) = (path.display(), io_reason(error));
-        format!("cannot write {path}: {reason}; choose a folder that this user can write to")
+        format!("cannot write {path}: {reason}; choose a directory that this user can write to")
     };
     let directory = config.parent().unwrap_or(Path::new(""));
     fs::create_dir_all(directory).map_err(|error| cannot(config, &error))?;

@@ -101,7 +101,7 @@ impl<Q: Quantity> QuantityVisitor<Q> {
     fn no_unit<E: Error>(number: impl fmt::Display) -> E {
         let (unit, examples) = (Q::UNIT, Q::EXAMPLES);
         E::custom(format!(
-            "{number} has no unit\nhint: write \"{number}{unit}\", or with another unit as in {examples}"
+            "{number} has no unit\nhint: write \"{number}{unit}\", or use another unit, as in {examples}"
         ))
     }
 }

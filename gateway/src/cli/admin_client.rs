@@ -49,18 +49,18 @@ pub(super) enum AdminClientError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
-        "the admin listener's port is 0 in {}: the system chose one when the gateway was started\n\
-         hint: `serve` printed its address then; name it with `--admin`",
+        "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
+         hint: `serve` printed the address at startup; pass it with `--admin`",
         _0.display()
     )]
     AnyPort(PathBuf),
-    #[error("there is no token: {0}")]
+    #[error("cannot load the admin token: {0}")]
     Token(String),
-    #[error("the gateway says: {0}")]
+    #[error("the gateway responded: {0}")]
     Refused(String),
     #[error("{0}")]
     Absent(String),
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 

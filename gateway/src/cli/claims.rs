@@ -60,8 +60,8 @@ enum ClaimsError {
     #[error("{0}")]
     Config(Problems),
     #[error(
-        "`{0}` is neither TENANT/SOURCE/ID nor a claim's key, so nothing can be known of it\n\
-         hint: tenant and source are named as in the configuration, and the ID as in the message's `ce-id`"
+        "`{0}` is neither TENANT/SOURCE/ID nor a claim's key\n\
+         hint: use the tenant and source names from the configuration, and the message's `ce-id` as the ID"
     )]
     Event(String),
     #[error("{0}")]
@@ -71,18 +71,19 @@ enum ClaimsError {
     #[error("{0}")]
     Store(String),
     #[error(
-        "nothing is known of this event: its next delivery is a new one\n\
-         hint: the ID is the message's `ce-id`: where no id of the provider's stands for an event it is `sha256:` and a \
-         digest, and another event with a known id has `~` and a digest after it"
+        "nothing is known about this event, so its next delivery counts as a new event\n\
+         hint: the ID must be the message's `ce-id`: for an event identified by its content, that is `sha256:` and a \
+         digest; for an event that reuses a known id, it is the id followed by `~` and a digest"
     )]
     Unknown,
     #[error("the event is still being processed (generation {0}): there is nothing to forget")]
     AtWork(u32),
     #[error(
-        "the admin listener's port is 0 in the configuration: the system chose one\nhint: give `admin.listen` a port"
+        "the admin listener's port is 0 in the configuration, so the system chose a port\n\
+         hint: set a fixed port in `admin.listen`"
     )]
     AnyPort,
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
@@ -126,7 +127,7 @@ fn look(which: &ClaimSelector, forgets: bool) -> Result<ClaimReport, ClaimsError
                 through_gateway(settings.admin_listen, token.as_ref(), &key, forgets).await
             }
         };
-        let late = |_| ClaimsError::Store("the claim store did not answer in time".into());
+        let late = |_| ClaimsError::Store("the claim store did not respond in time".into());
         timeout(AT_MOST, looked).await.map_err(late)?
     })
 }
@@ -158,7 +159,7 @@ async fn through_gateway(
         false => client::get_as(token, admin, &target).await?,
     };
     let text = String::from_utf8_lossy(&body);
-    let refused = || ClaimsError::Store(format!("the gateway says {status}: {text}"));
+    let refused = || ClaimsError::Store(format!("the gateway responded with {status}: {text}"));
     if !status.is_success() {
         return Err(refused());
     }
@@ -225,10 +226,13 @@ fn shown(claim: &Claim) -> String {
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {
         (ClaimState::Accepted, _) => "accepted: its message is in the queue".to_owned(),
         (ClaimState::Processing, Some(left)) => {
-            format!("processing: its owner has {} ms left", left.as_millis())
+            format!(
+                "processing: its owner's lease has {} ms left",
+                left.as_millis()
+            )
         }
         (ClaimState::Processing, None) => {
-            "processing: its owner is gone, the next delivery takes it over".to_owned()
+            "processing: its owner's lease has expired, so the next delivery takes over".to_owned()
         }
     };
     let accepted = claim

@@ -43,8 +43,8 @@ pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write
 
 fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
     if settings.aws_endpoint.is_none() {
-        return Err("`aws.endpoint` is not set, and AWS itself is Terraform's\n\
-                    hint: infra/ makes table and queues there; for a stand-in name its endpoint"
+        return Err("`aws.endpoint` is not set, and this command does not create resources in AWS itself\n\
+            hint: for AWS, use the Terraform configuration in infra/; for an emulator, set `aws.endpoint`"
             .into());
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -54,9 +54,9 @@ fn create(settings: &Settings, out: &mut dyn Write) -> Result<(), String> {
     let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
     runtime.block_on(Backends::create(settings, &secrets, |created| {
         let _ = match created {
-            CreatedResource::Table => writeln!(out, "the table is there"),
+            CreatedResource::Table => writeln!(out, "the table exists"),
             CreatedResource::Queues => {
-                writeln!(out, "the queue and its dead-letter queue are there")
+                writeln!(out, "the queue and its dead-letter queue exist")
             }
         };
     }))

@@ -216,13 +216,17 @@ fn list(
     let plural = if rows.len() == 1 { "" } else { "s" };
     let mut line = format!("{} event{plural}", rows.len());
     if !filter.is_empty() {
-        line.push_str(if rows.len() == 1 { " fits" } else { " fit" });
+        line.push_str(if rows.len() == 1 {
+            " matches"
+        } else {
+            " match"
+        });
     }
     if rows.len() as u64 != total {
         let _ = write!(line, ", of {total} in the queue");
     }
     if more {
-        let _ = write!(line, "; more stand after them: `--after {next}`");
+        let _ = write!(line, "; to see more, use `--after {next}`");
     }
     writeln!(out, "{line}")?;
     // The limits are off when there is no listener for consumers. The summary would then add nothing.
@@ -242,10 +246,10 @@ fn summary(queue: &QueueSummary) -> String {
     let mut line = format!("{visible} waiting, {in_flight} in flight, {dead_letters} dead");
     if visible + in_flight > 0 {
         let age = humantime::format_duration(Duration::from_secs(queue.oldest_seconds));
-        let _ = write!(line, "; the oldest came {age} ago");
+        let _ = write!(line, "; the oldest arrived {age} ago");
     }
     if queue.limits == LimitsStatus::Pending {
-        line.push_str("; no consumer has come yet");
+        line.push_str("; no consumer has received a message yet");
     }
     if queue.disk_full {
         line.push_str("; the disk is full, so new events get 503");
@@ -312,7 +316,7 @@ fn show(admin: &AdminAddress, sequence: u64, out: &mut dyn Write) -> Result<(), 
             Ok(())
         }
         _ => Err(AdminClientError::Absent(format!(
-            "there is no event {sequence} in the queue\nhint: `hookgate events list` shows which there are"
+            "there is no event {sequence} in the queue\nhint: `hookgate events list` shows the queued events"
         ))),
     }
 }

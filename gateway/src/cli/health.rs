@@ -36,12 +36,15 @@ enum HealthError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
-        "the admin listener at {0} did not answer within {AT_MOST:?}\nhint: its log says what it is doing"
+        "the admin listener at {0} did not respond within {AT_MOST:?}\nhint: check the gateway's log"
     )]
     Late(SocketAddr),
     #[error("the gateway is not ready: {0}")]
     NotReady(String),
-    #[error("the admin listener at {0} answers {1} to /readyz\nhint: is it a gateway's?")]
+    #[error(
+        "the admin listener at {0} responded to /readyz with {1}\n\
+        hint: check that this address is a gateway's admin listener"
+    )]
     Foreign(SocketAddr, StatusCode),
     #[error(transparent)]
     System(#[from] io::Error),
@@ -123,7 +126,7 @@ fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
     let mut warnings = if is_ready { troubles(says) } else { Vec::new() };
     if let Some(refused) = says["refused_change"].as_str() {
         warnings.push(format!(
-            "a change of its files was refused, and what was before holds:\n{refused}"
+            "the gateway rejected a change to its files and is still using the previous configuration:\n{refused}"
         ));
     }
     for source in says["unavailable_sources"].as_array().into_iter().flatten() {
@@ -157,7 +160,7 @@ fn troubles(says: &Value) -> Vec<String> {
 /// Returns the reason why the gateway is not ready. If it reports no problems, it is shutting down.
 fn reason(says: &Value) -> String {
     if says.get("troubles").is_none() {
-        return "why, it tells only who has its `admin.token`".into();
+        return "the reason is shown only to clients that send `admin.token`".into();
     }
     let troubles = troubles(says);
     if troubles.is_empty() {

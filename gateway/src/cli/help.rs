@@ -8,11 +8,11 @@ Examples:
   hookgate send acme/github
 
 Exit codes:
-  0   it went well
-  1   it did not: standard error says why
-  2   the command line is not understood
-  78  the configuration is at fault
-Each command's help says which of them it has.";
+  0   success
+  1   failure (the reason is on standard error)
+  2   usage error
+  78  configuration error
+Each command's help describes its exit codes.";
 
 pub(super) const INIT: &str = "\
 Examples:
@@ -20,8 +20,8 @@ Examples:
   hookgate init --config /etc/hookgate/hookgate.toml
 
 Exit codes:
-  0  the files are written; a secret that was there is kept
-  1  the configuration is there already, or its folder cannot be written to";
+  0  the files were written (existing secrets are kept)
+  1  the configuration file already exists, or its directory is not writable";
 
 pub(super) const SERVE: &str = "\
 Examples:
@@ -31,9 +31,9 @@ Examples:
   RUST_LOG=info,hookgate=debug hookgate --log-format json serve --config env:HOOKGATE_CONFIG
 
 Exit codes:
-  0   it was told to stop, and everything was finished
-  1   it could not start, or a second signal ended it
-  78  the configuration is at fault: `hookgate check` names every problem";
+  0   the gateway shut down gracefully after a signal
+  1   the gateway could not start, or a second signal stopped it
+  78  configuration error (`hookgate check` lists every problem)";
 
 pub(super) const CHECK: &str = "\
 Examples:
@@ -41,8 +41,8 @@ Examples:
   hookgate check --config /etc/hookgate/hookgate.toml --offline
 
 Exit codes:
-  0   no errors; there may be warnings
-  78  errors: the gateway would not start, or a source would answer 503";
+  0   no errors (there may be warnings)
+  78  configuration error: the gateway would not start, or a source would respond with 503";
 
 pub(super) const HEALTH: &str = "\
 Examples:
@@ -50,8 +50,8 @@ Examples:
   hookgate health --admin 127.0.0.1:9090 --json
 
 Exit codes:
-  0  the gateway is ready; standard error says what does not work all the same
-  1  it is not, or cannot be asked";
+  0  the gateway is ready (any remaining problems are listed on standard error)
+  1  the gateway is not ready or cannot be queried";
 
 pub(super) const EVENTS: &str = "\
 Examples:
@@ -60,9 +60,9 @@ Examples:
   hookgate events show 17
 
 Exit codes:
-  0   what was asked for is printed
-  1   the gateway cannot be asked, or its queue cannot be looked into
-  78  the configuration is at fault";
+  0   success
+  1   the gateway cannot be queried, or its queue does not support inspection
+  78  configuration error";
 
 pub(super) const EVENTS_LIST: &str = "\
 Examples:
@@ -71,9 +71,9 @@ Examples:
   hookgate events list --source acme/orders --type hmac.order.created --json | jq '.events[].body'
 
 Exit codes:
-  0   the events are printed, also where there are none
-  1   the gateway cannot be asked, or its queue cannot be looked into
-  78  the configuration is at fault";
+  0   success, even if there are no events
+  1   the gateway cannot be queried, or its queue does not support inspection
+  78  configuration error";
 
 pub(super) const EVENTS_TAIL: &str = "\
 Examples:
@@ -81,9 +81,9 @@ Examples:
   hookgate events tail --source acme/orders --json
 
 Exit codes:
-  0   whoever reads the output closed it
-  1   the gateway cannot be asked, or its queue cannot be looked into
-  78  the configuration is at fault";
+  0   the reader closed the output
+  1   the gateway cannot be queried, or its queue does not support inspection
+  78  configuration error";
 
 pub(super) const EVENTS_SHOW: &str = "\
 Examples:
@@ -91,9 +91,9 @@ Examples:
   hookgate events show 17 --admin 127.0.0.1:9090 | jq -r .body
 
 Exit codes:
-  0   the event is printed
-  1   there is none of that sequence, or the gateway cannot be asked
-  78  the configuration is at fault";
+  0   success
+  1   no event has that sequence number, or the gateway cannot be queried
+  78  configuration error";
 
 pub(super) const REJECTS: &str = "\
 Examples:
@@ -101,9 +101,9 @@ Examples:
   hookgate rejects show
 
 Exit codes:
-  0   what was asked for is printed
-  1   the gateway cannot be asked, or has nothing of it
-  78  the configuration is at fault";
+  0   success
+  1   the gateway cannot be queried, or has no such source or rejection
+  78  configuration error";
 
 pub(super) const REJECTS_LIST: &str = "\
 Examples:
@@ -112,9 +112,9 @@ Examples:
   hookgate rejects list --source acme/orders --json | jq '.rejects[].explanation'
 
 Exit codes:
-  0   the refusals are printed, also where there are none
-  1   the gateway cannot be asked, or serves no such source
-  78  the configuration is at fault";
+  0   success, even if there are no rejections
+  1   the gateway cannot be queried, or has no such source
+  78  configuration error";
 
 pub(super) const REJECTS_SHOW: &str = "\
 Examples:
@@ -122,9 +122,9 @@ Examples:
   hookgate rejects show 019b5b7e-3c1a-7d42-9f60-5a1c2e8d7b34 --json
 
 Exit codes:
-  0   the refusal is printed
-  1   it is not kept, or the gateway cannot be asked
-  78  the configuration is at fault";
+  0   success
+  1   the gateway has no record of that rejection, or cannot be queried
+  78  configuration error";
 
 pub(super) const QUEUE: &str = "\
 Examples:
@@ -132,9 +132,9 @@ Examples:
   eval \"$(hookgate queue keys new billing)\"
 
 Exit codes:
-  0   the key is made; standard error says what is left to do
-  1   it is not: a key of that id exists, or its file cannot be written
-  78  the configuration cannot be read, or its queue is not the embedded one";
+  0   the key was created (any remaining steps are listed on standard error)
+  1   a key with that id already exists, or the key's file cannot be written
+  78  the configuration cannot be read, or does not use the embedded queue";
 
 pub(super) const CLAIMS: &str = "\
 Examples:
@@ -142,9 +142,9 @@ Examples:
   hookgate claims forget acme/orders/evt_1
 
 Exit codes:
-  0   it is printed, or done
-  1   nothing is known of the event, it is still at work, or the store cannot be asked
-  78  the configuration is at fault";
+  0   success
+  1   the event has no claim or is still being processed, or the store cannot be queried
+  78  configuration error";
 
 pub(super) const CLAIMS_SHOW: &str = "\
 Examples:
@@ -152,27 +152,27 @@ Examples:
   hookgate claims show acme.orders.evt_1 --json
 
 Exit codes:
-  0   the claim is printed
-  1   nothing is known of the event, or the store cannot be asked
-  78  the configuration is at fault";
+  0   success
+  1   the event has no claim, or the store cannot be queried
+  78  configuration error";
 
 pub(super) const CLAIMS_FORGET: &str = "\
 Examples:
   hookgate claims forget acme/orders/evt_1
 
 Exit codes:
-  0   the next delivery of the event is sent once more
-  1   nothing is known of the event, it is still at work, or the store cannot be asked
-  78  the configuration is at fault";
+  0   the next delivery of the event will be queued again
+  1   the event has no claim or is still being processed, or the store cannot be queried
+  78  configuration error";
 
 pub(super) const DEV: &str = "\
 Examples:
   hookgate dev create-tables --config hookgate.toml
 
 Exit codes:
-  0   they are there
-  1   they could not be made
-  78  the configuration is at fault";
+  0   success
+  1   the table or the queues could not be created
+  78  configuration error";
 
 pub(super) const DEV_CREATE_TABLES: &str = "\
 Examples:
@@ -180,9 +180,9 @@ Examples:
   hookgate dev create-tables --config hookgate.toml
 
 Exit codes:
-  0   table and queues are there, from now on or from before
-  1   they could not be made
-  78  the configuration is at fault";
+  0   the table and the queues were created or already existed
+  1   the table or the queues could not be created
+  78  configuration error";
 
 pub(super) const SEND: &str = "\
 Examples:
@@ -192,8 +192,8 @@ Examples:
   hookgate send acme/orders --to https://hooks.example.com --body order.json
 
 Exit codes:
-  0  every answer was a 2xx
-  1  one was not, or nothing could be sent";
+  0  every response had a 2xx status
+  1  a response had another status, or nothing could be sent";
 
 pub(super) const LISTEN: &str = "\
 Examples:
@@ -201,9 +201,9 @@ Examples:
   hookgate listen --after 0 --body
 
 Exit codes:
-  0   whoever reads the output closed it
-  1   the gateway cannot be asked at the start, or its queue cannot be looked into
-  78  the configuration is at fault";
+  0   the reader closed the output
+  1   the gateway cannot be queried at startup, or its queue does not support inspection
+  78  configuration error";
 
 pub(super) const RECORD: &str = "\
 Examples:
@@ -211,9 +211,9 @@ Examples:
   hookgate record acme/github --out tests/github --listen 127.0.0.1:9000
 
 Exit codes:
-  0   never: it runs until it is interrupted
-  1   it cannot listen, or its directory cannot be written to
-  78  the configuration is at fault";
+  0   never returned, because the command runs until it is interrupted
+  1   the command cannot listen on the address, or the directory is not writable
+  78  configuration error";
 
 pub(super) const REPLAY: &str = "\
 Examples:
@@ -221,9 +221,9 @@ Examples:
   hookgate replay deliveries/000007-acme.stripe.json --sign
 
 Exit codes:
-  0   each was answered as its file expects: 2xx if valid, 4xx if invalid
-  1   one was not, or could not be read or sent
-  78  the configuration is at fault";
+  0   every response was as its file expects: 2xx if valid, 4xx if invalid
+  1   a response was unexpected, or a delivery could not be read or sent
+  78  configuration error";
 
 pub(super) const PROVIDERS: &str = "\
 Examples:
@@ -231,9 +231,9 @@ Examples:
   hookgate providers --json | jq -r '.providers[].name'
 
 Exit codes:
-  0   the providers are listed
+  0   success
   1   the plugin directory cannot be read
-  78  the configuration is at fault";
+  78  configuration error";
 
 pub(super) const PLUGIN: &str = "\
 Examples:
@@ -242,8 +242,8 @@ Examples:
   hookgate plugin test plugins/acme.wasm --vectors acme/vectors.json
 
 Exit codes:
-  0  it went well
-  1  it did not: a vector failed, or the file is no plugin";
+  0  success
+  1  failure, such as a failed test vector or a file that is not a plugin";
 
 pub(super) const PLUGIN_NEW: &str = "\
 Examples:
@@ -252,8 +252,8 @@ Examples:
   hookgate plugin new acme --preset --request captured.http --secret file:acme.key --out plugins/acme.json
 
 Exit codes:
-  0  the crate or the preset is there
-  1  it could not be written, or no way of signing fits the request";
+  0  the crate or preset was created
+  1  the files could not be written, or no signature scheme matches the request";
 
 pub(super) const PLUGIN_BUILD: &str = "\
 Examples:
@@ -261,8 +261,8 @@ Examples:
   hookgate plugin build acme --out plugins
 
 Exit codes:
-  0  every plugin is built
-  1  one could not be";
+  0  all plugins were built
+  1  a plugin could not be built";
 
 pub(super) const PLUGIN_INSPECT: &str = "\
 Examples:
@@ -271,7 +271,7 @@ Examples:
   hookgate plugin inspect plugins/acme.json
 
 Exit codes:
-  0  it is printed
+  0  success
   1  the file is neither a plugin nor a preset";
 
 pub(super) const PLUGIN_TEST: &str = "\
@@ -284,8 +284,8 @@ Examples:
 The fields of both files are described in docs/guides/plugins.md.
 
 Exit codes:
-  0  all vectors came out as they say
-  1  one did not, none was run, or a file cannot be used";
+  0  all vectors had their expected results
+  1  a vector failed, no vector was run, or a file is unusable";
 
 pub(super) const PLUGIN_BENCH: &str = "\
 Examples:
@@ -293,8 +293,8 @@ Examples:
   hookgate plugin bench hmac --vectors vectors.json --options options.json
 
 Exit codes:
-  0  it is measured
-  1  the plugin cannot be loaded, or nothing it accepts is at hand";
+  0  success
+  1  the plugin cannot be loaded, or there is no valid delivery to measure";
 
 pub(super) const PLUGIN_EXPORT: &str = "\
 Examples:
@@ -302,8 +302,8 @@ Examples:
   hookgate plugin export --out all-providers
 
 Exit codes:
-  0  the files are there
-  1  a name is unknown, another file is in the way, or one could not be written";
+  0  the files were written or already existed
+  1  a name is unknown, a different file already exists, or a file could not be written";
 
 pub(super) const COMPLETIONS: &str = "\
 Examples:
@@ -311,8 +311,8 @@ Examples:
   hookgate completions zsh > ~/.zfunc/_hookgate
 
 Exit codes:
-  0  they are printed
-  1  they could not be";
+  0  success
+  1  the script could not be written";
 
 pub(super) const MAN: &str = "\
 Examples:
@@ -320,8 +320,8 @@ Examples:
   hookgate man --out /usr/local/share/man/man1
 
 Exit codes:
-  0  the pages are written
-  1  they could not be";
+  0  success
+  1  the pages could not be written";
 
 #[cfg(test)]
 mod tests {

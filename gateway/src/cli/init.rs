@@ -24,21 +24,21 @@ pub(super) fn run(config: &Path, out: &mut dyn Write, err: &mut dyn Write) -> u8
     }
     let named = match config == Path::new("hookgate.toml") {
         true => "",
-        false => ", each with this `--config`",
+        false => " (pass the same `--config` to each command)",
     };
     let _ = writeln!(
         out,
         "\nNext{named}:\n  \
-         hookgate serve &              takes deliveries at http://127.0.0.1:8080/in/acme/github\n  \
-         hookgate send acme/github     sends one, signed as GitHub would\n  \
-         hookgate events list          shows it in the queue"
+         hookgate serve &              receives deliveries at http://127.0.0.1:8080/in/acme/github\n  \
+         hookgate send acme/github     sends a test event, signed as GitHub would sign it\n  \
+         hookgate events list          shows the event in the queue"
     );
     OK
 }
 
 fn write(config: &Path) -> Result<Vec<FileOutcome>, String> {
     let secrets = new_secret().zip(new_secret());
-    let (github, worker) = secrets.ok_or("the system has no random bytes")?;
+    let (github, worker) = secrets.ok_or("the system's random number generator failed")?;
     let secrets = [("github.key", github.as_str()), ("worker.key", &worker)];
     starter::write(config, TEXT, &secrets)
 }

@@ -117,7 +117,7 @@ impl EventForwarder<'_> {
             let page = match self.page(cursor.after, &filter).await {
                 Err(AdminClientError::Client(_)) => {
                     if !is_away {
-                        writeln!(self.out, "the gateway is away: waiting for it")?;
+                        writeln!(self.out, "the gateway is unreachable: waiting for it")?;
                         // Older gateways report no run id, so the cursor cannot detect their restart. Rewind it here.
                         cursor.after = 0;
                         is_away = true;
@@ -128,7 +128,7 @@ impl EventForwarder<'_> {
                 page => page?,
             };
             if std::mem::take(&mut is_away) {
-                writeln!(self.out, "the gateway is back")?;
+                writeln!(self.out, "the gateway is reachable again")?;
             }
             if !cursor.advance(page.run, page.next) {
                 continue;
@@ -167,7 +167,7 @@ impl EventForwarder<'_> {
         if after.is_none() && page.total > 0 {
             writeln!(
                 self.out,
-                "the queue holds {} from before: `--after 0` begins with those",
+                "earlier events in the queue: {}; use `--after 0` to include them",
                 page.total
             )?;
         }
@@ -184,7 +184,7 @@ impl EventForwarder<'_> {
         };
         let event = match Received::read(&message) {
             Ok(event) => event,
-            Err(error) => return self.say(&format!("{sequence}  left out: {error}")),
+            Err(error) => return self.say(&format!("{sequence}  skipped: {error}")),
         };
         let Received {
             tenant,
@@ -230,11 +230,13 @@ impl EventForwarder<'_> {
                     let says: String = says.trim().chars().take(MOST_SHOWN).collect();
                     break format!("{} {says}", reply.status);
                 }
-                Err(ClientError::Answer { reason, .. }) => break format!("no answer: {reason}"),
+                Err(ClientError::Answer { reason, .. }) => break format!("no response: {reason}"),
                 Err(ClientError::Connect { .. }) if is_told => sleep(POLL).await,
                 Err(ClientError::Connect { .. }) => {
                     is_told = true;
-                    self.say(&format!("  nothing listens at {to}: waiting for it"))?;
+                    self.say(&format!(
+                        "  cannot connect to {to}: waiting for the application"
+                    ))?;
                 }
             }
         };

@@ -252,7 +252,7 @@ fn say_next(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {
     let at = at.display();
     writeln!(
         out,
-        "made {at}: say in src/lib.rs and manifest.json what the provider's documentation says, then\n"
+        "created {at}: edit src/lib.rs and manifest.json to match the provider's documentation, then run\n"
     )?;
     writeln!(out, "  hookgate plugin build {at} --out plugins")?;
     writeln!(

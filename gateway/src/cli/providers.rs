@@ -75,7 +75,8 @@ fn list(
     };
     let registry = Registry::load(loader, directory.to_read(), []).map_err(|error| {
         format!(
-            "cannot read the plugins in {}: {error}\nhint: name a directory of your own plugins, or none: the shipped providers need none",
+            "cannot read the plugins in {}: {error}\n\
+             hint: specify the directory of your own plugins, or omit it to list only the built-in providers",
             directory.path.display()
         )
     })?;
@@ -85,7 +86,7 @@ fn list(
     } else {
         write_table(&manifests, &registry, out)
     };
-    written.map_err(|error| format!("cannot write: {error}"))
+    written.map_err(|error| format!("cannot write the output: {error}"))
 }
 
 fn write_json(

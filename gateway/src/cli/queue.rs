@@ -46,14 +46,14 @@ pub enum KeysCommand {
 #[derive(Debug, thiserror::Error)]
 enum KeysError {
     #[error(
-        "the key `{0}` has a secret already, in {1}\nhint: name another id, or remove that secret first"
+        "the key `{0}` already has a secret, in {1}\nhint: choose another id, or remove that secret first"
     )]
     Exists(String, SecretRef),
     #[error("cannot write {}: {_1}\nhint: its directory must exist and be writable", _0.display())]
     File(PathBuf, io::Error),
-    #[error("the system has no random bytes")]
+    #[error("the system's random number generator failed")]
     Random,
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
@@ -71,7 +71,7 @@ pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Wri
     if settings.backend.queue_directory().is_none() {
         let _ = writeln!(
             err,
-            "error: only the embedded queue has access keys\nhint: consumers of SQS use credentials of AWS"
+            "error: only the embedded queue has access keys\nhint: consumers of SQS use AWS credentials"
         );
         return CONFIG;
     }
@@ -116,18 +116,18 @@ fn new_key(
         }
         SecretRef::Env(name) => writeln!(
             err,
-            "# The secret is stored nowhere. Start the gateway with {name}=$AWS_SECRET_ACCESS_KEY."
+            "# The secret was not stored. Start the gateway with {name}=$AWS_SECRET_ACCESS_KEY."
         )?,
         SecretRef::Aws(_) => writeln!(
             err,
-            "# The secret is stored nowhere. Make $AWS_SECRET_ACCESS_KEY the value of {place}."
+            "# The secret was not stored. Store the value of $AWS_SECRET_ACCESS_KEY in {place}."
         )?,
     }
     if !configured.contains_key(&id) {
         let then = if listener.is_some() {
             ""
         } else {
-            ", and start the gateway anew"
+            ", and restart the gateway"
         };
         let config = config.display();
         writeln!(

@@ -49,12 +49,13 @@ enum RecordError {
     #[error(transparent)]
     Listen(#[from] ListenError),
     #[error(
-        "deliveries would go round: the gateway is said to be at {0} too\nhint: name another address in `--listen` or `--to`"
+        "deliveries would be forwarded in a loop, because the gateway's address is also {0}\n\
+         hint: use a different address for `--listen` or `--to`"
     )]
     Round(SocketAddr),
-    #[error("cannot write to {}: {}; name another folder with `--out`", .0.display(), io_reason(.1))]
+    #[error("cannot write to {}: {}; choose another directory with `--out`", .0.display(), io_reason(.1))]
     Folder(PathBuf, io::Error),
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
@@ -108,7 +109,7 @@ impl RecordCommand {
             let line = match &seen {
                 RecorderEvent::Passed(exchange, _) => keeper.keep(exchange),
                 RecorderEvent::Unread(path, status) => format!(
-                    "{}  {status}  not kept: its body is beyond `server.max_body` or `server.body_timeout`",
+                    "{}  {status}  not saved: the body exceeded `server.max_body` or `server.body_timeout`",
                     shown(path)
                 ),
             };
@@ -145,7 +146,7 @@ impl RecordingWriter {
             Err(error) => format!("503 ({})", error.to_string().replace("\nhint: ", "; ")),
         };
         let kept = self.write(exchange);
-        let kept = kept.unwrap_or_else(|why| format!("not kept: {why}"));
+        let kept = kept.unwrap_or_else(|why| format!("not saved: {why}"));
         let (method, path) = (&exchange.method, shown(&exchange.target));
         format!("{method} {path}  {answer}  {kept}")
     }
@@ -153,15 +154,16 @@ impl RecordingWriter {
     fn write(&mut self, exchange: &Exchange) -> Result<String, String> {
         let source = route(&exchange.target).map(|(source, _)| source);
         let found = source.and_then(|source| self.providers.get_key_value(source));
-        let (source, provider) = found.ok_or("it is for no source that is recorded")?;
-        let left = self.left.checked_sub(1).ok_or("`--limit` is reached")?;
+        let (source, provider) = found.ok_or("the request is not for a recorded source")?;
+        let left = self.left.checked_sub(1).ok_or("`--limit` was reached")?;
         let written = self.files.write(source, provider, exchange);
         let path =
-            written.map_err(|error| format!("cannot write its file: {}", io_reason(&error)))?;
+            written.map_err(|error| format!("cannot write the file: {}", io_reason(&error)))?;
         self.left = left;
         let mut headers = exchange.headers.iter();
         let changed = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
-        let note = changed.map(|(name, _)| format!(", with `{name}` changed: it is no UTF-8"));
+        let note = changed
+            .map(|(name, _)| format!(", with `{name}` changed because its value is not UTF-8"));
         Ok(format!("{}{}", path.display(), note.unwrap_or_default()))
     }
 }

@@ -55,7 +55,7 @@ pub enum RejectsCommand {
 
 fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
     let id = text.trim().parse();
-    id.map_err(|_| "it is no delivery's id: `hookgate rejects list` shows them")
+    id.map_err(|_| "not a delivery id; `hookgate rejects list` shows the ids")
 }
 
 /// Filter arguments. A rejection must match every argument that is given.
@@ -101,7 +101,9 @@ fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AdminClien
         } => get(format!("/rejects/{id}"))?,
         RejectsCommand::Show { filter, .. } => {
             let newest = get(filter.target(1))?["rejects"].get(0).cloned();
-            newest.ok_or_else(|| AdminClientError::Absent("no such refusal is kept".into()))?
+            newest.ok_or_else(|| {
+                AdminClientError::Absent("the gateway has no record of a matching rejection".into())
+            })?
         }
     };
     match command {
@@ -123,9 +125,9 @@ fn list(page: &Value, out: &mut dyn Write) -> io::Result<()> {
     match listed < total {
         true => writeln!(
             out,
-            "the newest {listed} of {total} refusal{plural}; all: `--limit {total}`"
+            "the newest {listed} of {total} rejection{plural}; to see all, use `--limit {total}`"
         ),
-        false => writeln!(out, "{total} refusal{plural}"),
+        false => writeln!(out, "{total} rejection{plural}"),
     }
 }
 
@@ -158,14 +160,16 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         line(&name, &clue)?;
     }
     if reject["explanation"].is_null() {
-        let why = "not looked for: too many of its kind came, and `list` shows those that have one";
+        let why = "not diagnosed: there were too many rejections of this kind; `list` shows the diagnosed ones";
         line("explanation", why)?;
     }
     let request = &reject["request"];
     if request.is_null() {
         let why = match reject["explanation"].is_null() {
-            true => "not kept: it came in a flood",
-            false => "not kept: it was a copy that waited for another delivery of its event",
+            true => "not kept: too many rejections arrived at the same time",
+            false => {
+                "not kept: this was a duplicate that waited for another delivery of the same event"
+            }
         };
         return line("request", why);
     }
@@ -175,7 +179,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     let digest = digest.map_or("no digest".into(), |hex| format!("SHA-256 {hex}"));
     let body = match request["body_bytes"].as_u64() {
         Some(bytes) => format!("{bytes} bytes, {digest}"),
-        None => "not read, and of no announced size".into(),
+        None => "not read, and its size was not declared".into(),
     };
     line("body", &escape::line(&body))?;
     for (place, header) in items(&request["headers"]).enumerate() {

@@ -42,13 +42,15 @@ enum ReplayError {
     Source(#[from] SourceError),
     #[error(transparent)]
     Vectors(#[from] VectorsError),
-    #[error("{} holds no recorded delivery\nhint: `hookgate record` writes them; each has `hookgate_target`", .0.display())]
+    #[error("{} contains no recorded delivery\n\
+        hint: use a file written by `hookgate record`, in which each delivery has the field `hookgate_target`", .0.display())]
     NotRecorded(PathBuf),
-    #[error("{} cannot be signed anew: {reason}\nhint: only signatures in headers or the query can be; leave `--sign` out", path.display())]
+    #[error("{} cannot be re-signed: {reason}\n\
+        hint: only signatures in headers or the query can be replaced; omit `--sign`", path.display())]
     Sign { path: PathBuf, reason: String },
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
@@ -59,7 +61,7 @@ pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Wri
         Ok(Ok(0)) => return OK,
         Ok(Ok(odd)) => (
             FAILED,
-            format!("error: {odd} not answered as `expect` in the file says"),
+            format!("error: {odd} of the responses did not match `expect` in the file"),
         ),
         Ok(Err(error)) => (FAILED, format!("error: {error}")),
         Err(problems) => (CONFIG, problems.to_string()),
@@ -117,10 +119,10 @@ impl ReplayCommand {
         let is_outdated = says(reply, RejectKind::Stale) || says(reply, RejectKind::BadSignature);
         if reply.headers.contains_key("hookgate-duplicate") {
             Some(
-                "the gateway knows this event; after `hookgate claims forget` it is queued once more",
+                "the gateway has already accepted this event; run `hookgate claims forget` to have it queued again",
             )
         } else if is_outdated && expect == Expectation::Valid && !self.sign {
-            Some("`--sign` signs it anew, for this moment and with the source's secret")
+            Some("`--sign` re-signs the delivery with the current time and the source's secret")
         } else {
             None
         }
@@ -169,7 +171,9 @@ fn signed(
     signed.map_err(|error| ReplayError::Sign {
         path: file.into(),
         reason: escape::line(&match error {
-            SampleError::Refused { reason, .. } => format!("the plugin refuses it: {reason}"),
+            SampleError::Refused { reason, .. } => {
+                format!("the plugin rejects the delivery: {reason}")
+            }
             other => other.to_string(),
         }),
     })

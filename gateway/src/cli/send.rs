@@ -47,7 +47,9 @@ pub struct SendCommand {
 }
 
 fn header(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once(':').ok_or("it has no `:`")?;
+    let (name, value) = text
+        .split_once(':')
+        .ok_or("the header has no `:` between its name and value")?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
@@ -62,7 +64,7 @@ enum SendError {
     Body { path: PathBuf, reason: io::Error },
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 

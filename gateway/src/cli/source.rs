@@ -26,13 +26,15 @@ pub enum SourceError {
     Sandbox(#[from] SandboxError),
     #[error("there is no source `{source}`\nhint: {hint}", source = .0, hint = .1)]
     Unknown(String, String),
-    #[error("name the source to send to, as TENANT/SOURCE\nhint: {0}")]
+    #[error("specify the source to send to, as TENANT/SOURCE\nhint: {0}")]
     Which(String),
-    #[error("the source cannot work: {0}")]
+    #[error("the source is unavailable: {0}")]
     Unavailable(String),
     #[error("TLS: {0}")]
     Tls(String),
-    #[error("`--to {0}` is no address\nhint: write it as http://HOST:PORT or https://HOST:PORT")]
+    #[error(
+        "`--to {0}` is not a valid address\nhint: write it as http://HOST:PORT or https://HOST:PORT"
+    )]
     Address(String),
 }
 
@@ -139,5 +141,5 @@ impl<'a> ConfiguredSources<'a> {
 }
 
 fn unexplained() -> SourceError {
-    SourceError::Unavailable("`hookgate check` says why".into())
+    SourceError::Unavailable("run `hookgate check` for the reason".into())
 }

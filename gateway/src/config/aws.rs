@@ -46,7 +46,7 @@ impl Aws {
             && !endpoint.starts_with("http://")
             && !endpoint.starts_with("https://")
         {
-            let what = format!("{endpoint:?} begins with neither http:// nor https://");
+            let what = format!("{endpoint:?} does not start with http:// or https://");
             problems.add_new(Problem::error(KeyPath::new(&["aws", "endpoint"]), what));
         }
         self.unchecked(of_url)

@@ -20,7 +20,7 @@ use super::secret::{Environment, ProcessEnvironment, SecretRef, SecretValue};
 use super::{Settings, s3_cache};
 
 /// The error for a secret in AWS that was not fetched because of `--offline`.
-pub const OFFLINE: &str = "AWS is not asked offline";
+pub const OFFLINE: &str = "AWS is not contacted with `--offline`";
 
 /// The process's environment variables and files, plus the values fetched from AWS.
 #[derive(Default)]

@@ -48,8 +48,11 @@ fn at() -> KeyPath {
 fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
     let mut roots = RootCertStore::empty();
     let refused = |reason: &dyn std::fmt::Display| {
-        let what = format!("cannot take authorities from {}: {reason}", path.display());
-        Problem::error(at(), what).hint("it is a file of certificates as PEM")
+        let what = format!(
+            "cannot load certificate authorities from {}: {reason}",
+            path.display()
+        );
+        Problem::error(at(), what).hint("the file must contain certificates in PEM format")
     };
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let certificates: Vec<_> = match certificates {
@@ -57,7 +60,10 @@ fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
         Err(error) => return (roots, vec![refused(&error)]),
     };
     match roots.add_parsable_certificates(certificates) {
-        (0, _) => (roots, vec![refused(&"it holds none")]),
+        (0, _) => (
+            roots,
+            vec![refused(&"the file contains no valid certificate")],
+        ),
         _ => (roots, Vec::new()),
     }
 }
@@ -67,8 +73,8 @@ fn system() -> (RootCertStore, Vec<Problem>) {
     if !roots.is_empty() {
         return (roots, Vec::new());
     }
-    let what = "the system has no certificate authorities: no key can be fetched";
+    let what = "the system has no certificate authorities, so no key can be fetched";
     let problem = Problem::warning(at(), what)
-        .hint("install ca-certificates, or name a file of your own here");
+        .hint("install ca-certificates, or set this key to your own PEM file");
     (roots, vec![problem])
 }

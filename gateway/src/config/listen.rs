@@ -43,17 +43,19 @@ pub(super) fn consumers(
 ) -> Option<ConsumerSettings> {
     let listen = config.queue.listen.as_ref()?;
     if !config.queue.kind.is_embedded() {
-        let what = "only the embedded queue is consumed here: this queue is not";
+        let what =
+            "this listener serves only the embedded queue, but `queue.kind` is not \"embedded\"";
         let path = KeyPath::new(&["queue", "listen"]);
         problems.add_new(
-            Problem::error(path, what).hint("consumers of SQS call AWS: leave this section out"),
+            Problem::error(path, what)
+                .hint("remove this section; consumers of SQS connect to AWS directly"),
         );
     }
     if listen.access_keys.is_empty() {
-        let what = "it has no keys: nobody could consume";
+        let what = "there are no access keys, so no consumer could connect";
         problems.add_new(
             Problem::error(at("access_keys"), what)
-                .hint("`hookgate queue keys new` makes one, and prints the line to add"),
+                .hint("`hookgate queue keys new` creates a key and prints the line to add"),
         );
     }
     for id in listen.access_keys.keys() {
@@ -76,8 +78,9 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
         let what = format!("{:?} is not an IP address and a port", listen.address);
         let problem = Problem::error(at("address"), what);
         problems.add_new(
-            problem
-                .hint("write it as \"127.0.0.1:9324\" or \"[::]:9324\"; names are not looked up"),
+            problem.hint(
+                "write it as \"127.0.0.1:9324\" or \"[::]:9324\"; host names are not resolved",
+            ),
         );
         SocketAddr::from(([127, 0, 0, 1], 0))
     })
@@ -99,7 +102,7 @@ fn tls_files(listen: &Listen, directory: &Path, problems: &mut Problems) -> Opti
         (Some(_), None) => ("tls_certificate", "tls_key"),
         (None, Some(_)) => ("tls_key", "tls_certificate"),
     };
-    let what = format!("`queue.listen.{missing}` is missing, without which it is of no use");
+    let what = format!("`queue.listen.{missing}` must also be set");
     problems.add_new(Problem::error(at(given), what));
     None
 }
@@ -114,17 +117,17 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
         ("dead_letter_retention", embedded.dead_letter_retention.0),
     ] {
         if !(least..=SQS_MOST).contains(&kept) {
-            let what = format!("{} is not within 1 minute and 14 days", shown(kept));
+            let what = format!("{} is not between 1 minute and 14 days", shown(kept));
             problems.add_new(Problem::error(at(key), what));
         }
     }
     if embedded.max_receives == 0 {
-        let what = "it is zero: no message would ever be given out";
+        let what = "the value is zero, so no message could ever be received";
         problems.add_new(Problem::error(at("max_receives"), what));
     }
     let visibility = embedded.visibility.0;
     if visibility.is_zero() || visibility > MOST_HIDDEN {
-        let what = format!("{} is not within 1 second and 12 hours", shown(visibility));
+        let what = format!("{} is not between 1 second and 12 hours", shown(visibility));
         problems.add_new(Problem::error(at("visibility"), what));
     }
     QueuePolicy {
@@ -170,15 +173,15 @@ impl LoadedConfig {
                 Ok(Some(secret)) => drop(keys.insert(id.clone(), secret)),
                 Ok(None) => {
                     let what = format!(
-                        "{place} is not text, so no SDK signs with it: this key is left out"
+                        "{place} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
                     );
-                    problems.add(Problem::warning(path, what).hint("save it as UTF-8"));
+                    problems.add(Problem::warning(path, what).hint("save the secret as UTF-8"));
                 }
                 Err(what) => {
                     let problem = Problem::error(path, what);
                     problems.add(match place {
                         SecretRef::File(file) if !file.exists() => {
-                            problem.hint(format!("`hookgate queue keys new {id}` makes it"))
+                            problem.hint(format!("`hookgate queue keys new {id}` creates the file"))
                         }
                         _ => problem,
                     });

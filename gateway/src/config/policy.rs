@@ -36,11 +36,14 @@ const DAY: u64 = 24 * 60 * 60;
 const REDELIVERY_AFTER: Duration = Duration::from_mins(10);
 
 const TTL_HINT: &str =
-    "use \"auto\", or more, here or in `store.claim_ttl` where that is what holds";
+    "use \"auto\" or a longer time, here or in `store.claim_ttl` if the source inherits that value";
 
 /// The provider's behavior, as declared in the plugin's manifest.
 #[derive(Debug, Clone, Default)]
-#[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent of each other"
+)]
 pub(super) struct ProviderFacts {
     timeout: Option<Duration>,
     first_retry: Option<Duration>,
@@ -212,19 +215,19 @@ fn check_redelivery(
     }
     let path = source.then("redelivery");
     let Some(window) = window else {
-        let what = "it is not known whether the provider retries by itself: its retries would be sent again";
+        let what = "it is unknown whether the provider retries automatically; if it does, its retries would be queued again";
         return Some(
             Problem::warning(path, what)
-                .hint("use \"suppress\" unless you are sure that it does not"),
+                .hint("use \"suppress\" unless you are sure that the provider does not retry"),
         );
     };
     let what = format!(
-        "the provider retries by itself for {}: its retries after {} would be sent again",
+        "the provider retries automatically for {}, so its retries after {} would be queued again",
         shown(window),
         shown(after)
     );
     let hint = format!(
-        "use \"suppress\", or a `redelivery_after` of \"{}\" or more; left out, it is that",
+        "use \"suppress\", or a `redelivery_after` of \"{}\" or more, which the default ensures",
         shown(window)
     );
     Some(provider.outlasts(path, what).hint(hint))
@@ -240,8 +243,7 @@ fn check_claim_ttl(
     let ttl = policy.claim_ttl;
     if let Some(window) = provider.retry_window.filter(|window| *window >= ttl) {
         let what = format!(
-            "{} is too short: the provider goes on retrying for {}, and its last retries would count as new \
-             events",
+            "{} is too short: the provider retries for {}, so its last retries would count as new events",
             shown(ttl),
             shown(window),
         );
@@ -253,7 +255,7 @@ fn check_claim_ttl(
     }
     (ttl < least).then(|| {
         let what = format!(
-            "{} is too short: the queue's window and a lease take {}",
+            "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
             shown(ttl),
             shown(least)
         );
@@ -274,16 +276,16 @@ fn check_content_ttl(
     }
     if ttl < least {
         let what = format!(
-            "{} is too short: the queue's window and a lease take {}",
+            "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
             shown(ttl),
             shown(least)
         );
-        return Some(Problem::error(path, what).hint("leave it out for the default"));
+        return Some(Problem::error(path, what).hint("remove this key to use the default"));
     }
     let window = provider.retry_window.filter(|window| ttl < *window)?;
     let what = format!(
-        "{} is shorter than the {} that the provider goes on retrying: later retries of an event without an \
-         id count as new events",
+        "{} is shorter than the provider's retry period of {}: later retries of an event without an id count as new \
+         events",
         shown(ttl),
         shown(window),
     );
@@ -306,23 +308,23 @@ fn check_max_age(
         (Some(SignedTime::Event), None) => Some(Problem::warning(
             path,
             format!(
-                "the provider signs the event's time and retries for who knows how long: retries later than \
-                 {age} are answered 401"
+                "the provider signs the event's time and its retry period is unknown: retries later than {age} get \
+                 401"
             ),
         )),
         (Some(SignedTime::Event), Some(window)) => {
             let window = shown(window);
             let what = format!(
-                "{age} is too short: the provider signs the event's time and goes on retrying for {window}, \
-                 so later retries would be answered 401"
+                "{age} is too short: the provider signs the event's time and retries for {window}, so later retries \
+                 would get 401"
             );
             Some(Problem::warning(path, what).hint(format!("set `max_age = \"{window}\"`")))
         }
         (None, Some(window)) => {
             let window = shown(window);
             let what = format!(
-                "{age} may be too short: the plugin does not say whose time is signed, and the provider goes \
-                 on retrying for {window}"
+                "{age} may be too short: the plugin does not declare whether the event's or the attempt's time is \
+                 signed, and the provider retries for {window}"
             );
             Some(Problem::warning(path, what).hint(format!(
                 "if retries carry the first attempt's time, set `max_age = \"{window}\"`"
@@ -368,39 +370,41 @@ pub fn rule(source: &Source) -> Option<String> {
     let manifest = ready.plugin.manifest();
     if policy.repeat == RepeatPolicy::Deliver {
         return Some(
-            "each delivery is an event of its own, flagged `possible-duplicate` (`repeat`)".into(),
+            "each delivery is a separate event, flagged `possible-duplicate` (`repeat`)".into(),
         );
     }
     let without_id = match policy.no_event_id {
-        NoEventId::Reject => "refused (`no_event_id`)".to_owned(),
+        NoEventId::Reject => "rejected (`no_event_id`)".to_owned(),
         NoEventId::Hash => {
             let ttl = shown(policy.content_ttl);
-            format!("known by its content, and a duplicate for {ttl} (`content_ttl`, `repeat`)")
+            format!(
+                "identified by its content and deduplicated for {ttl} (`content_ttl`, `repeat`)"
+            )
         }
     };
     let mut text = if rules.id_per_attempt {
-        format!("an event is {without_id}: each attempt has another id")
+        format!("an event is {without_id}, because each attempt has a different id")
     } else {
         let by = match policy.same_id {
             SameIdPolicy::Compared => {
-                "its id; another content under it is another event, flagged `same-id`"
+                "its id; different content under a known id is a separate event, flagged `same-id`"
             }
             SameIdPolicy::Distinct => "its id and content",
-            SameIdPolicy::Alone => "its id, whatever the content is",
+            SameIdPolicy::Alone => "its id, regardless of content",
         };
         format!(
-            "an event is known by {by} (`same_id_other_body`); without an id it is {without_id}"
+            "an event is identified by {by} (`same_id_other_body`); without an id it is {without_id}"
         )
     };
     if !rules.unsigned.is_empty() {
         let names: Vec<_> = rules.unsigned.iter().map(|label| label.name()).collect();
         text = format!("{text}; not signed: {}", names.join(", "));
         if rules.unsigned.contains(&EventPart::Id) && !rules.id_per_attempt {
-            text += ", so whoever captured a delivery can send it as another event";
+            text += ", so anyone who captures a delivery can resend it as a different event";
         }
     }
     if let Some(source) = &manifest.id_source {
-        text = format!("{text}; the id is by {source}");
+        text = format!("{text}; reference for the id: {source}");
     }
     Some(text)
 }

@@ -302,30 +302,31 @@ fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
     let path = || KeyPath::new(&["queue", "sqs", "url"]);
     let url = sqs.url.clone().unwrap_or_default();
     if url.is_empty() {
-        let problem = Problem::error(path(), "it is missing");
+        let problem = Problem::error(path(), "this key is required");
         problems.add_new(problem.hint(
-            "name the queue, as [queue.sqs] url = \"https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo\"",
+            "specify the queue, as in [queue.sqs] url = \"https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo\"",
         ));
     } else if !url.starts_with("https://") && !url.starts_with("http://") {
-        let what = format!("{url:?} is not a queue's URL");
+        let what = format!("{url:?} is not a queue URL");
         let hint = "write it as https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo";
         problems.add_new(Problem::error(path(), what).hint(hint));
     } else if url.strip_suffix(".fifo").is_none() {
-        let what = "it is a standard queue, which keeps neither order nor one copy: FIFO queues end in .fifo";
-        let hint = "make a FIFO queue; a standard queue cannot become one";
+        let what = "this is a standard queue, which neither keeps order nor deduplicates: the URL of a FIFO queue \
+            ends in .fifo";
+        let hint = "create a FIFO queue; a standard queue cannot be converted";
         problems.add_new(Problem::error(path(), what).hint(hint));
     }
     if sqs.batches == 0 {
         let path = KeyPath::new(&["queue", "sqs", "batches"]);
-        problems.add_new(Problem::error(
-            path,
-            "it is zero, which would let nothing through",
-        ));
+        problems.add_new(Problem::error(path, "the value must be greater than zero"));
     }
     if config.queue.window.0 != SQS_WINDOW {
         let path = KeyPath::new(&["queue", "window"]);
-        let problem = Problem::error(path, "SQS FIFO remembers for 300 s, which cannot be chosen");
-        problems.add_new(problem.hint("leave it out"));
+        let problem = Problem::error(
+            path,
+            "the deduplication window of SQS FIFO is fixed at 300 s",
+        );
+        problems.add_new(problem.hint("remove this key"));
     }
     SqsSettings {
         aws: config.aws.settings(region_of(&url), problems),
@@ -345,11 +346,11 @@ pub(super) fn region_of(url: &str) -> Option<&str> {
 
 fn sqs_too_deep() -> Problem {
     let what = format!(
-        "SQS FIFO looks for messages that may go in the first {SQS_LOOKS_AT} alone: with so many of one group in \
-         front, everybody else's wait"
+        "SQS FIFO scans only the first {SQS_LOOKS_AT} messages for available groups: a backlog of that size in one \
+         group blocks all other groups"
     );
     let hint = format!(
-        "at most {SQS_LOOKS_AT}; from there on events are told to come later, and none is lost"
+        "use at most {SQS_LOOKS_AT}; above that depth, new events get 429 so that the provider can retry them later"
     );
     Problem::warning(KeyPath::new(&["queue", "pressure", "high_water"]), what).hint(hint)
 }

@@ -15,16 +15,17 @@ const SOURCE: &str = concat!(
 const INTRO: &str = "\
 # Configuration
 
-<!-- Made from the comments in gateway/src/config/{file,store,queue,aws}.rs. After changing those:
+<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws}.rs. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
-One TOML file. Unknown keys are refused. Durations and sizes are text with a unit, such as `\"300s\"`, `\"5m\"`,
-`\"15days\"`, `\"512KiB\"` or `\"1MiB\"`; a bare number is refused. Paths that are not absolute start at the
-file's directory. `hookgate check` tells every mistake at once.
+The gateway is configured with one TOML file. Unknown keys are errors. Durations and sizes are strings with a unit, such as
+`\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. Relative paths are resolved against the
+file's directory. `hookgate check` reports all problems in one run.
 
-Where a file is unhandy, as in a container, `--config env:NAME` reads the same text from the environment variable
-`NAME`; paths then start at the working directory. So they do with `--config s3://BUCKET/KEY`. Wherever `\"file:PATH\"` names
-a secret, one in Secrets Manager or the Parameter Store can stand: [configuration and secrets from AWS](../guides/from-aws.md).
+If a file is inconvenient, as in a container, `--config env:NAME` reads the same text from the environment variable `NAME`, and
+`--config s3://BUCKET/KEY` reads it from S3. In both cases, relative paths are resolved against the working directory. Wherever a
+secret can be given as `\"file:PATH\"`, it can also be stored in Secrets Manager or Parameter Store. See
+[Configuration and secrets from AWS](../guides/from-aws.md).
 
 ```toml
 [tenants.acme.sources.github]

@@ -38,11 +38,12 @@ impl LoadedConfig {
         };
         let (policy, at) = (&backend.policy, KeyPath::new(&["queue"]));
         let so_far = embedded::last_sequence(directory)
-            .map(|last| format!(" ({} holds up to {last})", directory.display()))
+            .map(|last| format!(" (up to sequence number {last} in {})", directory.display()))
             .unwrap_or_default();
         let Some(retention) = policy.limited() else {
             let what = format!(
-                "without `[queue.listen]` nobody can consume: all messages are kept{so_far}, and no depth brings a 429"
+                "without `[queue.listen]` no consumer can connect: all messages are kept{so_far}, and the queue's \
+                 depth never causes a 429"
             );
             if !so_far.is_empty() {
                 problems.add(Problem::note(at, what));
@@ -50,18 +51,19 @@ impl LoadedConfig {
             return self.located(problems);
         };
         let from = match policy.limits_from {
-            LimitsFrom::FirstConsumer => "the first consumer",
-            LimitsFrom::Start => "the start",
+            LimitsFrom::FirstConsumer => "a consumer first receives",
+            LimitsFrom::Start => "the gateway starts",
         };
         let (kept, most) = (shown(retention.queue), self.settings.pressure.high_water);
         let what = format!(
-            "from {from} on, messages are deleted after {kept}, and new events get 429 while {most} wait; earlier \
-             messages{so_far} are kept for {kept} from then, and bring no 429"
+            "once {from}, messages are deleted after {kept}, and new events get 429 while {most} messages are \
+             queued; earlier messages{so_far} are kept for {kept} from that moment and do not count towards this \
+             limit"
         );
         problems.add(match policy.is_consumed {
             true => Problem::note(at, what),
             false => Problem::warning(at, what)
-                .hint("nobody can consume them: add `[queue.listen]`, or leave `queue.embedded.limits_from` out"),
+                .hint("no consumer can connect: add `[queue.listen]`, or remove `queue.embedded.limits_from`"),
         });
         problems.extend(self.outlives(retention).0);
         self.located(problems)
@@ -95,7 +97,12 @@ impl LoadedConfig {
 fn too_short(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
     let dead_letters = retention.dead_letters.map_or_else(
         || "it has no dead-letter queue".to_owned(),
-        |kept| format!("its dead-letter queue for {} more", shown(kept)),
+        |kept| {
+            format!(
+                "its dead-letter queue keeps them for another {}",
+                shown(kept)
+            )
+        },
     );
     let what = format!(
         "{} is too short: the queue keeps messages for {}, {dead_letters}, and a claim must outlive both by more \

@@ -24,9 +24,9 @@ pub fn is_marked(text: &[u8]) -> bool {
 /// two lines still parses.
 pub(super) fn check_whole(text: &[u8]) -> Result<(), &'static str> {
     match lines(text).next_back() {
-        None => Err("it is empty\nhint: upload the whole configuration"),
+        None => Err("the S3 object is empty\nhint: upload the whole configuration"),
         last if is_marked(text) && !is_comment(last, "end") => Err(
-            "it is cut short: its first line is `# begin`, but its last is not `# end`\n\
+            "the S3 object is truncated: its first line is `# begin`, but its last is not `# end`\n\
              hint: upload the whole configuration",
         ),
         _ => Ok(()),
@@ -74,7 +74,7 @@ impl LastGoodCopy {
             let _ = fs::remove_file(&new);
             let (path, reason) = (self.path.display(), io_reason(&error));
             format!(
-                "cannot keep the configuration's last good copy as {path}: {reason}\n\
+                "cannot save the configuration's last good copy as {path}: {reason}\n\
                  hint: set {DIRECTORY} to a directory that the gateway can write to"
             )
         })

@@ -13,6 +13,6 @@ pub fn password(at: &SecretRef, from: &impl Environment) -> Result<Password, Str
         tracing::warn!("{at} is odd: {oddity}");
     }
     let text = std::str::from_utf8(value.expose());
-    let text = text.map_err(|_| format!("{at} is not text"))?;
+    let text = text.map_err(|_| format!("{at} is not UTF-8 text"))?;
     Ok(Password::new(text))
 }

@@ -22,13 +22,14 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
     let binary = text / 4 * 3;
     let at = || KeyPath::new(&["server", "max_body"]);
     let room = format!(
-        "of a message of `queue.max_message` ({message} bytes), attributes take up to {ATTRIBUTES} bytes, so that a body \
-         of text has {text} bytes and any other, in base64, {binary}"
+        "attributes use up to {ATTRIBUTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
+         bytes for a text body and {binary} for a binary body, which is sent in base64"
     );
     if body > text {
         let what =
-            format!("{body} bytes are more than a message can hold: {room}; more is answered 413");
-        let hint = "lower it, or raise `queue.max_message` where the queue takes more";
+            format!("{body} bytes is more than a message can hold: {room}; larger bodies get 413");
+        let hint =
+            "lower this limit, or raise `queue.max_message` if the queue accepts larger messages";
         return Some(match config.server.max_body {
             Some(_) => Problem::warning(at(), what).hint(hint),
             // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
@@ -36,8 +37,7 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
         });
     }
     (body > binary).then(|| {
-        let what =
-            format!("bodies that are no text may be answered 413 below {body} bytes: {room}");
+        let what = format!("binary bodies may get 413 even below {body} bytes: {room}");
         Problem::note(at(), what)
     })
 }

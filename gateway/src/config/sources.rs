@@ -219,16 +219,18 @@ fn check_manifest(
     let plugin = &manifest.name;
     let mut problems = Vec::new();
     if manifest.needs_public_url && source.public_url.is_none() {
-        let what = format!("it is missing: the provider of `{plugin}` signs the URL that it calls");
+        let what = format!(
+            "this key is required, because the provider of `{plugin}` signs the URL that it calls"
+        );
         problems.push(
             Problem::error(path.then("public_url"), what)
-                .hint("write it exactly as the provider is told it"),
+                .hint("write the URL exactly as it is registered with the provider"),
         );
     }
     if manifest.evidence == Some(Evidence::Experimental) {
         let what = format!("`{plugin}` is experimental: its scheme could not be confirmed");
         let hint = format!(
-            "try it with a delivery of the provider; `hookgate plugin inspect {plugin}` tells what is in doubt"
+            "test it with a real delivery; `hookgate plugin inspect {plugin}` shows which details are uncertain"
         );
         problems.push(Problem::warning(path.then("plugin"), what).hint(hint));
     }
@@ -237,9 +239,10 @@ fn check_manifest(
     let signs = signs_challenges(manifest, &options);
     if signs && !source.sign_challenges {
         let what = format!(
-            "the provider of `{plugin}` tries who listens, and will be refused: the answer is a MAC"
+            "the provider of `{plugin}` verifies the endpoint with a handshake, which will be rejected because the \
+             response must contain a MAC"
         );
-        let hint = "`sign_challenges = true` has such answers signed with the source's secret";
+        let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
         problems.push(Problem::warning(path.then("sign_challenges"), what).hint(hint));
     }
     problems.extend(options::missing_ones(source, manifest, path));
@@ -248,14 +251,14 @@ fn check_manifest(
     problems.extend(options::unused_answer(source, &options, manifest, path));
     let has_id = options.get("id").is_some_and(|at| !at.is_empty());
     if manifest.is_generic() && !has_id && source.repeat.is_none() {
-        let what =
-            "it is open, and the source has no `options.id`: equal deliveries count as one event";
-        let hint = "set \"duplicate\", or \"deliver\" where each is an event, as of heartbeats; or name the id";
+        let what = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
+        let hint = "set \"duplicate\", or \"deliver\" if every delivery is a separate event (such as a heartbeat); \
+            or set `options.id`";
         problems.push(Problem::warning(path.then("repeat"), what).hint(hint));
     }
     problems.extend(
         unguarded(source, &options, manifest).map(|(option, without)| {
-            let what = format!("it is missing: without it {without}");
+            let what = format!("this option is missing: without it {without}");
             Problem::warning(path.then("options").then(&option.name), what)
                 .hint(option.description.as_str())
         }),
@@ -316,9 +319,11 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
             .is_some_and(|it| it.kind == SecretKind::Token)
     };
     if source.key_hosts.is_empty() && !known.is_empty() && source.secrets.keys().all(is_token) {
-        let what =
-            format!("it is missing: the plugin `{plugin}` verifies with keys that are fetched");
-        let hint = format!("write it as key_hosts = [\"{all}\"], or only those that you use");
+        let what = format!(
+            "this key is missing, but the plugin `{plugin}` must fetch keys to verify signatures"
+        );
+        let hint =
+            format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
         // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
         let problem = match source.secrets.is_empty() {
             true => Problem::error(path, what),
@@ -329,10 +334,10 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
     let is_named = |host: &&HostPattern| !known.iter().any(|known| known.covers(host));
     let foreign = source.key_hosts.iter().filter(is_named);
     let problem = |host: &HostPattern| {
-        let what = format!("the plugin `{plugin}` fetches nothing from {host}");
+        let what = format!("the plugin `{plugin}` does not fetch keys from {host}");
         let hint = match all.as_str() {
-            "" => "it fetches nothing from anywhere".into(),
-            all => format!("it fetches from \"{all}\""),
+            "" => "the plugin does not fetch any keys".into(),
+            all => format!("the plugin fetches keys from \"{all}\""),
         };
         Problem::error(path.clone(), what).hint(&hint)
     };
@@ -379,7 +384,7 @@ fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Op
 
 /// Creates the error for a required secret or option that the source does not set.
 fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
-    let what = format!("it is missing, but the plugin `{plugin}` needs it");
+    let what = format!("this key is required by the plugin `{plugin}`");
     let hint = format!("{description}\nwrite it as {example}");
     Problem::error(path, what).hint(hint.trim_start())
 }

@@ -214,8 +214,9 @@ fn dynamodb(config: &Config, problems: &mut Problems) -> DynamoSettings {
     let table = config.store.dynamodb.table.clone().unwrap_or_default();
     if table.is_empty() {
         let path = KeyPath::new(&["store", "dynamodb", "table"]);
-        let problem = Problem::error(path, "it is missing");
-        problems.add_new(problem.hint("name the table, as [store.dynamodb] table = \"NAME\""));
+        let problem = Problem::error(path, "this key is required");
+        problems
+            .add_new(problem.hint("specify the table, as in [store.dynamodb] table = \"NAME\""));
     }
     DynamoSettings {
         aws: config.aws.settings(None, problems),
@@ -228,9 +229,10 @@ fn redis(config: &Config, directory: &Path, problems: &mut Problems) -> RedisSer
     let redis = &config.store.redis;
     let path = KeyPath::new(&["store", "redis", "nodes"]);
     if redis.nodes.is_empty() && !problems.has_error_at(&path) {
-        let problem = Problem::error(path, "it is missing");
+        let problem = Problem::error(path, "this key is required");
         problems.add_new(
-            problem.hint("name the servers, as [store.redis] nodes = [\"redis://HOST:6379\"]"),
+            problem
+                .hint("specify the servers, as in [store.redis] nodes = [\"redis://HOST:6379\"]"),
         );
     }
     let below = |at: &Option<SecretRef>| at.as_ref().map(|at| at.below(directory));

@@ -752,10 +752,10 @@ fn consumers_are_listened_for_with_keys_alone() {
 #[test]
 fn what_no_consumer_could_use_is_refused() {
     for (text, expected) in [
-        ("[queue.listen]\n", "nobody could consume"),
+        ("[queue.listen]\n", "no consumer could connect"),
         (
             "[queue]\nkind = \"memory\"\n[queue.listen.access_keys]\nw = \"env:W\"\n",
-            "only the embedded queue is consumed here",
+            "this listener serves only the embedded queue",
         ),
         (
             "[queue.listen]\naddress = \"localhost:1\"\n[queue.listen.access_keys]\nw = \"env:W\"\n",
@@ -767,19 +767,19 @@ fn what_no_consumer_could_use_is_refused() {
         ),
         (
             "[queue.listen]\ntls_key = \"k\"\n[queue.listen.access_keys]\nw = \"env:W\"\n",
-            "`queue.listen.tls_certificate` is missing",
+            "`queue.listen.tls_certificate` must also be set",
         ),
         (
             "[queue.embedded]\nretention = \"15days\"\n",
-            "not within 1 minute and 14 days",
+            "not between 1 minute and 14 days",
         ),
         (
             "[queue.embedded]\nmax_receives = 0\n",
-            "no message would ever be given out",
+            "no message could ever be received",
         ),
         (
             "[queue.embedded]\nvisibility = \"13h\"\n",
-            "not within 1 second and 12 hours",
+            "not between 1 second and 12 hours",
         ),
     ] {
         let problems = World::of(text).load().unwrap_err().to_string();

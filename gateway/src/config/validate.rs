@@ -60,7 +60,7 @@ fn relations(settings: &Settings, problems: &mut Problems) {
     let http = &settings.http;
     if http.memory_budget < http.max_body {
         let what = format!(
-            "{} bytes are less than `server.max_body` ({} bytes): the largest body would always be answered 503",
+            "{} bytes is less than `server.max_body` ({} bytes): the largest body would always get 503",
             http.memory_budget, http.max_body
         );
         problems.add_new(Problem::error(
@@ -69,17 +69,17 @@ fn relations(settings: &Settings, problems: &mut Problems) {
         ));
     }
     if settings.listen == settings.admin_listen && settings.listen.port() != 0 {
-        let what = "it is the same as `server.listen`";
+        let what = "the address is the same as `server.listen`";
         problems.add_new(
             Problem::error(KeyPath::new(&["admin", "listen"]), what)
-                .hint("give it a port of its own"),
+                .hint("give the admin listener a different port"),
         );
     }
     if settings.sources.is_empty() && !problems.has_errors() {
-        let what = "there are no sources: every delivery will be answered 404";
+        let what = "there are no sources, so every delivery will get 404";
         problems.add_new(
             Problem::warning(KeyPath::new(&["tenants"]), what)
-                .hint("add one, as [tenants.TENANT.sources.SOURCE]"),
+                .hint("add a section such as [tenants.TENANT.sources.SOURCE]"),
         );
     }
 }
@@ -102,9 +102,9 @@ fn pins(config: &Config, problems: &mut Problems) -> PinnedDigests {
             None => problems.add_new(
                 Problem::error(
                     KeyPath::new(&["plugins", "pinned"]).then(name),
-                    "it is not the 64 hexadecimal digits of a SHA-256",
+                    "the value is not a SHA-256 digest of 64 hexadecimal digits",
                 )
-                .hint("`sha256sum FILE` prints them"),
+                .hint("`sha256sum FILE` prints the digest"),
             ),
         }
     }
@@ -148,7 +148,7 @@ fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<Tls
         (Some(_), None) => ("tls_certificate", "tls_key"),
         (None, Some(_)) => ("tls_key", "tls_certificate"),
     };
-    let what = format!("`server.{missing}` is missing, without which it is of no use");
+    let what = format!("`server.{missing}` must also be set");
     problems.add_new(Problem::error(KeyPath::new(&["server", given]), what));
     None
 }
@@ -182,10 +182,7 @@ fn positive(config: &Config, problems: &mut Problems) {
     ];
     for (section, key, _) in zero.iter().filter(|(_, _, zero)| *zero) {
         let path = KeyPath::new(&[section, key]);
-        problems.add_new(Problem::error(
-            path,
-            "it is zero, which would let nothing through",
-        ));
+        problems.add_new(Problem::error(path, "the value must be greater than zero"));
     }
 }
 
@@ -195,9 +192,10 @@ fn address(text: &str, section: &str, problems: &mut Problems) -> SocketAddr {
             KeyPath::new(&[section, "listen"]),
             format!("{text:?} is not an IP address and a port"),
         );
-        problems.add_new(
-            problem.hint("write it as \"0.0.0.0:8080\" or \"[::]:8080\"; names are not looked up"),
-        );
+        problems
+            .add_new(problem.hint(
+                "write it as \"0.0.0.0:8080\" or \"[::]:8080\"; host names are not resolved",
+            ));
         SocketAddr::from(([127, 0, 0, 1], 0))
     })
 }

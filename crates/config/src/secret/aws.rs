@@ -44,13 +44,14 @@ impl AwsSecret {
         };
         let object = serde_json::from_str(text.trim_start_matches('\u{feff}'));
         let object: BTreeMap<String, &RawValue> = object.or(Err(
-            "it is no JSON object\nhint: leave the `#` and the key out to take its whole text",
+            "the secret is not a JSON object\nhint: remove the `#` and the key to use the secret's whole text",
         ))?;
         let value = object.get(key).ok_or(
-            "its JSON has no such key\nhint: write the key as the secret has it; letter case counts",
+            "the secret's JSON has no such key\nhint: check the spelling; keys are case-sensitive",
         )?;
-        let value: String = serde_json::from_str(value.get())
-            .or(Err("that key's value is not text\nhint: put it in quotes"))?;
+        let value: String = serde_json::from_str(value.get()).or(Err(
+            "the key's value is not a JSON string\nhint: put it in quotes",
+        ))?;
         Ok(SecretValue::new(value.into_bytes()))
     }
 }
@@ -99,8 +100,8 @@ mod tests {
     #[test]
     fn a_key_without_text_is_refused_with_the_cause() {
         for (text, cause) in [
-            ("plain", "no JSON object"),
-            (r#"{"K": "a"}"#, "letter case counts"),
+            ("plain", "not a JSON object"),
+            (r#"{"K": "a"}"#, "keys are case-sensitive"),
             (r#"{"k": 12}"#, "put it in quotes"),
         ] {
             assert!(value("s#k", text).unwrap_err().contains(cause), "{text}");

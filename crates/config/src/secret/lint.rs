@@ -6,33 +6,33 @@
 /// Returns a description of the first likely mistake in a secret's value.
 pub(super) fn of(value: &[u8]) -> Option<&'static str> {
     if is_utf16(value) {
-        return Some("it is written as UTF-16, each character as two bytes");
+        return Some("the value is encoded as UTF-16, with two bytes per character");
     }
     // A binary secret may start and end with any bytes, so only UTF-8 text is checked.
     let text = std::str::from_utf8(value).ok()?;
     let is_document = text.starts_with("-----BEGIN") || text.starts_with('{');
     Some(if text.starts_with('\u{feff}') {
-        "it begins with a byte order mark"
+        "the value begins with a byte order mark"
     } else if text.ends_with('\n') {
-        "it ends in a newline that is taken as a part of it"
+        "the value ends in a newline, which is treated as part of the secret"
     } else if text.ends_with('\r') {
-        "it ends in a carriage return, half of a Windows newline, which is taken as a part of it"
+        "the value ends in a carriage return (half of a Windows newline), which is treated as part of the secret"
     } else if text.trim() != text {
-        "it begins or ends with white space, which is taken as a part of it"
+        "the value begins or ends with white space, which is treated as part of the secret"
     } else if text.contains(is_invisible) {
-        "it holds an invisible character, as text from a web page may"
+        "the value contains an invisible character, possibly copied from a web page"
     } else if is_quoted(text) {
-        "it is in quotes, which are taken as a part of it"
+        "the value is in quotes, which are treated as part of the secret"
     } else if text.ends_with(r"\n") || (is_document && text.contains(r"-\n")) {
-        "it has a backslash and an n where a line break was meant"
+        "the value has a backslash and an n where a line break was probably intended"
     } else if is_document {
         return None;
     } else if text.contains(['\n', '\r']) {
-        "it has several lines, all of which are taken as one secret"
+        "the value has several lines, all of which are treated as one secret"
     } else if is_assignment(text) {
-        "it looks like NAME=value, all of which is taken as the secret"
+        "the value looks like NAME=value, and the whole line is treated as the secret"
     } else if text.contains(" #") {
-        "it seems to end in a comment, which is taken as a part of it"
+        "the value seems to end in a comment, which is treated as part of the secret"
     } else {
         return None;
     })

@@ -42,7 +42,8 @@ pub(super) fn run(
     let handled = plugin.handle(&delivery, &setup).map_err(|fault| {
         PluginCommandError::Bench(format!("the plugin failed on {what}: {fault}"))
     })?;
-    let key = Key::decode(KeyForm::Raw, SECRET, true).expect("the secret is a key");
+    let key =
+        Key::decode(KeyForm::Raw, SECRET, true).expect("the benchmark's secret is a valid raw key");
     let pieces = [MessagePart::Bytes(&delivery.body)];
     let mac = Mac::Hmac(Hash::Sha256);
     let signature = sign(mac, &key, &pieces);
@@ -118,7 +119,7 @@ fn subject(
     };
     let request = sample::sign(plugin, &setup, &draft).map_err(|error| {
         PluginCommandError::Bench(format!(
-            "{error}\nhint: `--vectors FILE` has a delivery of the provider measured instead"
+            "{error}\nhint: use `--vectors FILE` to measure one of the provider's deliveries instead"
         ))
     })?;
     Ok(("its sample, signed", request.delivery(&draft), setup))
@@ -182,14 +183,15 @@ impl BenchReport {
         )?;
         writeln!(
             out,
-            "native     {:8.2} us median, {:8.2} us p99: HMAC-SHA256 of the same body, by turns",
+            "native     {:8.2} us median, {:8.2} us p99: HMAC-SHA256 of the same body, in alternating rounds",
             us(alone.median),
             us(alone.p99)
         )?;
         let more = us(in_sandbox.median) - us(alone.median);
         writeln!(out, "the sandbox adds {more:.2} us to a delivery")?;
         if cfg!(debug_assertions) {
-            let hint = "of a development build, which takes many times as long: `cargo build --release` measures";
+            let hint = "this is a development build, which is many times slower: use `cargo build --release` for \
+                measurements";
             writeln!(out, "{hint}")?;
         }
         Ok(())

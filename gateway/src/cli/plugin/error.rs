@@ -19,7 +19,9 @@ pub enum PluginCommandError {
     #[error(transparent)]
     Build(#[from] BuildError),
     /// The file cannot be read.
-    #[error("reading {}: {source}\nhint: `hookgate plugin build DIR` writes plugins to target/plugins; `hookgate providers` lists the shipped", path.display())]
+    #[error("reading {}: {source}\n\
+        hint: `hookgate plugin build DIR` writes plugins to target/plugins; `hookgate providers` lists the built-in \
+        providers", path.display())]
     Unreadable {
         /// The path of the file.
         path: PathBuf,
@@ -71,7 +73,7 @@ pub enum PluginCommandError {
 fn preset_hint(reason: &LoadError) -> &'static str {
     match reason {
         LoadError::Preset(PresetError::NoPlugin(_)) => {
-            "\nhint: `--plugins DIR` names the directory where that is"
+            "\nhint: `--plugins DIR` specifies the directory that contains the plugin"
         }
         _ => "",
     }

@@ -24,13 +24,13 @@ pub struct ExportCommand {
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// No built-in provider has this name.
-    #[error("no provider `{0}` is shipped\nhint: `hookgate providers` lists the names")]
+    #[error("there is no built-in provider `{0}`\nhint: `hookgate providers` lists the names")]
     NotShipped(String),
     /// A file with different contents already exists at this path.
-    #[error("{} is there, and is not the shipped one\nhint: remove it, or name another directory", .0.display())]
+    #[error("{} already exists and differs from the built-in provider\nhint: remove the file, or choose another directory", .0.display())]
     Other(PathBuf),
     /// Creating the directory or writing a file failed.
-    #[error("writing {}: {_1}\nhint: name a directory that this user can write to", _0.display())]
+    #[error("writing {}: {_1}\nhint: choose a directory that this user can write to", _0.display())]
     Io(PathBuf, io::Error),
 }
 

@@ -22,7 +22,7 @@ pub(super) fn inspect(
         let keys = unknown.join(", ");
         writeln!(
             err,
-            "warning: this gateway does not know the manifest's {keys}"
+            "warning: this gateway does not recognize these manifest keys: {keys}"
         )?;
     }
     Ok(CommandOutcome::Good)
@@ -41,8 +41,8 @@ fn show(manifest: &Manifest, out: &mut dyn Write) -> io::Result<()> {
 fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
     let retries_on = manifest.retries_on.as_deref().unwrap_or_default();
     let signed_time = manifest.signed_time.map(|time| match time {
-        SignedTime::Attempt => "the attempt's: every retry is signed anew",
-        SignedTime::Event => "the event's: a retry is as old as the event",
+        SignedTime::Attempt => "time of the attempt: every retry is signed again",
+        SignedTime::Event => "time of the event: retries keep the original timestamp",
     });
     let public_url = "public_url: the scheme signs the URL";
     let needs = manifest.needs_public_url.then_some(public_url);

@@ -54,8 +54,9 @@ impl PresetRequest {
 pub enum PresetCommandError {
     /// The captured request cannot be parsed.
     #[error(
-        "reading {}: {source}\nhint: the file is to hold a request line, headers, an empty line, and the body byte for \
-         byte, as `POST /hooks HTTP/1.1`", path.display()
+        "reading {}: {source}\n\
+         hint: the file must contain a request line such as `POST /hooks HTTP/1.1`, the headers, an empty line and \
+         the exact body", path.display()
     )]
     Request {
         /// The file that contains the request.
@@ -69,16 +70,17 @@ pub enum PresetCommandError {
     Secret(String),
     /// None of the signature schemes that were tried matches the request.
     #[error(
-        "no way of signing that was tried fits {}: HMACs and digests of the body with time, headers, method and path, \
-         in hexadecimal and base64, or the secret itself\n\
-         hint: is it this request's secret, and the body to the byte? Signatures by private keys, of the whole URL, or \
-         of a body that is written anew need options by hand: docs/guides/plugins.md", _0.display()
+        "no known signature scheme matches {}: tried HMACs and digests of the body combined with time, headers, \
+         method and path, in hexadecimal and base64, and the secret itself as a token\n\
+         hint: check that the secret belongs to this request and that the body is unmodified. For signatures made \
+         with a private key, over the whole URL or over a re-serialized body, write the options manually: see \
+         docs/guides/plugins.md", _0.display()
     )]
     NothingFits(PathBuf),
     /// The preset was written, but the plugin does not accept the request with it.
     #[error(
-        "{} was written, but its plugin does not take the request by it: {reason}\nhint: `hookgate plugin inspect {}` \
-         shows its options", path.display(), path.display()
+        "{} was written, but its plugin does not accept the request with this preset: {reason}\n\
+         hint: `hookgate plugin inspect {}` shows its options", path.display(), path.display()
     )]
     NotTaken {
         /// The preset file.
@@ -104,7 +106,8 @@ pub(super) fn make(
         path: asked.request.clone(),
         source,
     })?;
-    let none = "it is neither `env:NAME` nor `file:PATH`\nhint: a secret itself never stands in a command line";
+    let none = "`--secret` is neither `env:NAME` nor `file:PATH`\n\
+        hint: pass a reference, never the secret itself, on the command line";
     let secret = SecretRef::parse(&asked.secret).ok_or_else(|| none.to_owned());
     let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
@@ -119,29 +122,30 @@ pub(super) fn make(
     let is_whole = whole.is_some();
     let found = whole.or_else(|| trimmed.and_then(fits));
     let (proof, request) = found.ok_or_else(|| match secret.oddity() {
-        Some(odd) => {
-            PresetCommandError::Secret(format!("nothing fits, and {} is odd: {odd}", asked.secret))
-        }
+        Some(odd) => PresetCommandError::Secret(format!(
+            "no signature scheme matches, and {} is odd: {odd}",
+            asked.secret
+        )),
         None => PresetCommandError::NothingFits(asked.request.clone()),
     })?;
     tell(&proof, out)?;
     if !is_whole {
         writeln!(
             out,
-            "the last line break of the file is no part of the body"
+            "the file's trailing line break is not part of the body"
         )?;
     }
     write(&asked.to, &discover::write(&asked.name, &request, &proof))?;
     let taken = take(asked, &request, secret.expose())?;
     writeln!(
         out,
-        "made {}: the plugin takes the request, {taken}",
+        "created {}: the plugin accepts the request, {taken}",
         asked.to.display()
     )?;
     writeln!(
         out,
-        "\nWhat its retries change, how long they come, the documentation's address and the key of order are yours to\n\
-         say: docs/guides/plugins.md"
+        "\nComplete the preset with the values that change between retries, the retry period, the documentation \
+         URL\nand the ordering key: see docs/guides/plugins.md"
     )?;
     Ok(CommandOutcome::Good)
 }
@@ -167,19 +171,19 @@ fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
                 ),
                 None => writeln!(
                     out,
-                    "no time is signed: how old a request is cannot be told"
+                    "no timestamp is signed, so the age of a request cannot be checked"
                 ),
             }
         }
         Proof::Token { locator, prefix } if prefix.is_empty() => {
             writeln!(
                 out,
-                "the secret itself is {locator}: nothing of the body is signed"
+                "the secret itself is sent in {locator}: the body is not signed"
             )
         }
         Proof::Token { locator, prefix } => writeln!(
             out,
-            "the secret itself is {locator}, after {prefix:?}: nothing of the body is signed"
+            "the secret itself is sent in {locator}, after {prefix:?}: the body is not signed"
         ),
     }
 }
@@ -214,7 +218,9 @@ fn take(
             || "without an id".to_owned(),
             |id| format!("with the id {id}"),
         )),
-        Verdict::Respond(_) => Err(refused("it took it for a handshake".into()).into()),
+        Verdict::Respond(_) => {
+            Err(refused("the plugin treated the request as a handshake".into()).into())
+        }
         Verdict::Reject(rejection) => Err(refused(rejection.reason).into()),
     }
 }

@@ -68,7 +68,7 @@ fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
     assert_eq!(finding, Ok(CommandOutcome::Good));
     assert_eq!(
         err,
-        "warning: this gateway does not know the manifest's later, sooner\n"
+        "warning: this gateway does not recognize these manifest keys: later, sooner\n"
     );
     insta::assert_snapshot!(out);
 }
@@ -86,7 +86,7 @@ fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
         out,
         "ok     #1 acme/acme: accepted evt_1\n\
          FAILED #3 acme-v2/acme: accepted evt_1; it should have been refused\n\
-         1 skipped, of schemes that the manifest does not name: other (1)\n\
+         1 skipped, for schemes that the manifest does not list: other (1)\n\
          1 passed, 1 failed\n"
     );
 }
@@ -98,8 +98,8 @@ fn test_succeeds_only_if_something_was_run() {
     assert!(out.ends_with("\n0 skipped\n1 passed, 0 failed\n"), "{out}");
     let (finding, out) = test_with(&format!("[{}]", vector("other", "valid")));
     assert_eq!(finding.map(CommandOutcome::exit_code), Ok(1));
-    let expected = "nothing was run; 1 skipped, of schemes that the manifest does not name: other (1)\n\
-                    0 passed, 0 failed\n";
+    let expected = "nothing was run; 1 skipped, for schemes that the manifest does not list: other (1)\n\
+        0 passed, 0 failed\n";
     assert_eq!(out, expected);
 }
 
@@ -197,7 +197,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     };
     let (finding, out, _) = test(file.clone(), None);
     assert_eq!(finding, Ok(CommandOutcome::Good), "{out}");
-    let end = "1 skipped, of other providers than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
+    let end = "1 skipped, for providers other than `lighthouse`\n0 skipped\n1 passed, 0 failed\n";
     assert!(out.ends_with(end), "{out}");
     // A preset in a different directory from its plugin needs `--plugins`.
     let elsewhere = tempfile::tempdir().unwrap();
@@ -244,7 +244,7 @@ fn no_preset_is_made_of_a_secret_that_is_none_and_none_is_repeated() {
     let file = |name: &str| format!("file:{}", at(name).display());
     assert!(made(file("empty.key")).ends_with("empty.key is empty"));
     assert!(made(file("none.key")).contains("cannot read the file"));
-    assert!(made(file("other.key")).starts_with("no way of signing that was tried fits"));
+    assert!(made(file("other.key")).starts_with("no known signature scheme matches"));
     let said = made("hunter2-hunter2-hunter2".into());
     assert!(
         said.contains("neither `env:NAME` nor `file:PATH`"),

@@ -53,7 +53,7 @@ impl VectorTest<'_> {
         if report.of_others > 0 {
             writeln!(
                 out,
-                "{} skipped, of other providers than `{name}`",
+                "{} skipped, for providers other than `{name}`",
                 report.of_others
             )?;
         }
@@ -83,7 +83,7 @@ pub(super) fn skipped(report: &VectorReport) -> String {
         (_, none) => {
             let run = if none { "nothing was run; " } else { "" };
             let schemes = schemes.join(", ");
-            format!("{run}{count} skipped, of schemes that the manifest does not name: {schemes}")
+            format!("{run}{count} skipped, for schemes that the manifest does not list: {schemes}")
         }
     }
 }

@@ -66,7 +66,10 @@ pub(super) fn bad_ones(
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
         if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
-            let what = format!("it is empty, but the plugin `{}` needs it", manifest.name);
+            let what = format!(
+                "this option is empty, but the plugin `{}` requires a value",
+                manifest.name
+            );
             return Some(Problem::error(path, what).hint(option.description.as_str()));
         }
         let wrong = option.grammar.check(value).err()?;
@@ -97,8 +100,8 @@ pub(super) fn unused_answer(
         && manifest.options.iter().any(|it| it.name == "probe")
         && !HANDSHAKE_OPTIONS.iter().any(|it| options.contains_key(*it));
     is_unused.then(|| {
-        let what = "it is never sent: it answers handshakes, and no option says what is one";
-        let hint = "add `probe`, `challenge_if` or `challenge`; what events are answered with is `accepted_answer`";
+        let what = "this handshake response is never sent, because no option defines which requests are handshakes";
+        let hint = "add `probe`, `challenge_if` or `challenge`; to set the response to events, use `accepted_answer`";
         Problem::warning(path.then("options").then("answer"), what).hint(hint)
     })
 }
@@ -112,8 +115,7 @@ pub(super) fn try_out(
 ) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
         let what = "keys may not be fetched from this URL";
-        let hint =
-            "it has to be among both the source's `key_hosts` and those of the plugin or preset";
+        let hint = "the URL must be allowed by both the source's `key_hosts` and those of the plugin or preset";
         return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
     }
     match ready.plugin.try_out(&ready.setup) {
@@ -123,19 +125,21 @@ pub(super) fn try_out(
         }
         TrialResult::Refused(reason) => {
             let what = format!(
-                "the plugin refuses its own sample, signed with this source's secrets: {reason}"
+                "the plugin rejects its own sample, signed with this source's secrets: {reason}"
             );
-            let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
+            let hint = "`hookgate send` repeats this test; genuine deliveries may be rejected for the same reason";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
         TrialResult::Handshake(option) => {
-            let what = "a sample event, with its signature or without, is taken for a handshake: such events get 200 and are lost";
-            let hint = "add to `challenge_if` what only the handshake has, as in `method=GET`, `json:/type=ping`, or `body=` for an empty one";
+            let what = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
+            let hint = "add a condition to `challenge_if` that only the handshake meets, such as `method=GET`, \
+                `json:/type=ping`, or `body=` for an empty body";
             Some(Problem::warning(path.then("options").then(option), what).hint(hint))
         }
         TrialResult::Failed(fault) => {
-            let what = format!("its sample would be answered 500: {fault}");
-            let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
+            let what = format!("the plugin's sample would get 500: {fault}");
+            let hint = "genuine deliveries may fail in the same way: check the source's settings and the limits in \
+                `[plugins]`";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
     }
@@ -161,12 +165,12 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
 
 /// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
 fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
-    let (key, what) = words.split_once(' ').unwrap_or((words, "is of no use"));
+    let (key, what) = words.split_once(' ').unwrap_or((words, "is invalid"));
     let options = path.then("options");
     if manifest.options.iter().any(|option| option.name == key) {
-        Problem::error(options.then(key), format!("it {what}"))
+        Problem::error(options.then(key), format!("this option {what}"))
     } else if key == "public_url" {
-        Problem::error(path.then(key), format!("it {what}"))
+        Problem::error(path.then(key), format!("this key {what}"))
     } else {
         Problem::error(options, format!("{key} {what}"))
     }

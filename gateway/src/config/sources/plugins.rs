@@ -47,10 +47,12 @@ impl PluginCatalog for Registry {
         }
         let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
         if hint.starts_with("plugins: ") {
-            hint = "`hookgate providers` lists the names; your own plugins go into `plugins.directory`".into();
+            hint =
+                "`hookgate providers` lists the names; put your own plugins in `plugins.directory`"
+                    .into();
         }
         if !self.refused.is_empty() {
-            hint += "\nfiles were refused that may be it: see the warnings for `plugins.directory`";
+            hint += "\nthe plugin may be in a file that failed to load: see the warnings for `plugins.directory`";
         }
         no_plugin(name, path).hint(hint)
     }
@@ -63,19 +65,20 @@ fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
             let (file, reason) = (refused.path.display(), refused.reason.to_string());
             let reason = reason.lines().next().unwrap_or_default();
             format!(
-                "{file} goes before the shipped `{name}`, and is refused ({reason}): mend the file, or remove it"
+                "{file} overrides the built-in `{name}`, but failed to load ({reason}): fix or remove the file"
             )
         }
         Some(UnavailableReason::Unusable(LoadError::Preset(misfit))) => format!(
-            "the shipped `{name}` does not fit the file that goes before its plugin ({misfit}): renew that file, or remove it"
+            "the built-in preset `{name}` is incompatible with the file that overrides its plugin ({misfit}): \
+             update or remove that file"
         ),
         Some(UnavailableReason::Unusable(reason)) => {
             let reason = reason.to_string().replace("\nhint: ", "; ");
-            format!("the shipped `{name}` is refused: {reason}")
+            format!("the built-in `{name}` failed to load: {reason}")
         }
         None => format!(
-            "the shipped `{name}` is not used while `plugins.directory`, which may hold another, cannot be read: \
-             mend that first"
+            "the built-in `{name}` is not used, because `plugins.directory` cannot be read and may contain an \
+             override: fix the directory first"
         ),
     }
 }
@@ -122,7 +125,7 @@ fn replaced(registry: &Registry) -> Vec<Problem> {
         more => format!(", and {more} more"),
     };
     let what = format!(
-        "in the place of shipped providers: {}{more}",
+        "these files override built-in providers: {}{more}",
         named.join(", ")
     );
     vec![Problem::note(KeyPath::new(&["plugins", "directory"]), what)]
@@ -158,7 +161,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
             Problem::warning(
                 path.clone(),
                 format!(
-                    "the manifest of `{name}` has keys that this gateway does not know: {keys}"
+                    "the manifest of `{name}` has keys that this gateway does not recognize: {keys}"
                 ),
             )
         });

@@ -120,13 +120,13 @@ fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
         true => SecretValue::new(value.expose().trim_ascii().to_vec()).oddity(),
         false => value.oddity(),
     };
-    let hint = "write the secret alone, as with `printf %s \"$SECRET\"`";
+    let hint = "store only the secret itself, for example with `printf %s \"$SECRET\"`";
     let has_version = form != KeyForm::Whsec && value.expose().starts_with(b"v1,whsec_");
     what.map(|what| SecretWarning { what, hint })
         .or(has_version.then_some(SecretWarning {
-            what: "it begins with the version `v1,`, which is taken as a part of it",
-            hint: "the form \"whsec\" in `key_forms` takes it as the provider shows it",
-        }))
+        what: "the value begins with the version `v1,`, which is treated as part of the secret",
+        hint: "set the form \"whsec\" in `key_forms` to use the secret as the provider shows it",
+    }))
 }
 
 /// Detects a key/value secret that is referenced without `#key`. The AWS console creates such JSON secrets by default.
@@ -134,24 +134,31 @@ fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<Secre
     let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
     let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);
     (is_whole && is_object).then_some(SecretWarning {
-        what: "it is a JSON object, all of which is taken as the secret",
-        hint: "name one of its keys, as NAME#key",
+        what: "the value is a JSON object, and the whole object is treated as the secret",
+        hint: "select one of the object's keys with NAME#key",
     })
 }
 
 fn no_key(at: &SecretRef, error: KeyError, odd: Option<SecretWarning>) -> String {
     let (hint, odd) = match error {
-        KeyError::Empty | KeyError::Blank => {
-            ("put the secret there, as the provider shows it", None)
-        }
-        KeyError::Unexpanded => ("whatever should have put the secret there has not", None),
+        KeyError::Empty | KeyError::Blank => (
+            "store the secret there, exactly as the provider shows it",
+            None,
+        ),
+        KeyError::Unexpanded => (
+            "check the script or template that should have replaced the placeholder with the secret",
+            None,
+        ),
         KeyError::NotHex
         | KeyError::NotBase64
         | KeyError::NotText
         | KeyError::NotPem
         | KeyError::NotJwk
-        | KeyError::Public(_) => ("if it has another form, say so in `key_forms`", odd),
-        KeyError::TooShort { .. } => ("let the provider make a longer one", odd),
+        | KeyError::Public(_) => (
+            "if the secret has a different encoding, specify it in `key_forms`",
+            odd,
+        ),
+        KeyError::TooShort { .. } => ("generate a longer secret at the provider", odd),
     };
     match odd {
         Some(SecretWarning { what, hint }) => {

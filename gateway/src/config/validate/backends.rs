@@ -28,7 +28,7 @@ pub(super) fn backend(
             let what = "nothing is durable: every event is lost when the gateway stops";
             problems.add_new(
                 Problem::warning(kind(section), what)
-                    .hint("use \"embedded\" for anything but measuring"),
+                    .hint("use \"embedded\" except for benchmarks"),
             );
         }
     }
@@ -41,9 +41,9 @@ pub(super) fn backend(
     ];
     for (section, _) in unused.into_iter().filter(|(_, unused)| *unused) {
         let what = if both_embedded {
-            "it is not used: store and queue are one database, at `store.path`".to_owned()
+            "this key is ignored, because the store and the queue share one database at `store.path`".to_owned()
         } else {
-            format!("it is not used: the {section} is not embedded")
+            format!("this key is ignored, because the {section} is not embedded")
         };
         problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), what));
     }
@@ -67,11 +67,11 @@ pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Pr
     for (key, _) in zero.into_iter().filter(|(_, zero)| *zero) {
         problems.add_new(Problem::error(
             at(key),
-            "it is zero, which would let nothing through",
+            "the value must be greater than zero",
         ));
     }
     if low_water > written.high_water {
-        let what = "it is above `high_water`";
+        let what = "the value must not exceed `high_water`";
         problems.add_new(Problem::error(at("low_water"), what));
     }
     if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
@@ -104,13 +104,14 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
     if !timing.allows(MAX_LEASE) {
         let least = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
         let what = format!(
-            "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of it",
+            "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of the window",
             shown(timing.window),
             shown(MAX_LEASE),
             shown(timing.enqueue_timeout),
         );
         let path = KeyPath::new(&["queue", "window"]);
-        problems.add_new(Problem::error(path, what).hint(format!("at least \"{}\"", shown(least))));
+        problems
+            .add_new(Problem::error(path, what).hint(format!("use at least \"{}\"", shown(least))));
     }
     timing
 }
@@ -124,7 +125,8 @@ pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problem
     {
         let (ttl, window, longest) = (shown(ttl), shown(timing.window), shown(MAX_LEASE));
         let what = format!(
-            "{ttl} is too short: the queue's window and a lease take {window} and {longest}"
+            "{ttl} is too short: claims must last for at least the queue's deduplication window ({window}) plus one \
+             lease ({longest})"
         );
         let problem = Problem::error(KeyPath::new(&["store", "claim_ttl"]), what);
         problems.add_new(problem.hint(format!("use \"auto\", or at least \"{}\"", shown(least))));

@@ -10,15 +10,16 @@ use crate::delivery::url::Url;
 pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
     let url = Url::of(text);
     if let Some(what) = impossible(text, &url) {
-        let hint = "write it exactly as the provider is told it";
+        let hint = "write the URL exactly as it is registered with the provider";
         return Some(Problem::warning(path, what).hint(hint));
     }
     if names_another_route(url.path, route) {
-        let what = format!("its path is that of another source: this one is served at {route}");
+        let what =
+            format!("the URL's path belongs to another source: this source is served at {route}");
         let hint = "write this source's own URL, unless a proxy changes the path";
         return Some(Problem::warning(path, what).hint(hint));
     }
-    let what = "no provider sends what follows its `#`: signatures are verified without that";
+    let what = "providers do not send the part after `#`, so signatures are verified without it";
     text.contains('#').then(|| Problem::note(path, what))
 }
 
@@ -30,17 +31,18 @@ fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
         .filter(|_| !url.host.ends_with(']'));
     Some(
         if text.contains(|c: char| c.is_whitespace() || c.is_control()) {
-            "it holds white space, which no URL that is called does"
+            "the URL contains white space, which a request URL cannot contain"
         } else if has_placeholder(url) {
-            "it holds a placeholder that nothing has replaced"
+            "the URL contains a placeholder that was not replaced"
         } else if !["https://", "http://"].contains(&url.scheme) {
-            "it does not begin with https:// or http://, as what providers sign does"
+            "the URL does not start with https:// or http://, but providers sign the full URL"
         } else if url.host.is_empty() || url.host.starts_with(':') {
-            "it has no host"
+            "the URL has no host"
         } else if port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
-            "its port is no number up to 65535"
+            "the URL's port is not a number from 0 to 65535"
         } else if !sent.is_ascii() || sent.contains(['"', '\\']) {
-            "it holds a quote, a backslash or a character beyond ASCII, which most providers escape before they sign"
+            "the URL contains a quote, a backslash or a non-ASCII character, which most providers escape before \
+             signing"
         } else {
             return None;
         },
@@ -88,7 +90,7 @@ mod tests {
             ("https:///hooks", "no host"),
             ("https://hooks.example:99999/", "port"),
             ("https://https://hooks.example/", "port"),
-            ("https://hooks.example/\u{200b}", "beyond ASCII"),
+            ("https://hooks.example/\u{200b}", "non-ASCII"),
             ("https://hooks.example/in/acme/other", "/in/acme/s"),
             ("https://hooks.example/prod/in/acme/s2/", "/in/acme/s"),
         ] {

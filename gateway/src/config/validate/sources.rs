@@ -50,8 +50,8 @@ pub(super) fn sources(
 fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
     let name = Name::new(text);
     if name.is_none() {
-        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a name")).hint(
-            "use lower-case letters, digits and hyphens, at most 63, and none of the hyphens first",
+        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a valid name")).hint(
+            "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen",
         ));
     }
     name
@@ -60,9 +60,13 @@ fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
 fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
     match source.plugin.as_deref() {
         None => problems.add_new(
-            Problem::error(path.then("plugin"), "it is missing").hint("name the provider's plugin"),
+            Problem::error(path.then("plugin"), "this key is required")
+                .hint("set it to the name of the provider's plugin"),
         ),
-        Some("") => problems.add_new(Problem::error(path.then("plugin"), "it is empty")),
+        Some("") => problems.add_new(Problem::error(
+            path.then("plugin"),
+            "the plugin's name is empty",
+        )),
         Some(_) => {}
     }
     for name in source
@@ -88,9 +92,9 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         problems.add_new(
             Problem::error(
                 path.then("key_hosts"),
-                format!("{host:?} is not a host's name"),
+                format!("{host:?} is not a valid host name"),
             )
-            .hint("name it without scheme and port; only labels before the last two may be `*`"),
+            .hint("omit the scheme and port; only labels before the last two may be `*`"),
         );
     }
     for (key, time) in [
@@ -100,7 +104,7 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         if time.is_some_and(|time| time.0.is_zero()) {
             problems.add_new(Problem::error(
                 path.then(key),
-                "it is zero, which would let nothing through",
+                "the value must be greater than zero",
             ));
         }
     }
