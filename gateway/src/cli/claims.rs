@@ -1,7 +1,7 @@
-//! `hookgate claims`: what is known of an event, and a second message for it.
+//! `hookgate claims`: shows an event's claim (its deduplication record), or allows the event to be queued again.
 //!
-//! A store that gateways share is asked directly, with the credentials of whoever runs this. The embedded one
-//! belongs to the running gateway alone, which is asked through its admin listener.
+//! A remote claim store is queried directly, with the user's own credentials. Only the running gateway can open the
+//! embedded store, so that store is queried through the admin listener.
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -27,27 +27,27 @@ use crate::service::backends::Backends;
 use crate::store::claims::{self, ClaimReport};
 use crate::store::{Claim, ClaimState};
 
-/// How long the store may take.
+/// Timeout for the whole operation on the claim store.
 const AT_MOST: Duration = Duration::from_secs(10);
 
-/// The commands on claims.
+/// The subcommands of `claims`.
 #[derive(Debug, Subcommand)]
 pub enum ClaimsCommand {
-    /// Show what is known of an event
+    /// Show the claim of an event
     #[command(after_help = help::CLAIMS_SHOW)]
     Show(ClaimSelector),
-    /// Let the next delivery of an accepted event be sent once more, as its next generation
+    /// Allow the next delivery of an accepted event to be queued again, with the next generation number
     #[command(after_help = help::CLAIMS_FORGET)]
     Forget(ClaimSelector),
 }
 
-/// Which event, and where.
+/// Arguments that identify an event and its claim store.
 #[derive(Debug, clap::Args)]
 pub struct ClaimSelector {
-    /// The event as TENANT/SOURCE/ID, the ID as the message's `ce-id` has it; or the claim's key
+    /// The event, as TENANT/SOURCE/ID (ID is the message's `ce-id`) or as the claim's key
     #[arg(value_name = "EVENT")]
     event: String,
-    /// The configuration that says where the claims are
+    /// The configuration that specifies the claim store
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
     /// Print JSON
@@ -60,8 +60,8 @@ enum ClaimsError {
     #[error("{0}")]
     Config(Problems),
     #[error(
-        "`{0}` is neither TENANT/SOURCE/ID nor a claim's key, so nothing can be known of it\n\
-         hint: tenant and source are named as in the configuration, and the ID as in the message's `ce-id`"
+        "`{0}` is neither TENANT/SOURCE/ID nor a claim's key\n\
+         hint: use the tenant and source names from the configuration, and the message's `ce-id` as the ID"
     )]
     Event(String),
     #[error("{0}")]
@@ -71,22 +71,23 @@ enum ClaimsError {
     #[error("{0}")]
     Store(String),
     #[error(
-        "nothing is known of this event: its next delivery is a new one\n\
-         hint: the ID is the message's `ce-id`: where no id of the provider's stands for an event it is `sha256:` and a \
-         digest, and another event with a known id has `~` and a digest after it"
+        "nothing is known about this event, so its next delivery counts as a new event\n\
+         hint: the ID must be the message's `ce-id`: for an event identified by its content, that is `sha256:` and a \
+         digest; for an event that reuses a known id, it is the id followed by `~` and a digest"
     )]
     Unknown,
     #[error("the event is still being processed (generation {0}): there is nothing to forget")]
     AtWork(u32),
     #[error(
-        "the admin listener's port is 0 in the configuration: the system chose one\nhint: give `admin.listen` a port"
+        "the admin listener's port is 0 in the configuration, so the system chose a port\n\
+         hint: set a fixed port in `admin.listen`"
     )]
     AnyPort,
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
-/// Runs a command.
+/// Runs a `claims` subcommand and returns its exit code.
 pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let (which, forgets) = match command {
         ClaimsCommand::Show(which) => (which, false),
@@ -126,7 +127,7 @@ fn look(which: &ClaimSelector, forgets: bool) -> Result<ClaimReport, ClaimsError
                 through_gateway(settings.admin_listen, token.as_ref(), &key, forgets).await
             }
         };
-        let late = |_| ClaimsError::Store("the claim store did not answer in time".into());
+        let late = |_| ClaimsError::Store("the claim store did not respond in time".into());
         timeout(AT_MOST, looked).await.map_err(late)?
     })
 }
@@ -158,15 +159,15 @@ async fn through_gateway(
         false => client::get_as(token, admin, &target).await?,
     };
     let text = String::from_utf8_lossy(&body);
-    let refused = || ClaimsError::Store(format!("the gateway says {status}: {text}"));
+    let refused = || ClaimsError::Store(format!("the gateway responded with {status}: {text}"));
     if !status.is_success() {
         return Err(refused());
     }
     serde_json::from_slice(&body).map_err(|_| refused())
 }
 
-/// Returns the claim's key of `TENANT/SOURCE/ID`, or the key itself; `None` where the text has neither form: nothing
-/// could ever be known of it.
+/// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,
+/// which cannot identify a claim.
 fn key_of(event: &str) -> Option<String> {
     if is_key(event) {
         return Some(event.to_owned());
@@ -219,16 +220,19 @@ fn tell(
     Ok(write!(out, "{}", shown(claim))?)
 }
 
-/// Returns a claim as a person reads it.
+/// Formats a claim for display in a terminal.
 fn shown(claim: &Claim) -> String {
     let at = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {
         (ClaimState::Accepted, _) => "accepted: its message is in the queue".to_owned(),
         (ClaimState::Processing, Some(left)) => {
-            format!("processing: its owner has {} ms left", left.as_millis())
+            format!(
+                "processing: its owner's lease has {} ms left",
+                left.as_millis()
+            )
         }
         (ClaimState::Processing, None) => {
-            "processing: its owner is gone, the next delivery takes it over".to_owned()
+            "processing: its owner's lease has expired, so the next delivery takes over".to_owned()
         }
     };
     let accepted = claim

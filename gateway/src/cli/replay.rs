@@ -1,4 +1,4 @@
-//! `hookgate replay`: recorded deliveries to a running gateway, as they came or signed anew.
+//! `hookgate replay`: sends recorded deliveries to a running gateway, unchanged or with new signatures.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,19 +18,20 @@ use crate::http::route;
 use crate::outcome::Outcome;
 use crate::plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 
-/// What to send again, and where to.
+/// The arguments of `replay`.
 #[derive(Debug, clap::Args)]
 pub struct ReplayCommand {
-    /// Files of `hookgate record`, or directories of them
+    /// Files written by `hookgate record`, or directories that contain them
     #[arg(value_name = "PATH", required = true)]
     files: Vec<PathBuf>,
-    /// Sign each that its file calls valid anew, for this moment and with the source's secret
+    /// Re-sign each delivery that its file marks as valid, using the current time and the source's secret
     #[arg(long)]
     sign: bool,
-    /// The configuration that says where the gateway is, and how the sources are verified
+    /// The configuration with the gateway's address and the sources' settings
     #[command(flatten)]
     config: ConfigFile,
-    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: where the configuration says that it listens]
+    /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: the listen address in the
+    /// configuration]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
 }
@@ -41,24 +42,26 @@ enum ReplayError {
     Source(#[from] SourceError),
     #[error(transparent)]
     Vectors(#[from] VectorsError),
-    #[error("{} holds no recorded delivery\nhint: `hookgate record` writes them; each has `hookgate_target`", .0.display())]
+    #[error("{} contains no recorded delivery\n\
+        hint: use a file written by `hookgate record`, in which each delivery has the field `hookgate_target`", .0.display())]
     NotRecorded(PathBuf),
-    #[error("{} cannot be signed anew: {reason}\nhint: only signatures in headers or the query can be; leave `--sign` out", path.display())]
+    #[error("{} cannot be re-signed: {reason}\n\
+        hint: only signatures in headers or the query can be replaced; omit `--sign`", path.display())]
     Sign { path: PathBuf, reason: String },
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("cannot write: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
 
-/// Sends; 0 where each was answered as its file expects.
+/// Sends the deliveries. Returns exit code 0 if every response matched the expectation in its file.
 pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let loaded = config::open(&replay.config.config);
     let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
         Ok(Ok(0)) => return OK,
         Ok(Ok(odd)) => (
             FAILED,
-            format!("error: {odd} not answered as `expect` in the file says"),
+            format!("error: {odd} of the responses did not match `expect` in the file"),
         ),
         Ok(Err(error)) => (FAILED, format!("error: {error}")),
         Err(problems) => (CONFIG, problems.to_string()),
@@ -68,14 +71,15 @@ pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Wri
 }
 
 impl ReplayCommand {
-    /// Returns how many were answered otherwise than expected.
+    /// Sends the deliveries and returns the number of unexpected responses.
     fn run(&self, loaded: &LoadedConfig, out: &mut dyn Write) -> Result<usize, ReplayError> {
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let mut files = Vec::new();
         for path in &self.files {
             files.extend(vectors::files(path)?);
         }
-        // Nothing is sent where a file is bad, and one file at a time is in memory.
+        // Validate all files first, so that nothing is sent if one is invalid. Each file is read again below, which
+        // keeps only one file in memory at a time.
         files.iter().try_for_each(|file| read(file).map(drop))?;
         let sources = self
             .sign
@@ -115,10 +119,10 @@ impl ReplayCommand {
         let is_outdated = says(reply, RejectKind::Stale) || says(reply, RejectKind::BadSignature);
         if reply.headers.contains_key("hookgate-duplicate") {
             Some(
-                "the gateway knows this event; after `hookgate claims forget` it is queued once more",
+                "the gateway has already accepted this event; run `hookgate claims forget` to have it queued again",
             )
         } else if is_outdated && expect == Expectation::Valid && !self.sign {
-            Some("`--sign` signs it anew, for this moment and with the source's secret")
+            Some("`--sign` re-signs the delivery with the current time and the source's secret")
         } else {
             None
         }
@@ -129,7 +133,7 @@ fn says(reply: &BufferedResponse, kind: RejectKind) -> bool {
     reply.body == Outcome::Rejected(kind).answer(None).body
 }
 
-/// Returns the requests of a file, and what is expected of each.
+/// Returns the requests in a file, each with its expected result.
 fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, ReplayError> {
     let request = |vector: Vector| {
         let request = SampleRequest {
@@ -167,7 +171,9 @@ fn signed(
     signed.map_err(|error| ReplayError::Sign {
         path: file.into(),
         reason: escape::line(&match error {
-            SampleError::Refused { reason, .. } => format!("the plugin refuses it: {reason}"),
+            SampleError::Refused { reason, .. } => {
+                format!("the plugin rejects the delivery: {reason}")
+            }
             other => other.to_string(),
         }),
     })

@@ -1,6 +1,7 @@
-//! Consumers of the embedded queue: where they are listened for, what their messages' life is, and their access keys.
+//! Validates the settings for consumers of the embedded queue: the listener, message retention and access keys.
 //!
-//! Without `[queue.listen]` nobody is listened for. The keys' secrets are read as all secrets are.
+//! Without `[queue.listen]`, the gateway opens no listener for consumers. Access keys use the same secret references as
+//! all other secrets.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,14 +20,14 @@ use crate::http::sqs::access_secret::AccessSecret;
 use crate::http::sqs::{AccessKeys, key_id};
 use crate::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
 
-/// Where consumers call, and who they are.
+/// The settings of the listener for consumers of the embedded queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerSettings {
-    /// The address.
+    /// The address to listen on.
     pub listen: SocketAddr,
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
-    /// Where the secrets of the access keys are, by their ids.
+    /// References to the secrets of the access keys, by key id.
     pub access_keys: BTreeMap<String, SecretRef>,
 }
 
@@ -34,7 +35,7 @@ fn at(key: &str) -> KeyPath {
     KeyPath::new(&["queue", "listen", key])
 }
 
-/// Returns the settings that `[queue.listen]` asks for.
+/// Validates `[queue.listen]` and returns its settings, or `None` if the section is absent.
 pub(super) fn consumers(
     config: &Config,
     directory: &Path,
@@ -42,17 +43,19 @@ pub(super) fn consumers(
 ) -> Option<ConsumerSettings> {
     let listen = config.queue.listen.as_ref()?;
     if !config.queue.kind.is_embedded() {
-        let what = "only the embedded queue is consumed here: this queue is not";
+        let what =
+            "this listener serves only the embedded queue, but `queue.kind` is not \"embedded\"";
         let path = KeyPath::new(&["queue", "listen"]);
         problems.add_new(
-            Problem::error(path, what).hint("consumers of SQS call AWS: leave this section out"),
+            Problem::error(path, what)
+                .hint("remove this section; consumers of SQS connect to AWS directly"),
         );
     }
     if listen.access_keys.is_empty() {
-        let what = "it has no keys: nobody could consume";
+        let what = "there are no access keys, so no consumer could connect";
         problems.add_new(
             Problem::error(at("access_keys"), what)
-                .hint("`hookgate queue keys new` makes one, and prints the line to add"),
+                .hint("`hookgate queue keys new` creates a key and prints the line to add"),
         );
     }
     for id in listen.access_keys.keys() {
@@ -75,8 +78,9 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
         let what = format!("{:?} is not an IP address and a port", listen.address);
         let problem = Problem::error(at("address"), what);
         problems.add_new(
-            problem
-                .hint("write it as \"127.0.0.1:9324\" or \"[::]:9324\"; names are not looked up"),
+            problem.hint(
+                "write it as \"127.0.0.1:9324\" or \"[::]:9324\"; host names are not resolved",
+            ),
         );
         SocketAddr::from(([127, 0, 0, 1], 0))
     })
@@ -98,12 +102,12 @@ fn tls_files(listen: &Listen, directory: &Path, problems: &mut Problems) -> Opti
         (Some(_), None) => ("tls_certificate", "tls_key"),
         (None, Some(_)) => ("tls_key", "tls_certificate"),
     };
-    let what = format!("`queue.listen.{missing}` is missing, without which it is of no use");
+    let what = format!("`queue.listen.{missing}` must also be set");
     problems.add_new(Problem::error(at(given), what));
     None
 }
 
-/// Returns how long messages are kept and hidden.
+/// Validates `[queue.embedded]` and returns the retention and visibility settings.
 pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let at = |key| KeyPath::new(&["queue", "embedded", key]);
@@ -113,17 +117,17 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
         ("dead_letter_retention", embedded.dead_letter_retention.0),
     ] {
         if !(least..=SQS_MOST).contains(&kept) {
-            let what = format!("{} is not within 1 minute and 14 days", shown(kept));
+            let what = format!("{} is not between 1 minute and 14 days", shown(kept));
             problems.add_new(Problem::error(at(key), what));
         }
     }
     if embedded.max_receives == 0 {
-        let what = "it is zero: no message would ever be given out";
+        let what = "the value is zero, so no message could ever be received";
         problems.add_new(Problem::error(at("max_receives"), what));
     }
     let visibility = embedded.visibility.0;
     if visibility.is_zero() || visibility > MOST_HIDDEN {
-        let what = format!("{} is not within 1 second and 12 hours", shown(visibility));
+        let what = format!("{} is not between 1 second and 12 hours", shown(visibility));
         problems.add_new(Problem::error(at("visibility"), what));
     }
     QueuePolicy {
@@ -132,7 +136,7 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
         max_receives: embedded.max_receives,
         visibility,
         is_consumed: config.queue.listen.is_some(),
-        // An embedded store beside another queue may still hold messages of earlier days.
+        // An embedded store that is now used with another kind of queue may still contain old messages.
         limits_from: match config.queue.kind.is_embedded() {
             true => embedded.limits_from,
             false => LimitsFrom::FirstConsumer,
@@ -141,7 +145,8 @@ pub(super) fn policy(config: &Config, problems: &mut Problems) -> QueuePolicy {
 }
 
 impl LoadedConfig {
-    /// Returns the access keys of consumers, and what serves TLS to them; a problem for each that cannot be had.
+    /// Loads the consumers' access keys and the listener's TLS acceptor. Reports a problem for each that cannot be
+    /// loaded.
     pub fn consumers(
         &self,
         surroundings: &impl Environment,
@@ -168,15 +173,15 @@ impl LoadedConfig {
                 Ok(Some(secret)) => drop(keys.insert(id.clone(), secret)),
                 Ok(None) => {
                     let what = format!(
-                        "{place} is not text, so no SDK signs with it: this key is left out"
+                        "{place} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
                     );
-                    problems.add(Problem::warning(path, what).hint("save it as UTF-8"));
+                    problems.add(Problem::warning(path, what).hint("save the secret as UTF-8"));
                 }
                 Err(what) => {
                     let problem = Problem::error(path, what);
                     problems.add(match place {
                         SecretRef::File(file) if !file.exists() => {
-                            problem.hint(format!("`hookgate queue keys new {id}` makes it"))
+                            problem.hint(format!("`hookgate queue keys new {id}` creates the file"))
                         }
                         _ => problem,
                     });

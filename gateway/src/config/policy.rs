@@ -1,8 +1,7 @@
-//! What holds for a source's deliveries, from what the operator wrote and what the plugin says of its
-//! provider.
+//! Derives and checks a source's policy from its configuration and its plugin's manifest.
 //!
-//! Pure rules, those of the delivery protocol's sections *In flight*, *Identity* and *Addresses*; what a
-//! manifest leaves out counts as unknown, never as zero.
+//! The policy covers leases, concurrent deliveries of one event, event identity and the lifetime of claims. The
+//! functions here do no I/O. A value that the manifest omits is treated as unknown, not as a stated zero.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,39 +19,44 @@ use crate::tenants::{
     IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourcePolicy,
 };
 
-/// The longest lease that a slow provider gives, and that of one whose retries are unknown.
+/// The maximum lease, which is also used if the provider's retry delay is unknown. A lease is the time for which one
+/// gateway owns an unfinished claim.
 pub(super) const MAX_LEASE: Duration = Duration::from_secs(30);
 
-/// The longest that a delivery waits for its answer.
+/// Maximum time that a delivery waits for its response.
 const MAX_ANSWER: Duration = Duration::from_secs(5);
 
-/// What the claim TTL `auto` follows until a queue says how long it keeps messages: SQS's longest retention of
-/// 14 days (SQS quotas, message retention) and a day, so that a move to SQS forgets no sooner.
+/// The lifetime of claims under `claim_ttl = "auto"` until the queue reports its retention. It is SQS's maximum
+/// retention of 14 days (SQS quotas, message retention) plus one day, so that claims live long enough after a move to
+/// SQS.
 pub const AUTO_TTL: Duration = Duration::from_secs(15 * DAY);
 const DAY: u64 = 24 * 60 * 60;
 
-/// From when on a delivery is a redelivery, unless the source says otherwise or the provider retries for longer.
+/// The default for `redelivery_after`, unless the provider retries for longer.
 const REDELIVERY_AFTER: Duration = Duration::from_mins(10);
 
 const TTL_HINT: &str =
-    "use \"auto\", or more, here or in `store.claim_ttl` where that is what holds";
+    "use \"auto\" or a longer time, here or in `store.claim_ttl` if the source inherits that value";
 
-/// What is known of a provider.
+/// The provider's behavior, as declared in the plugin's manifest.
 #[derive(Debug, Clone, Default)]
-#[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent of each other"
+)]
 pub(super) struct ProviderFacts {
     timeout: Option<Duration>,
     first_retry: Option<Duration>,
     retry_window: Option<Duration>,
     retry_window_warns: bool,
     max_attempts: Option<u32>,
-    /// What a delivery without an id is, where none comes without.
+    /// The default policy for a delivery without an id. Set only if the provider always sends an id.
     no_event_id: Option<NoEventId>,
     body_stable: bool,
     is_thin: bool,
     signed_time: Option<SignedTime>,
     max_age: Option<Duration>,
-    /// Whether the signature seems to cover a time at all.
+    /// Whether the signature appears to cover a timestamp.
     signs_time: bool,
 }
 
@@ -83,7 +87,7 @@ impl ProviderFacts {
         }
     }
 
-    /// Returns how long others let an owner work.
+    /// Returns the lease: how long a claim's owner may work before another delivery can take the claim over.
     fn lease(&self, floor: Duration) -> Duration {
         floor.max(self.first_retry.unwrap_or(MAX_LEASE).min(MAX_LEASE))
     }
@@ -93,7 +97,8 @@ impl ProviderFacts {
             .map_or(MAX_ANSWER, |timeout| MAX_ANSWER.min(timeout * 7 / 10))
     }
 
-    /// Takes over for who retries at most once, or sooner than an owner can finish, and would not come again in time.
+    /// Chooses `TakeOver` if the provider retries at most once, or sooner than a claim's owner can finish. Such a
+    /// provider cannot be relied on to retry after the lease has expired.
     fn in_flight(&self, floor: Duration) -> InFlightPolicy {
         let at_most_once = self.max_attempts.is_some_and(|attempts| attempts <= 2);
         let too_soon = self.first_retry.is_some_and(|delay| delay < floor);
@@ -104,12 +109,13 @@ impl ProviderFacts {
         }
     }
 
-    /// Returns how long the provider may go on retrying an event that is known by its content.
+    /// Returns the provider's retry period, or zero if it is unknown.
     fn retries_for(&self) -> Duration {
         self.retry_window.unwrap_or_default()
     }
 
-    /// Returns the problem of a time that is shorter than the provider's retries.
+    /// Creates the problem for a duration that is shorter than the provider's retry period. It is an error unless the
+    /// manifest sets `retry_window_warns`.
     fn outlasts(&self, path: KeyPath, what: String) -> Problem {
         match self.retry_window_warns {
             true => Problem::warning(path, what),
@@ -136,7 +142,7 @@ fn holds_time(sample: &Sample) -> bool {
     parts.any(|part| part.contains("{timestamp"))
 }
 
-/// Returns the source's policy.
+/// Builds the source's policy. Configured values take precedence over defaults derived from the manifest.
 pub(super) fn policy(
     source: &SourceSettings,
     provider: &ProviderFacts,
@@ -180,7 +186,7 @@ pub(super) fn policy(
     }
 }
 
-/// Returns what the provider's ways have against the policy.
+/// Returns the conflicts between the policy and the provider's behavior.
 pub(super) fn check(
     settings: &SourceSettings,
     policy: &SourcePolicy,
@@ -197,7 +203,7 @@ pub(super) fn check(
     problems
 }
 
-/// Checks that the provider's own retries do not count as redeliveries that somebody asked for.
+/// Checks that the provider's automatic retries are not mistaken for manually requested redeliveries.
 fn check_redelivery(
     policy: &SourcePolicy,
     provider: &ProviderFacts,
@@ -209,19 +215,19 @@ fn check_redelivery(
     }
     let path = source.then("redelivery");
     let Some(window) = window else {
-        let what = "it is not known whether the provider retries by itself: its retries would be sent again";
+        let what = "it is unknown whether the provider retries automatically; if it does, its retries would be queued again";
         return Some(
             Problem::warning(path, what)
-                .hint("use \"suppress\" unless you are sure that it does not"),
+                .hint("use \"suppress\" unless you are sure that the provider does not retry"),
         );
     };
     let what = format!(
-        "the provider retries by itself for {}: its retries after {} would be sent again",
+        "the provider retries automatically for {}, so its retries after {} would be queued again",
         shown(window),
         shown(after)
     );
     let hint = format!(
-        "use \"suppress\", or a `redelivery_after` of \"{}\" or more; left out, it is that",
+        "use \"suppress\", or a `redelivery_after` of \"{}\" or more, which the default ensures",
         shown(window)
     );
     Some(provider.outlasts(path, what).hint(hint))
@@ -237,8 +243,7 @@ fn check_claim_ttl(
     let ttl = policy.claim_ttl;
     if let Some(window) = provider.retry_window.filter(|window| *window >= ttl) {
         let what = format!(
-            "{} is too short: the provider goes on retrying for {}, and its last retries would count as new \
-             events",
+            "{} is too short: the provider retries for {}, so its last retries would count as new events",
             shown(ttl),
             shown(window),
         );
@@ -250,7 +255,7 @@ fn check_claim_ttl(
     }
     (ttl < least).then(|| {
         let what = format!(
-            "{} is too short: the queue's window and a lease take {}",
+            "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
             shown(ttl),
             shown(least)
         );
@@ -271,16 +276,16 @@ fn check_content_ttl(
     }
     if ttl < least {
         let what = format!(
-            "{} is too short: the queue's window and a lease take {}",
+            "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
             shown(ttl),
             shown(least)
         );
-        return Some(Problem::error(path, what).hint("leave it out for the default"));
+        return Some(Problem::error(path, what).hint("remove this key to use the default"));
     }
     let window = provider.retry_window.filter(|window| ttl < *window)?;
     let what = format!(
-        "{} is shorter than the {} that the provider goes on retrying: later retries of an event without an \
-         id count as new events",
+        "{} is shorter than the provider's retry period of {}: later retries of an event without an id count as new \
+         events",
         shown(ttl),
         shown(window),
     );
@@ -303,23 +308,23 @@ fn check_max_age(
         (Some(SignedTime::Event), None) => Some(Problem::warning(
             path,
             format!(
-                "the provider signs the event's time and retries for who knows how long: retries later than \
-                 {age} are answered 401"
+                "the provider signs the event's time and its retry period is unknown: retries later than {age} get \
+                 401"
             ),
         )),
         (Some(SignedTime::Event), Some(window)) => {
             let window = shown(window);
             let what = format!(
-                "{age} is too short: the provider signs the event's time and goes on retrying for {window}, \
-                 so later retries would be answered 401"
+                "{age} is too short: the provider signs the event's time and retries for {window}, so later retries \
+                 would get 401"
             );
             Some(Problem::warning(path, what).hint(format!("set `max_age = \"{window}\"`")))
         }
         (None, Some(window)) => {
             let window = shown(window);
             let what = format!(
-                "{age} may be too short: the plugin does not say whose time is signed, and the provider goes \
-                 on retrying for {window}"
+                "{age} may be too short: the plugin does not declare whether the event's or the attempt's time is \
+                 signed, and the provider retries for {window}"
             );
             Some(Problem::warning(path, what).hint(format!(
                 "if retries carry the first attempt's time, set `max_age = \"{window}\"`"
@@ -328,16 +333,17 @@ fn check_max_age(
     }
 }
 
-/// Returns by what the source's events are told from one another.
+/// Returns the rules that distinguish the source's events from one another.
 pub(super) fn identity(
     manifest: &Manifest,
     options: &BTreeMap<String, String>,
     source: &SourceSettings,
 ) -> IdentityRules {
     let public_url = source.public_url.as_deref();
-    // What a preset says of its id it does not say of one that the source reads instead.
+    // A preset's `id_per_attempt` describes the preset's own id, so it does not apply if the source overrides the `id`
+    // option.
     let replaces_id = has_default(manifest, "id") && source.options.contains_key("id");
-    // The time beside a signature in the query changes with it from attempt to attempt.
+    // If the signature is in the query, a timestamp in the query also changes with each attempt and is not content.
     let in_query = options.get("header").filter(|at| at.starts_with("query:"));
     let places = ["token", "header"]
         .into_iter()
@@ -356,46 +362,49 @@ pub(super) fn identity(
     }
 }
 
-/// Returns the rule that tells a source's events from one another, and why it is that one, for its operator.
+/// Describes for the operator how the source's events are identified, and why. Returns `None` if the source is
+/// unavailable.
 pub fn rule(source: &Source) -> Option<String> {
     let ready = source.state.as_ref().ok()?;
     let (rules, policy) = (&ready.identity, &source.policy);
     let manifest = ready.plugin.manifest();
     if policy.repeat == RepeatPolicy::Deliver {
         return Some(
-            "each delivery is an event of its own, flagged `possible-duplicate` (`repeat`)".into(),
+            "each delivery is a separate event, flagged `possible-duplicate` (`repeat`)".into(),
         );
     }
     let without_id = match policy.no_event_id {
-        NoEventId::Reject => "refused (`no_event_id`)".to_owned(),
+        NoEventId::Reject => "rejected (`no_event_id`)".to_owned(),
         NoEventId::Hash => {
             let ttl = shown(policy.content_ttl);
-            format!("known by its content, and a duplicate for {ttl} (`content_ttl`, `repeat`)")
+            format!(
+                "identified by its content and deduplicated for {ttl} (`content_ttl`, `repeat`)"
+            )
         }
     };
     let mut text = if rules.id_per_attempt {
-        format!("an event is {without_id}: each attempt has another id")
+        format!("an event is {without_id}, because each attempt has a different id")
     } else {
         let by = match policy.same_id {
             SameIdPolicy::Compared => {
-                "its id; another content under it is another event, flagged `same-id`"
+                "its id; different content under a known id is a separate event, flagged `same-id`"
             }
             SameIdPolicy::Distinct => "its id and content",
-            SameIdPolicy::Alone => "its id, whatever the content is",
+            SameIdPolicy::Alone => "its id, regardless of content",
         };
         format!(
-            "an event is known by {by} (`same_id_other_body`); without an id it is {without_id}"
+            "an event is identified by {by} (`same_id_other_body`); without an id it is {without_id}"
         )
     };
     if !rules.unsigned.is_empty() {
         let names: Vec<_> = rules.unsigned.iter().map(|label| label.name()).collect();
         text = format!("{text}; not signed: {}", names.join(", "));
         if rules.unsigned.contains(&EventPart::Id) && !rules.id_per_attempt {
-            text += ", so whoever captured a delivery can send it as another event";
+            text += ", so anyone who captures a delivery can resend it as a different event";
         }
     }
     if let Some(source) = &manifest.id_source {
-        text = format!("{text}; the id is by {source}");
+        text = format!("{text}; reference for the id: {source}");
     }
     Some(text)
 }

@@ -1,7 +1,8 @@
-//! Invariant 6 against a live queue: a claim outlives every message that it stands for.
+//! Checks that claims outlive the queue's messages (invariant 6 in the crate documentation).
 //!
-//! A claim that ends first makes a new event of the provider's or an operator's next delivery, beside the
-//! message that still waits. A dead-letter queue of FIFO starts the clock anew, so both retentions add up.
+//! If a claim expired first, the next retry or manual redelivery would count as a new event while the original message
+//! was still queued. A message's age is reset when it moves to a FIFO dead-letter queue, so the two retention periods
+//! are added.
 
 use std::time::Duration;
 
@@ -16,18 +17,19 @@ use crate::queue::consume::LimitsFrom;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Returns how long claims live at least where that follows the queue: longer than the rule demands.
+/// Returns the minimum lifetime of claims under `claim_ttl = "auto"`: the total retention plus two days, which is a day
+/// more than the limit that `outlives` checks.
 pub fn follows(retention: Retention) -> Duration {
     retention.total() + 2 * DAY
 }
 
-/// Returns the same before the queue has said how long it keeps messages: as if that were as long as can be.
+/// Like [`follows`], for use before the queue has reported its retention. Assumes the maximum possible retention.
 pub fn follows_unknown(queue: &QueueSettings) -> Duration {
     queue.longest_retention().map_or(AUTO_TTL, follows)
 }
 
 impl LoadedConfig {
-    /// Tells what becomes of the messages in an embedded queue, and finds the TTLs that do not outlive them.
+    /// Reports the embedded queue's retention and depth limits, and any claim TTL that is too short for that retention.
     pub fn embedded_limits(&self) -> Problems {
         let mut problems = self.problems.none();
         let backend = &self.settings.backend;
@@ -36,11 +38,12 @@ impl LoadedConfig {
         };
         let (policy, at) = (&backend.policy, KeyPath::new(&["queue"]));
         let so_far = embedded::last_sequence(directory)
-            .map(|last| format!(" ({} holds up to {last})", directory.display()))
+            .map(|last| format!(" (up to sequence number {last} in {})", directory.display()))
             .unwrap_or_default();
         let Some(retention) = policy.limited() else {
             let what = format!(
-                "without `[queue.listen]` nobody can consume: all messages are kept{so_far}, and no depth brings a 429"
+                "without `[queue.listen]` no consumer can connect: all messages are kept{so_far}, and the queue's \
+                 depth never causes a 429"
             );
             if !so_far.is_empty() {
                 problems.add(Problem::note(at, what));
@@ -48,24 +51,26 @@ impl LoadedConfig {
             return self.located(problems);
         };
         let from = match policy.limits_from {
-            LimitsFrom::FirstConsumer => "the first consumer",
-            LimitsFrom::Start => "the start",
+            LimitsFrom::FirstConsumer => "a consumer first receives",
+            LimitsFrom::Start => "the gateway starts",
         };
         let (kept, most) = (shown(retention.queue), self.settings.pressure.high_water);
         let what = format!(
-            "from {from} on, messages are deleted after {kept}, and new events get 429 while {most} wait; earlier \
-             messages{so_far} are kept for {kept} from then, and bring no 429"
+            "once {from}, messages are deleted after {kept}, and new events get 429 while {most} messages are \
+             queued; earlier messages{so_far} are kept for {kept} from that moment and do not count towards this \
+             limit"
         );
         problems.add(match policy.is_consumed {
             true => Problem::note(at, what),
             false => Problem::warning(at, what)
-                .hint("nobody can consume them: add `[queue.listen]`, or leave `queue.embedded.limits_from` out"),
+                .hint("no consumer can connect: add `[queue.listen]`, or remove `queue.embedded.limits_from`"),
         });
         problems.extend(self.outlives(retention).0);
         self.located(problems)
     }
 
-    /// Returns the fixed TTLs that do not outlive what the queue keeps, and the most that any of them lacks.
+    /// Returns an error for each fixed claim TTL that is too short for `retention`, and the largest shortfall among
+    /// them.
     pub fn outlives(&self, retention: Retention) -> (Problems, Duration) {
         let needs = retention.total() + DAY;
         let mut problems = self.problems.none();
@@ -80,7 +85,7 @@ impl LoadedConfig {
         let of_store = self.settings.claim_ttl;
         check(KeyPath::new(&["store", "claim_ttl"]), of_store);
         for source in &self.settings.sources {
-            // What holds for all was said once.
+            // A TTL equal to `store.claim_ttl` was already checked above.
             let own = source.claim_ttl.filter(|ttl| Some(*ttl) != of_store);
             check(source.path().then("claim_ttl"), own);
         }
@@ -92,7 +97,12 @@ impl LoadedConfig {
 fn too_short(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
     let dead_letters = retention.dead_letters.map_or_else(
         || "it has no dead-letter queue".to_owned(),
-        |kept| format!("its dead-letter queue for {} more", shown(kept)),
+        |kept| {
+            format!(
+                "its dead-letter queue keeps them for another {}",
+                shown(kept)
+            )
+        },
     );
     let what = format!(
         "{} is too short: the queue keeps messages for {}, {dead_letters}, and a claim must outlive both by more \

@@ -1,4 +1,4 @@
-//! Secrets as [`hookgate_config::secret`] reads them, and the passwords of Redis.
+//! Re-exports the types of [`hookgate_config::secret`], and reads Redis passwords.
 
 pub use hookgate_config::secret::{
     Environment, ProcessEnvironment, SecretRef, SecretRefs, SecretValue,
@@ -6,13 +6,13 @@ pub use hookgate_config::secret::{
 
 use crate::store::redis::Password;
 
-/// Returns a password: the value as text, or why it cannot be had.
+/// Reads a Redis password. Fails if the value is unavailable or is not UTF-8.
 pub fn password(at: &SecretRef, from: &impl Environment) -> Result<Password, String> {
     let value = at.read(from)?;
     if let Some(oddity) = value.oddity() {
         tracing::warn!("{at} is odd: {oddity}");
     }
     let text = std::str::from_utf8(value.expose());
-    let text = text.map_err(|_| format!("{at} is not text"))?;
+    let text = text.map_err(|_| format!("{at} is not UTF-8 text"))?;
     Ok(Password::new(text))
 }

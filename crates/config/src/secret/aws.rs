@@ -1,4 +1,4 @@
-//! A secret that AWS keeps: its reference, and the part of its text that is the value. Fetching is the gateway's.
+//! Parses references to secrets in AWS, and extracts the value from a secret's text. This module sends no requests.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,49 +7,51 @@ use serde_json::value::RawValue;
 
 use super::{SecretValue, without_newline};
 
-/// The service that keeps a secret.
+/// The AWS service that stores a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SecretService {
-    /// Secrets Manager.
+    /// AWS Secrets Manager.
     SecretsManager,
-    /// The Parameter Store of Systems Manager.
+    /// AWS Systems Manager Parameter Store.
     Ssm,
 }
 
-/// `secretsmanager:NAME` or `ssm:NAME`, with an optional `#key`.
+/// A reference of the form `secretsmanager:NAME` or `ssm:NAME`, with an optional `#key`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AwsSecret {
-    /// The service.
+    /// The service that stores the secret.
     pub keeper: SecretService,
-    /// Its name there, or its ARN.
+    /// The secret's name or ARN.
     pub name: String,
-    /// The key of the value, where the secret is a JSON object.
+    /// The key to extract, if the secret is a JSON object.
     pub key: Option<String>,
 }
 
 impl AwsSecret {
-    /// Reads what follows the colon. No name at AWS holds a `#` or a blank.
+    /// Parses the text after the colon. Splitting at `#` and trimming are safe, because AWS allows neither `#` nor
+    /// spaces in a name.
     pub(super) fn parse(keeper: SecretService, text: &str) -> Option<Self> {
         let mut parts = text.splitn(2, '#').map(|part| part.trim().to_owned());
         let (name, key) = (parts.next()?, parts.next());
         (!name.is_empty() && key.as_deref() != Some("")).then_some(Self { keeper, name, key })
     }
 
-    /// Returns the value in the secret's text. The error repeats nothing of that text.
+    /// Extracts the value from the secret's text. The error never quotes that text.
     pub fn value_in(&self, text: &str) -> Result<SecretValue, &'static str> {
         let Some(key) = &self.key else {
-            // `--secret-string file://…` keeps the file's last newline.
+            // A secret that was stored with `--secret-string file://…` includes the file's trailing newline.
             return Ok(SecretValue::new(without_newline(text.into())));
         };
         let object = serde_json::from_str(text.trim_start_matches('\u{feff}'));
         let object: BTreeMap<String, &RawValue> = object.or(Err(
-            "it is no JSON object\nhint: leave the `#` and the key out to take its whole text",
+            "the secret is not a JSON object\nhint: remove the `#` and the key to use the secret's whole text",
         ))?;
         let value = object.get(key).ok_or(
-            "its JSON has no such key\nhint: write the key as the secret has it; letter case counts",
+            "the secret's JSON has no such key\nhint: check the spelling; keys are case-sensitive",
         )?;
-        let value: String = serde_json::from_str(value.get())
-            .or(Err("that key's value is not text\nhint: put it in quotes"))?;
+        let value: String = serde_json::from_str(value.get()).or(Err(
+            "the key's value is not a JSON string\nhint: put it in quotes",
+        ))?;
         Ok(SecretValue::new(value.into_bytes()))
     }
 }
@@ -98,8 +100,8 @@ mod tests {
     #[test]
     fn a_key_without_text_is_refused_with_the_cause() {
         for (text, cause) in [
-            ("plain", "no JSON object"),
-            (r#"{"K": "a"}"#, "letter case counts"),
+            ("plain", "not a JSON object"),
+            (r#"{"K": "a"}"#, "keys are case-sensitive"),
             (r#"{"k": 12}"#, "put it in quotes"),
         ] {
             assert!(value("s#k", text).unwrap_err().contains(cause), "{text}");

@@ -1,4 +1,4 @@
-//! `hookgate plugin bench`: what a delivery costs in the sandbox, beside the same hashing without one.
+//! `hookgate plugin bench`: measures the time to verify a delivery in the sandbox, compared with native hashing.
 
 use std::hint::black_box;
 use std::io::{self, Write};
@@ -14,23 +14,23 @@ use super::{CommandOutcome, PluginCommandError};
 use crate::delivery::Delivery;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
 
-/// Calls of each kind in a round, and rounds by turns.
+/// Number of calls per batch. Each of the `ROUNDS` rounds runs a sandboxed batch and then a native batch.
 const CALLS: usize = 200;
 const ROUNDS: usize = 15;
-/// Calls before anything is measured.
+/// Number of warm-up calls before the measurement.
 const WARM_UP: usize = 500;
 
-/// Reads as raw, hexadecimal and base64 alike.
+/// A secret that is valid as raw bytes, as hexadecimal and as base64.
 const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 
-/// The plugin's file, as it was loaded.
+/// A loaded plugin, with its file size and compilation time.
 pub(super) struct LoadedPlugin<'a> {
     pub plugin: &'a WasmPlugin,
     pub bytes: usize,
     pub compiled_in: Duration,
 }
 
-/// Measures one delivery: the sample, or the first valid vector.
+/// Measures one delivery: the first valid test vector, or else the plugin's sample.
 pub(super) fn run(
     loaded: &LoadedPlugin<'_>,
     vectors: &[Vector],
@@ -42,7 +42,8 @@ pub(super) fn run(
     let handled = plugin.handle(&delivery, &setup).map_err(|fault| {
         PluginCommandError::Bench(format!("the plugin failed on {what}: {fault}"))
     })?;
-    let key = Key::decode(KeyForm::Raw, SECRET, true).expect("the secret is a key");
+    let key =
+        Key::decode(KeyForm::Raw, SECRET, true).expect("the benchmark's secret is a valid raw key");
     let pieces = [MessagePart::Bytes(&delivery.body)];
     let mac = Mac::Hmac(Hash::Sha256);
     let signature = sign(mac, &key, &pieces);
@@ -118,13 +119,13 @@ fn subject(
     };
     let request = sample::sign(plugin, &setup, &draft).map_err(|error| {
         PluginCommandError::Bench(format!(
-            "{error}\nhint: `--vectors FILE` has a delivery of the provider measured instead"
+            "{error}\nhint: use `--vectors FILE` to measure one of the provider's deliveries instead"
         ))
     })?;
     Ok(("its sample, signed", request.delivery(&draft), setup))
 }
 
-/// Returns a source with the plugin's defaults, and one value for all that is a secret.
+/// Builds a source that uses the plugin's default options, and `SECRET` for every MAC secret.
 fn sample_setup(manifest: &Manifest) -> SourceSetup {
     let mut keys = manifest.keyring();
     let secrets = manifest
@@ -149,7 +150,7 @@ fn sample_setup(manifest: &Manifest) -> SourceSetup {
     }
 }
 
-/// Times of many calls.
+/// Summary statistics of call durations.
 struct Timings {
     median: Duration,
     p99: Duration,
@@ -182,14 +183,15 @@ impl BenchReport {
         )?;
         writeln!(
             out,
-            "native     {:8.2} us median, {:8.2} us p99: HMAC-SHA256 of the same body, by turns",
+            "native     {:8.2} us median, {:8.2} us p99: HMAC-SHA256 of the same body, in alternating rounds",
             us(alone.median),
             us(alone.p99)
         )?;
         let more = us(in_sandbox.median) - us(alone.median);
         writeln!(out, "the sandbox adds {more:.2} us to a delivery")?;
         if cfg!(debug_assertions) {
-            let hint = "of a development build, which takes many times as long: `cargo build --release` measures";
+            let hint = "this is a development build, which is many times slower: use `cargo build --release` for \
+                measurements";
             writeln!(out, "{hint}")?;
         }
         Ok(())

@@ -1,5 +1,5 @@
-//! `hookgate plugin new --preset`: finds out how a captured request was signed, writes that as a preset, and has the real
-//! plugin take the request by it.
+//! `hookgate plugin new --preset`: detects how a captured request was signed, writes a matching preset, and verifies
+//! that the real plugin accepts the request with that preset.
 
 use std::fs;
 use std::io::{self, Write};
@@ -16,22 +16,22 @@ use crate::plugin_tools::discover::{self, CapturedError, CapturedRequest, Proof}
 use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
 
-/// What is asked for.
+/// The arguments of `plugin new --preset`.
 pub(super) struct PresetRequest {
     /// The provider's name.
     pub(super) name: String,
-    /// The file of the request.
+    /// The file that contains the captured request.
     pub(super) request: PathBuf,
-    /// Where its secret is.
+    /// A reference to the secret that the request was signed with.
     pub(super) secret: String,
-    /// The file of the preset.
+    /// The preset file to write.
     pub(super) to: PathBuf,
-    /// Where the plugin is.
+    /// The location of the plugin on which the preset is based.
     pub(super) upon: BasePluginArgs,
 }
 
 impl PresetRequest {
-    /// Returns what the command line asks for, which has a request and a secret.
+    /// Collects the command-line arguments. clap has already checked that `request` and `secret` are present.
     pub(super) fn new(
         name: String,
         request: Option<PathBuf>,
@@ -49,45 +49,48 @@ impl PresetRequest {
     }
 }
 
-/// Why no preset was made.
+/// An error from `plugin new --preset`.
 #[derive(Debug, thiserror::Error)]
 pub enum PresetCommandError {
-    /// The request cannot be used.
+    /// The captured request cannot be parsed.
     #[error(
-        "reading {}: {source}\nhint: the file is to hold a request line, headers, an empty line, and the body byte for \
-         byte, as `POST /hooks HTTP/1.1`", path.display()
+        "reading {}: {source}\n\
+         hint: the file must contain a request line such as `POST /hooks HTTP/1.1`, the headers, an empty line and \
+         the exact body", path.display()
     )]
     Request {
-        /// The file.
+        /// The file that contains the request.
         path: PathBuf,
-        /// Why.
+        /// The parse error.
         source: CapturedError,
     },
-    /// The secret cannot be had. What was given may be the secret itself, and is not repeated.
+    /// The secret is unavailable or unusable. An argument that is not a reference is never quoted, because it may be
+    /// the secret itself.
     #[error("the secret cannot be used: {0}")]
     Secret(String),
-    /// No way that was tried fits.
+    /// None of the signature schemes that were tried matches the request.
     #[error(
-        "no way of signing that was tried fits {}: HMACs and digests of the body with time, headers, method and path, \
-         in hexadecimal and base64, or the secret itself\n\
-         hint: is it this request's secret, and the body to the byte? Signatures by private keys, of the whole URL, or \
-         of a body that is written anew need options by hand: docs/guides/plugins.md", _0.display()
+        "no known signature scheme matches {}: tried HMACs and digests of the body combined with time, headers, \
+         method and path, in hexadecimal and base64, and the secret itself as a token\n\
+         hint: check that the secret belongs to this request and that the body is unmodified. For signatures made \
+         with a private key, over the whole URL or over a re-serialized body, write the options manually: see \
+         docs/guides/plugins.md", _0.display()
     )]
     NothingFits(PathBuf),
-    /// The plugin does not take the request by what was written.
+    /// The preset was written, but the plugin does not accept the request with it.
     #[error(
-        "{} was written, but its plugin does not take the request by it: {reason}\nhint: `hookgate plugin inspect {}` \
-         shows its options", path.display(), path.display()
+        "{} was written, but its plugin does not accept the request with this preset: {reason}\n\
+         hint: `hookgate plugin inspect {}` shows its options", path.display(), path.display()
     )]
     NotTaken {
-        /// The preset.
+        /// The preset file.
         path: PathBuf,
-        /// What the plugin says.
+        /// The reason why the request was not accepted.
         reason: String,
     },
 }
 
-/// Makes a preset.
+/// Derives a preset from the captured request, writes it and verifies it.
 pub(super) fn make(
     asked: &PresetRequest,
     out: &mut dyn Write,
@@ -103,11 +106,12 @@ pub(super) fn make(
         path: asked.request.clone(),
         source,
     })?;
-    let none = "it is neither `env:NAME` nor `file:PATH`\nhint: a secret itself never stands in a command line";
+    let none = "`--secret` is neither `env:NAME` nor `file:PATH`\n\
+        hint: pass a reference, never the secret itself, on the command line";
     let secret = SecretRef::parse(&asked.secret).ok_or_else(|| none.to_owned());
     let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
-    // Every text ends with nothing: it would be a token wherever one looks.
+    // Every string ends with the empty string, so an empty secret would match as a token anywhere in the request.
     if secret.expose().is_empty() {
         return Err(PresetCommandError::Secret(format!("{} is empty", asked.secret)).into());
     }
@@ -118,29 +122,30 @@ pub(super) fn make(
     let is_whole = whole.is_some();
     let found = whole.or_else(|| trimmed.and_then(fits));
     let (proof, request) = found.ok_or_else(|| match secret.oddity() {
-        Some(odd) => {
-            PresetCommandError::Secret(format!("nothing fits, and {} is odd: {odd}", asked.secret))
-        }
+        Some(odd) => PresetCommandError::Secret(format!(
+            "no signature scheme matches, and {} is odd: {odd}",
+            asked.secret
+        )),
         None => PresetCommandError::NothingFits(asked.request.clone()),
     })?;
     tell(&proof, out)?;
     if !is_whole {
         writeln!(
             out,
-            "the last line break of the file is no part of the body"
+            "the file's trailing line break is not part of the body"
         )?;
     }
     write(&asked.to, &discover::write(&asked.name, &request, &proof))?;
     let taken = take(asked, &request, secret.expose())?;
     writeln!(
         out,
-        "made {}: the plugin takes the request, {taken}",
+        "created {}: the plugin accepts the request, {taken}",
         asked.to.display()
     )?;
     writeln!(
         out,
-        "\nWhat its retries change, how long they come, the documentation's address and the key of order are yours to\n\
-         say: docs/guides/plugins.md"
+        "\nComplete the preset with the values that change between retries, the retry period, the documentation \
+         URL\nand the ordering key: see docs/guides/plugins.md"
     )?;
     Ok(CommandOutcome::Good)
 }
@@ -166,19 +171,19 @@ fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
                 ),
                 None => writeln!(
                     out,
-                    "no time is signed: how old a request is cannot be told"
+                    "no timestamp is signed, so the age of a request cannot be checked"
                 ),
             }
         }
         Proof::Token { locator, prefix } if prefix.is_empty() => {
             writeln!(
                 out,
-                "the secret itself is {locator}: nothing of the body is signed"
+                "the secret itself is sent in {locator}: the body is not signed"
             )
         }
         Proof::Token { locator, prefix } => writeln!(
             out,
-            "the secret itself is {locator}, after {prefix:?}: nothing of the body is signed"
+            "the secret itself is sent in {locator}, after {prefix:?}: the body is not signed"
         ),
     }
 }
@@ -192,7 +197,7 @@ fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
         })
 }
 
-/// Has the plugin take the request: what it says of the event.
+/// Runs the request through the plugin with the new preset, and returns a phrase that states the event's id.
 fn take(
     asked: &PresetRequest,
     request: &CapturedRequest,
@@ -213,7 +218,9 @@ fn take(
             || "without an id".to_owned(),
             |id| format!("with the id {id}"),
         )),
-        Verdict::Respond(_) => Err(refused("it took it for a handshake".into()).into()),
+        Verdict::Respond(_) => {
+            Err(refused("the plugin treated the request as a handshake".into()).into())
+        }
         Verdict::Reject(rejection) => Err(refused(rejection.reason).into()),
     }
 }

@@ -9,7 +9,7 @@ use super::error::PluginCommandError;
 use super::recorded;
 use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport};
 
-/// A plugin, and what it is held to.
+/// A plugin and the test vectors to run through it.
 pub(super) struct VectorTest<'a> {
     pub(super) plugin: &'a WasmPlugin,
     pub(super) vectors: &'a [vectors::Vector],
@@ -53,7 +53,7 @@ impl VectorTest<'_> {
         if report.of_others > 0 {
             writeln!(
                 out,
-                "{} skipped, of other providers than `{name}`",
+                "{} skipped, for providers other than `{name}`",
                 report.of_others
             )?;
         }
@@ -83,7 +83,7 @@ pub(super) fn skipped(report: &VectorReport) -> String {
         (_, none) => {
             let run = if none { "nothing was run; " } else { "" };
             let schemes = schemes.join(", ");
-            format!("{run}{count} skipped, of schemes that the manifest does not name: {schemes}")
+            format!("{run}{count} skipped, for schemes that the manifest does not list: {schemes}")
         }
     }
 }

@@ -1,6 +1,7 @@
-//! What is wrong with a source's options: each by its grammar, and all together by trying the source out.
+//! Validates a source's plugin options: each against its grammar, and all together by running a sample delivery.
 //!
-//! A mistake is an error only where no delivery could pass with it. Any other is a warning: the source may work as it is.
+//! A problem is an error only if it would make every delivery fail. Other problems are warnings, because the source may
+//! still work.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::config::problem::{KeyPath, Problem, Severity, nearest};
 use crate::config::settings::SourceSettings;
 use crate::tenants::{NoEventId, ReadySource, RepeatPolicy, SourcePolicy};
 
-/// Tells of options that the plugin needs and the source lacks.
+/// Reports required options that the source does not set.
 pub(super) fn missing_ones(
     source: &SourceSettings,
     manifest: &Manifest,
@@ -28,14 +29,14 @@ pub(super) fn missing_ones(
     })
 }
 
-/// Tells of options that the plugin does not list.
+/// Reports options that the manifest does not declare.
 pub(super) fn unknown_ones(
     source: &SourceSettings,
     manifest: &Manifest,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let known = || manifest.options.iter().map(|option| option.name.as_str());
-    // A plugin that lists no options may read some all the same.
+    // A plugin that declares no options may still read some.
     let lists_some = !manifest.options.is_empty();
     let unknown = source
         .options
@@ -48,7 +49,7 @@ pub(super) fn unknown_ones(
     })
 }
 
-/// Tells of values that do not fit their grammar.
+/// Reports option values that do not match their grammar.
 pub(super) fn bad_ones(
     options: &BTreeMap<String, String>,
     manifest: &Manifest,
@@ -65,7 +66,10 @@ pub(super) fn bad_ones(
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
         if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
-            let what = format!("it is empty, but the plugin `{}` needs it", manifest.name);
+            let what = format!(
+                "this option is empty, but the plugin `{}` requires a value",
+                manifest.name
+            );
             return Some(Problem::error(path, what).hint(option.description.as_str()));
         }
         let wrong = option.grammar.check(value).err()?;
@@ -85,7 +89,7 @@ pub(super) fn bad_ones(
     bad.collect()
 }
 
-/// Tells of an answer to handshakes where nothing is one.
+/// Warns if the `answer` option sets a handshake response, but no option defines which requests are handshakes.
 pub(super) fn unused_answer(
     source: &SourceSettings,
     options: &BTreeMap<String, String>,
@@ -96,13 +100,14 @@ pub(super) fn unused_answer(
         && manifest.options.iter().any(|it| it.name == "probe")
         && !HANDSHAKE_OPTIONS.iter().any(|it| options.contains_key(*it));
     is_unused.then(|| {
-        let what = "it is never sent: it answers handshakes, and no option says what is one";
-        let hint = "add `probe`, `challenge_if` or `challenge`; what events are answered with is `accepted_answer`";
+        let what = "this handshake response is never sent, because no option defines which requests are handshakes";
+        let hint = "add `probe`, `challenge_if` or `challenge`; to set the response to events, use `accepted_answer`";
         Problem::warning(path.then("options").then("answer"), what).hint(hint)
     })
 }
 
-/// Tries the source out: options that do not fit one another would refuse its genuine deliveries for good.
+/// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
+/// rejected permanently.
 pub(super) fn try_out(
     source: &SourceSettings,
     ready: &ReadySource,
@@ -110,8 +115,7 @@ pub(super) fn try_out(
 ) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
         let what = "keys may not be fetched from this URL";
-        let hint =
-            "it has to be among both the source's `key_hosts` and those of the plugin or preset";
+        let hint = "the URL must be allowed by both the source's `key_hosts` and those of the plugin or preset";
         return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
     }
     match ready.plugin.try_out(&ready.setup) {
@@ -121,29 +125,31 @@ pub(super) fn try_out(
         }
         TrialResult::Refused(reason) => {
             let what = format!(
-                "the plugin refuses its own sample, signed with this source's secrets: {reason}"
+                "the plugin rejects its own sample, signed with this source's secrets: {reason}"
             );
-            let hint = "`hookgate send` tries it again; a genuine delivery may be refused for the same reason";
+            let hint = "`hookgate send` repeats this test; genuine deliveries may be rejected for the same reason";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
         TrialResult::Handshake(option) => {
-            let what = "a sample event, with its signature or without, is taken for a handshake: such events get 200 and are lost";
-            let hint = "add to `challenge_if` what only the handshake has, as in `method=GET`, `json:/type=ping`, or `body=` for an empty one";
+            let what = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
+            let hint = "add a condition to `challenge_if` that only the handshake meets, such as `method=GET`, \
+                `json:/type=ping`, or `body=` for an empty body";
             Some(Problem::warning(path.then("options").then(option), what).hint(hint))
         }
         TrialResult::Failed(fault) => {
-            let what = format!("its sample would be answered 500: {fault}");
-            let hint = "genuine deliveries may fail alike: look at the source's settings, and at the limits in `[plugins]`";
+            let what = format!("the plugin's sample would get 500: {fault}");
+            let hint = "genuine deliveries may fail in the same way: check the source's settings and the limits in \
+                `[plugins]`";
             Some(Problem::warning(path.clone(), what).hint(hint))
         }
     }
 }
 
-/// Returns whether the option `jwks` of a plugin for JSON Web Tokens names a key set that may not be fetched.
+/// Returns whether the `jwks` option of a JSON Web Token plugin is a URL that the source is not allowed to fetch.
 fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool {
     let is_approved = |url: &str| match &ready.setup.remote {
         Some(remote) => remote.is_approved(url),
-        // A command that fetches no keys has none, whatever is approved.
+        // Commands that fetch no keys have no `remote`, even if hosts are approved.
         None => !source.key_hosts.is_empty(),
     };
     let given = |name: &str| {
@@ -157,20 +163,21 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
     url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
 }
 
-/// Makes an error of a plugin's words, which mostly begin with the key at fault.
+/// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
 fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
-    let (key, what) = words.split_once(' ').unwrap_or((words, "is of no use"));
+    let (key, what) = words.split_once(' ').unwrap_or((words, "is invalid"));
     let options = path.then("options");
     if manifest.options.iter().any(|option| option.name == key) {
-        Problem::error(options.then(key), format!("it {what}"))
+        Problem::error(options.then(key), format!("this option {what}"))
     } else if key == "public_url" {
-        Problem::error(path.then(key), format!("it {what}"))
+        Problem::error(path.then(key), format!("this key {what}"))
     } else {
         Problem::error(options, format!("{key} {what}"))
     }
 }
 
-/// Returns an error with the hint of the warning about the same key, which it takes out of `known`: one mistake is told once.
+/// If `found` is an error and `known` has a warning for the same key, removes the warning so that the mistake is
+/// reported only once. The error inherits the warning's hint if it has none.
 pub(super) fn merged(mut found: Problem, known: &mut Vec<Problem>) -> Problem {
     let is_same = |known: &Problem| known.severity == Severity::Warning && known.path == found.path;
     if let (Severity::Error, Some(at)) = (found.severity, known.iter().position(is_same)) {

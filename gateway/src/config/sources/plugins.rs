@@ -1,4 +1,4 @@
-//! The plugins that a configuration's sources name, and what is said where one cannot be had.
+//! Loads the plugins that the configured sources use, and explains why a plugin is unavailable.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,15 +11,15 @@ use crate::config::problem::{KeyPath, Problem, Problems, file_hint, io_reason, n
 use crate::providers::registry::{LoadError, Loader, Registry, UnavailableReason};
 use crate::providers::shipped;
 
-/// The plugins at hand.
+/// The set of available plugins.
 pub trait PluginCatalog {
-    /// Returns the plugin of that name.
+    /// Returns the plugin with this name.
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>>;
 
-    /// Returns the names of all, in order.
+    /// Returns the names of all plugins, sorted.
     fn names(&self) -> Vec<&str>;
 
-    /// Returns the error of a source that names, at `path`, a plugin that is not at hand.
+    /// Returns the error for a source whose key at `path` names an unavailable plugin.
     fn lacks(&self, name: &str, path: KeyPath) -> Problem {
         no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
     }
@@ -47,47 +47,50 @@ impl PluginCatalog for Registry {
         }
         let mut hint = nearest(name, "plugins", PluginCatalog::names(self));
         if hint.starts_with("plugins: ") {
-            hint = "`hookgate providers` lists the names; your own plugins go into `plugins.directory`".into();
+            hint =
+                "`hookgate providers` lists the names; put your own plugins in `plugins.directory`"
+                    .into();
         }
         if !self.refused.is_empty() {
-            hint += "\nfiles were refused that may be it: see the warnings for `plugins.directory`";
+            hint += "\nthe plugin may be in a file that failed to load: see the warnings for `plugins.directory`";
         }
         no_plugin(name, path).hint(hint)
     }
 }
 
-/// Says in one line why a shipped provider does not serve, and what to do.
+/// Returns one line that explains why a built-in provider is unavailable and how to fix it.
 fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
     match why {
         Some(UnavailableReason::File(refused)) => {
             let (file, reason) = (refused.path.display(), refused.reason.to_string());
             let reason = reason.lines().next().unwrap_or_default();
             format!(
-                "{file} goes before the shipped `{name}`, and is refused ({reason}): mend the file, or remove it"
+                "{file} overrides the built-in `{name}`, but failed to load ({reason}): fix or remove the file"
             )
         }
         Some(UnavailableReason::Unusable(LoadError::Preset(misfit))) => format!(
-            "the shipped `{name}` does not fit the file that goes before its plugin ({misfit}): renew that file, or remove it"
+            "the built-in preset `{name}` is incompatible with the file that overrides its plugin ({misfit}): \
+             update or remove that file"
         ),
         Some(UnavailableReason::Unusable(reason)) => {
             let reason = reason.to_string().replace("\nhint: ", "; ");
-            format!("the shipped `{name}` is refused: {reason}")
+            format!("the built-in `{name}` failed to load: {reason}")
         }
         None => format!(
-            "the shipped `{name}` is not used while `plugins.directory`, which may hold another, cannot be read: \
-             mend that first"
+            "the built-in `{name}` is not used, because `plugins.directory` cannot be read and may contain an \
+             override: fix the directory first"
         ),
     }
 }
 
 impl LoadedConfig {
-    /// Loads the directory's plugins and the shipped ones that sources name, and tells what keeps a file from being one.
-    /// With a directory that cannot be read there are none.
+    /// Loads the plugins in the plugin directory and the built-in plugins that sources use. Reports each file that
+    /// cannot be loaded. If the directory is unreadable, the registry is empty.
     pub fn plugins(&self, sandbox: &Sandbox) -> (Registry, Problems) {
         self.plugins_after(sandbox, &Registry::default())
     }
 
-    /// Returns the same, without compiling what another registry has.
+    /// Like [`Self::plugins`], but reuses the plugins that are already compiled in `before`.
     pub fn plugins_after(&self, sandbox: &Sandbox, before: &Registry) -> (Registry, Problems) {
         let (directory, pins) = (&self.settings.plugin_directory, &self.settings.pins);
         let loader = Loader {
@@ -107,7 +110,8 @@ impl LoadedConfig {
     }
 }
 
-/// Names the files that go before shipped providers: an upgrade does not renew them.
+/// Returns a note that lists the files that override built-in providers, because an upgrade does not update those
+/// files.
 fn replaced(registry: &Registry) -> Vec<Problem> {
     const NAMED: usize = 5;
     let files = registry
@@ -121,7 +125,7 @@ fn replaced(registry: &Registry) -> Vec<Problem> {
         more => format!(", and {more} more"),
     };
     let what = format!(
-        "in the place of shipped providers: {}{more}",
+        "these files override built-in providers: {}{more}",
         named.join(", ")
     );
     vec![Problem::note(KeyPath::new(&["plugins", "directory"]), what)]
@@ -140,7 +144,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
             return vec![Problem::error(path, what).hint(file_hint(error))];
         }
     };
-    // Whether the file was wanted shows in the sources that name it.
+    // A rejected file is only a warning here. Each source that uses it reports an error.
     let refused = registry
         .refused
         .iter()
@@ -157,7 +161,7 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
             Problem::warning(
                 path.clone(),
                 format!(
-                    "the manifest of `{name}` has keys that this gateway does not know: {keys}"
+                    "the manifest of `{name}` has keys that this gateway does not recognize: {keys}"
                 ),
             )
         });

@@ -1,4 +1,4 @@
-//! Sources, as far as the file alone tells.
+//! Validates the sources as far as possible without their plugins and secrets.
 
 use std::path::Path;
 
@@ -21,7 +21,8 @@ pub(super) fn sources(
         let tenant_name = name(tenant, &KeyPath::new(&["tenants", tenant]), problems);
         for (source, written) in &of_tenant.sources {
             let path = source_path(tenant, source);
-            // First, since a source that could not be read has no other mistakes.
+            // Check this before the name, which may add an error at the same path. A source that could not be parsed is
+            // skipped, because further errors would only be consequences.
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
             }
@@ -49,8 +50,8 @@ pub(super) fn sources(
 fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
     let name = Name::new(text);
     if name.is_none() {
-        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a name")).hint(
-            "use lower-case letters, digits and hyphens, at most 63, and none of the hyphens first",
+        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a valid name")).hint(
+            "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen",
         ));
     }
     name
@@ -59,9 +60,13 @@ fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
 fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
     match source.plugin.as_deref() {
         None => problems.add_new(
-            Problem::error(path.then("plugin"), "it is missing").hint("name the provider's plugin"),
+            Problem::error(path.then("plugin"), "this key is required")
+                .hint("set it to the name of the provider's plugin"),
         ),
-        Some("") => problems.add_new(Problem::error(path.then("plugin"), "it is empty")),
+        Some("") => problems.add_new(Problem::error(
+            path.then("plugin"),
+            "the plugin's name is empty",
+        )),
         Some(_) => {}
     }
     for name in source
@@ -70,7 +75,7 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         .filter(|name| !source.secrets.contains_key(*name))
     {
         let secret = path.then("secrets").then(name);
-        // The secret may be there, but unreadable.
+        // The secret may be missing only because its entry was invalid, which has already been reported.
         if !problems.has_error_at(&secret) && !problems.has_error_at(&path.then("secrets")) {
             let path = path.then("key_forms").then(name);
             problems.add_new(Problem::error(
@@ -87,9 +92,9 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         problems.add_new(
             Problem::error(
                 path.then("key_hosts"),
-                format!("{host:?} is not a host's name"),
+                format!("{host:?} is not a valid host name"),
             )
-            .hint("name it without scheme and port; only labels before the last two may be `*`"),
+            .hint("omit the scheme and port; only labels before the last two may be `*`"),
         );
     }
     for (key, time) in [
@@ -99,7 +104,7 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
         if time.is_some_and(|time| time.0.is_zero()) {
             problems.add_new(Problem::error(
                 path.then(key),
-                "it is zero, which would let nothing through",
+                "the value must be greater than zero",
             ));
         }
     }
@@ -159,7 +164,7 @@ fn option(value: &toml::Value) -> String {
     }
 }
 
-/// Makes JSON of it: TOML's own serialization would make a table of a date.
+/// Converts a TOML value to JSON. Using the value's `Serialize` implementation would turn a date into a table.
 fn json(value: &toml::Value) -> serde_json::Value {
     match value {
         toml::Value::String(text) => text.as_str().into(),
