@@ -1,9 +1,9 @@
-//! A handler in Rust. The library keeps order, extends visibility, tries again, parks what fails for good and
-//! acknowledges what is done. Stops at SIGTERM.
+//! Handles events with a Rust function until SIGTERM. The library preserves order, extends the visibility timeout,
+//! retries failures, parks events that fail permanently and acknowledges processed events.
 
 use hookgate_consumer::{Consumer, Failure, Webhook};
 
-/// Handles an event. After a crash it may come a second time, with the same `event.effect`.
+/// Handles an event. After a crash, the same event may be redelivered with the same `event.effect` (idempotency key).
 async fn handle(event: Webhook) -> Result<(), Failure> {
     let order: serde_json::Value = serde_json::from_slice(&event.body)
         .map_err(|error| Failure::Permanent(format!("it is no JSON: {error}")))?;

@@ -1,11 +1,11 @@
-//! A consumer with the AWS SDK alone. It takes one message at a time, so the queue keeps each key in order.
+//! A consumer that uses only the AWS SDK. It receives one message at a time, so the queue keeps each key in order.
 
 use std::io::Write as _;
 
 use aws_smithy_http_client::tls::{Provider::Rustls, rustls_provider::CryptoMode::Ring};
 use tokio::time::{Duration, sleep, timeout};
 
-/// Does your work. It may be called twice with one `effect`: store that under a unique key, in the same transaction.
+/// Does your work. An `effect` (idempotency key) may repeat: store it in a unique column, in the same transaction.
 fn handle(effect: &str, kind: &str, body: &[u8]) -> std::io::Result<()> {
     let text = String::from_utf8_lossy(body);
     writeln!(std::io::stdout(), "{effect} {kind} {} {text}", body.len())
@@ -35,7 +35,7 @@ async fn consume(sqs: &aws_sdk_sqs::Client, url: &str) -> anyhow::Result<()> {
         loop {
             match timeout(Duration::from_secs(20), &mut work).await {
                 Ok(done) => break done??,
-                Err(_) => drop(hide.clone().send().await), // A lost receipt shows at the delete.
+                Err(_) => drop(hide.clone().send().await), // Errors surface at the delete.
             }
         }
         let delete = sqs.delete_message().queue_url(url);
@@ -52,7 +52,7 @@ async fn main() -> anyhow::Result<()> {
     let sqs = aws_sdk_sqs::Client::new(&config.load().await);
     loop {
         if let Err(error) = consume(&sqs, &url).await {
-            writeln!(std::io::stderr(), "{error:#}")?; // What was not deleted comes again.
+            writeln!(std::io::stderr(), "{error:#}")?; // Undeleted messages are redelivered.
             sleep(Duration::from_secs(1)).await;
         }
     }

@@ -1,5 +1,5 @@
-//! A handler whose effect is in PostgreSQL. The library opens the transaction, skips events that have had their effect,
-//! commits, and acknowledges. Stops at SIGTERM.
+//! Handles events inside a PostgreSQL transaction until SIGTERM. The library opens the transaction, skips events that
+//! were already processed, commits, and acknowledges the message.
 
 use hookgate_consumer::worker::ParkingSettings;
 use hookgate_consumer::{Consumer, DatabaseSettings, Failure, Transaction, Webhook};
@@ -10,7 +10,7 @@ struct Payment {
     amount: i64,
 }
 
-/// Credits a payment. Its writes are committed once, however often the event comes.
+/// Credits a payment. The writes are committed once, no matter how often the event is redelivered.
 async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
     let Payment { customer, amount } = serde_json::from_slice(&event.body)
         .map_err(|error| Failure::Permanent(format!("it is no payment: {error}")))?;

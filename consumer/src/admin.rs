@@ -26,20 +26,21 @@ use crate::parking::{Parking, ParkingError};
 use crate::telemetry::Telemetry;
 use crate::work::Work;
 
-/// Must be there for a command: a browser sends such a header to no listener that does not ask for it first.
+/// The header that every command request must carry. It prevents cross-site requests, because a browser sends a custom
+/// header only after the server has allowed it in a CORS preflight.
 pub const COMMAND_HEADER: &str = "hookgate-command";
 
-/// The largest command.
+/// The maximum size of a command's request body, in bytes.
 const MAX_COMMAND: usize = 64 << 10;
 
-/// The listener.
+/// The HTTP server for a worker's health checks, metrics and operator commands.
 pub struct Admin<D, P> {
-    /// The work that it tells of.
+    /// The worker state that the server reports on and that commands modify.
     pub work: Arc<Work<D, P>>,
 }
 
 impl<D: Deliver, P: Parking> Admin<D, P> {
-    /// Serves requests, without asking for a token, until the future is dropped.
+    /// Serves requests, without requiring a token, until the future is dropped.
     pub async fn serve(self, listener: TcpListener) {
         self.serve_with_access(listener, AdminAccess::default())
             .await;
@@ -70,7 +71,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
     }
 }
 
-/// Opens a listener, and tells `listens` its address.
+/// Binds a listener and passes the bound address to `listens`.
 pub(crate) async fn listen(
     at: SocketAddr,
     listens: impl FnOnce(SocketAddr),
@@ -81,7 +82,7 @@ pub(crate) async fn listen(
     Ok(listener)
 }
 
-/// Serves until it is dropped.
+/// Accepts connections and passes each request to `answer`, until the future is dropped.
 pub(crate) async fn serve<F>(
     listener: TcpListener,
     answer: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
@@ -105,18 +106,19 @@ pub(crate) async fn serve<F>(
     }
 }
 
-/// What a worker and a relay both tell of.
+/// The admin endpoints that the worker and the outbox relay have in common.
 pub(crate) struct CommonRoutes<'a, D> {
     pub access: &'a AdminAccess,
     pub stop: &'a CancellationToken,
     pub telemetry: &'a Telemetry,
     pub destinations: &'a Destinations<D>,
-    /// The place that the work comes from, as messages name it.
+    /// The name of the event source in readiness messages, such as "the queue".
     pub source: &'static str,
 }
 
 impl<D: Deliver> CommonRoutes<'_, D> {
-    /// Answers a request. `command` gets path and body of the commands that are not about destinations.
+    /// Responds to a request. Commands that do not concern destinations are passed to `command`, with their path and
+    /// body.
     pub async fn answer<F>(
         &self,
         request: Request<Incoming>,
@@ -153,7 +155,7 @@ impl<D: Deliver> CommonRoutes<'_, D> {
         }
     }
 
-    /// Returns whether the response may give details.
+    /// Checks access to the listener. Returns whether the response may include details.
     fn authorize(&self, head: &Parts) -> Result<bool, AccessDenied> {
         AdminAccess::check_origin(head)?;
         // Released workers accept any host name, so names are checked only if `admin.hosts` is set. Probes and scrapes

@@ -1,5 +1,5 @@
-//! How this program comes to AWS, or to what stands in for it: TLS by rustls with ring, bounded calls, and credentials from
-//! where every program that uses AWS has them, unless an access key is given.
+//! Configures clients for AWS or a compatible service. Clients use rustls with ring, have timeouts, and use the default
+//! AWS credential chain unless an access key is given.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_smithy_http_client::Builder;
 use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 
-/// How long connecting may take.
+/// The timeout for establishing a connection.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// An access key. Its secret is shown nowhere.
+/// An AWS access key. The `Debug` output omits the secret.
 #[derive(Clone)]
 pub struct AccessKey {
-    /// The id.
+    /// The access key id.
     pub id: String,
-    /// The secret.
+    /// The secret access key.
     pub secret: zeroize::Zeroizing<String>,
 }
 
@@ -28,22 +28,22 @@ impl std::fmt::Debug for AccessKey {
     }
 }
 
-/// Where a service is, and how it is called.
+/// The endpoint, credentials, timeout and retry policy of an AWS client.
 pub struct ClientSettings<'a> {
-    /// The region; none takes the environment's.
+    /// The AWS region. `None` uses the region from the environment.
     pub region: Option<&'a str>,
-    /// The endpoint; none takes AWS's own.
+    /// The endpoint URL. `None` uses the default AWS endpoint.
     pub endpoint: Option<&'a str>,
-    /// Who asks; none takes the environment's credentials.
+    /// The access key. `None` uses the default AWS credential chain.
     pub key: Option<AccessKey>,
-    /// How long a call may take, its retries included.
+    /// The timeout for one operation, including its retries.
     pub timeout: Duration,
-    /// Which calls are made again here rather than by who makes them.
+    /// The SDK's retry policy. Disable retries if the caller retries failed operations itself.
     pub retry: RetryConfig,
 }
 
 impl ClientSettings<'_> {
-    /// Reads the environment, and puts together what clients are made of.
+    /// Builds the SDK configuration from these settings and the environment.
     pub async fn config(self) -> SdkConfig {
         let client = Builder::new()
             .tls_provider(Provider::Rustls(CryptoMode::Ring))

@@ -1,22 +1,22 @@
-//! How long to wait before the next attempt: exponential, bounded, with full jitter, so that many events that failed
-//! together do not come back together.
+//! Computes the delay before a retry: capped exponential backoff with full jitter, so that events that failed together
+//! are not retried together.
 
 use std::time::Duration;
 
 use tokio_retry::strategy::{ExponentialBackoff, jitter};
 
-/// When to try again, and how often.
+/// The retry policy: how many attempts to make and how long to wait between them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backoff {
-    /// All attempts, the first one included.
+    /// The maximum number of attempts, including the first.
     pub attempts: u32,
-    /// The longest wait after the first attempt.
+    /// The maximum delay after the first attempt. It doubles with each further attempt.
     pub first: Duration,
-    /// The longest wait at all.
+    /// The upper limit for the doubled delay.
     pub most: Duration,
 }
 
-/// The longest that a destination's `Retry-After` is followed.
+/// The longest `Retry-After` delay that is honoured. Longer delays are reduced to this value.
 pub const MOST_ASKED: Duration = Duration::from_mins(10);
 
 impl Default for Backoff {
@@ -29,7 +29,8 @@ impl Default for Backoff {
     }
 }
 
-/// The retries after conflicts that use no attempt. The other transaction has ended within milliseconds.
+/// The retry policy for transaction conflicts. These retries do not count as attempts, and the delays are short because
+/// the other transaction usually finishes within milliseconds.
 pub(crate) const CONFLICTS: Backoff = Backoff {
     attempts: 32,
     first: Duration::from_millis(2),
@@ -37,7 +38,8 @@ pub(crate) const CONFLICTS: Backoff = Backoff {
 };
 
 impl Backoff {
-    /// Returns how long to wait after so many attempts. What the destination asked for is the least.
+    /// Returns the delay after `attempts` failed attempts. If the destination requested a delay (`asked`), the result
+    /// is that delay, capped at [`MOST_ASKED`], plus up to one second of jitter.
     pub fn wait(&self, attempts: u32, asked: Option<Duration>) -> Duration {
         let first = u64::try_from(self.first.as_millis()).unwrap_or(u64::MAX);
         let doubled = ExponentialBackoff::from_millis(2).factor(first);
@@ -54,7 +56,7 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    /// Returns the shortest and the longest of many waits, to the nearest second.
+    /// Samples many delays and returns the shortest and the longest, rounded to seconds.
     fn range(attempts: u32, asked: Option<u64>) -> (u128, u128) {
         let backoff = Backoff {
             attempts: 5,

@@ -1,4 +1,5 @@
-//! The bounds of settings, for `worker.toml` and for [`Consumer`](crate::Consumer) alike. Each function returns what is wrong.
+//! Validates settings for both `worker.toml` and [`Consumer`](crate::Consumer). Each function returns an error message
+//! if its value is invalid.
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ pub fn timeout(timeout: Duration) -> Option<&'static str> {
     not_zero(&timeout).or((timeout > MOST_HIDDEN).then_some(long))
 }
 
-/// More than a server takes. A pool has memory for each connection that it may open.
+/// The upper limit for `max_connections`, which is more than a server accepts in practice. A limit is needed because
+/// the pool allocates memory for every connection that it may open.
 pub const MAX_CONNECTIONS: usize = 10_000;
 
 pub fn connections(connections: usize) -> Option<&'static str> {

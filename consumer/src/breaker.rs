@@ -1,7 +1,8 @@
-//! A destination's circuit breaker: after failures in a row it is left alone for a while, then asked once, and asked by
-//! everybody again only when that went well.
+//! A destination's circuit breaker. Consecutive failures open the circuit. After a cooldown, one probe attempt is
+//! allowed, and the circuit closes only if the probe succeeds.
 //!
-//! While it is open events wait without using up their attempts. A paused one is open until somebody resumes it.
+//! While the circuit is open, events wait without using up their attempts. A paused circuit stays open until an
+//! operator resumes it.
 
 use std::time::Duration;
 
@@ -9,12 +10,12 @@ use hookgate_net::circuit_breaker::{Admission, CircuitBreaker};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-/// When a breaker opens, and for how long.
+/// The failure threshold and cooldown of a circuit breaker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Failures in a row that open it.
+    /// The number of consecutive failures that opens the circuit.
     pub failures: u32,
-    /// How long it stays open.
+    /// The cooldown: how long the circuit stays open before a probe is allowed.
     pub rest: Duration,
 }
 
@@ -28,7 +29,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns limits by which an outage opens the circuit before it has used up an event's attempts.
+    /// Caps the failure threshold at `attempts`, so that an outage opens the circuit before an event runs out of
+    /// attempts.
     #[must_use]
     pub fn within(self, attempts: u32) -> Self {
         Self {
@@ -63,7 +65,7 @@ impl Breaker {
         }
     }
 
-    /// Returns whether attempts have to wait.
+    /// Returns whether the circuit is open or paused, in which case attempts have to wait.
     pub fn is_open(&self) -> bool {
         self.circuit.is_open()
     }

@@ -1,4 +1,5 @@
-//! The seam to the queue: pull, extend, give back, delete. SQS stands behind it, on AWS or in the gateway.
+//! The interface to the queue: receive, extend, release and delete messages. The implementation uses the SQS protocol,
+//! which both Amazon SQS and the gateway's embedded queue support.
 
 mod batch;
 pub mod sqs;
@@ -8,66 +9,68 @@ use std::time::Duration;
 
 use crate::event::Event;
 
-/// The most messages of one call (SQS quotas).
+/// The maximum number of messages in one SQS request (an SQS quota).
 pub(crate) const BATCH: usize = 10;
 
-/// The longest that one receive hides a message, however often that is extended (SQS quotas).
+/// The maximum time that a message can stay invisible after one receive, including extensions (an SQS quota).
 pub(crate) const MOST_HIDDEN: Duration = Duration::from_hours(12);
 
-/// The pause after a call that failed.
+/// The delay after a failed request to the queue.
 pub(crate) const REST: Duration = Duration::from_secs(2);
 
-/// What proves that a message may be deleted.
+/// The receipt handle of a received message, which is needed to delete the message or change its visibility.
 pub type Receipt = String;
 
-/// Why the queue did not do what it was asked for.
+/// The error returned when a queue operation fails.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BrokerError {
-    /// The receipt is over: the message belongs to somebody else, or to nobody.
+    /// The receipt handle has expired. Another worker may have received the message.
     #[error("the receipt has expired: {0}")]
     Lost(String),
-    /// Anything else, which may pass.
+    /// Any other failure. Retrying the operation may succeed.
     #[error("the queue could not be asked: {0}")]
     Unavailable(String),
 }
 
-/// A message, and its receipt.
+/// A received message and its receipt handle.
 #[derive(Debug, Clone)]
 pub struct Pulled {
-    /// The message.
+    /// The event that the message contains.
     pub event: Event,
-    /// What deletes it.
+    /// The receipt handle for deleting the message or changing its visibility.
     pub receipt: Receipt,
 }
 
-/// A queue.
+/// A FIFO queue from which the worker receives events.
 ///
 /// # Cancel safety
 ///
-/// What a dropped pull would have given out stays hidden until its visibility ends, and comes again then. A dropped
-/// hiding or deletion was perhaps done; both may be asked for again.
+/// If a `pull` future is dropped, the messages that it would have returned stay invisible until their visibility
+/// timeout expires, and are then redelivered. If a `hide` or `delete` future is dropped, the operation may or may not
+/// have taken effect. Both operations are safe to repeat.
 ///
 /// # What this does not do
 ///
-/// It does not extend what is at work, or hold what waits: the engine does. It never moves a message to the dead
-/// letters: the queue's own redrive policy does.
+/// A broker does not extend the visibility of in-flight messages or buffer waiting messages; the engine does both. A
+/// broker never moves a message to the dead-letter queue; the queue's redrive policy does.
 pub trait Broker: Send + Sync + 'static {
-    /// Waits for messages: at most `max`, in order, hidden from others for as long as the settings say. Beside
-    /// another pull it need not wait.
+    /// Waits for up to `max` messages and returns them in order. The messages are invisible to other consumers for the
+    /// configured visibility timeout. If another pull is in progress, this method may return without waiting.
     fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
 
-    /// Hides a message for so long from now on; zero gives it back.
+    /// Sets a message's visibility timeout to `hidden`, counted from now. Zero releases the message to the queue.
     fn hide(
         &self,
         receipt: &str,
         hidden: Duration,
     ) -> impl Future<Output = Result<(), BrokerError>> + Send;
 
-    /// Returns the receives after which the queue makes a message a dead letter, or `None` if that is not known.
+    /// Returns the number of receives after which the queue moves a message to its dead-letter queue, or `None` if the
+    /// number is unknown.
     fn max_receives(&self) -> impl Future<Output = Option<u64>> + Send {
         async { None }
     }
 
-    /// Deletes a message.
+    /// Deletes a message from the queue, which acknowledges it.
     fn delete(&self, receipt: &str) -> impl Future<Output = Result<(), BrokerError>> + Send;
 }

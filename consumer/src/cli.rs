@@ -1,4 +1,6 @@
-//! The commands. Exit codes as the gateway's: 0 well, 1 failed, 78 bad configuration.
+//! The `hookgate-worker` command line.
+//!
+//! Exit codes are the same as the gateway's: 0 success, 1 failure, 2 usage error, 78 configuration error.
 
 mod admin_client;
 mod check;
@@ -26,11 +28,11 @@ use migrate::MigrateCommand;
 use parked::{ParkedCommand, ReplayCommand};
 use source::{ConfigFile, ConfigSource};
 
-/// Well.
+/// The exit code for success.
 pub const OK: u8 = 0;
-/// Failed.
+/// The exit code for a failure.
 pub const FAILED: u8 = 1;
-/// The configuration is wrong.
+/// The exit code for a configuration error.
 pub const CONFIG: u8 = 78;
 
 const EXAMPLES: &str = "\
@@ -42,74 +44,76 @@ Examples:
 
 HOOKGATE_LOG or RUST_LOG sets the log level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
 
-/// Takes events from the queue to their destinations, in order per key
+/// Delivers events from the queue to their destinations, in order within each ordering key
 #[derive(Parser)]
 #[command(name = "hookgate-worker", version, after_help = EXAMPLES)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// The form of the log, on standard error [default: json; text with --to]
+    /// The format of the log, which is written to standard error [default: json; text with --to]
     #[arg(long, global = true, value_name = "FORMAT")]
     log_format: Option<LogFormat>,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Write a commented configuration for the queue of the hookgate.toml beside it, and a fresh secret that signs
+    /// Write a commented configuration and a new signing secret. Queue settings are copied from hookgate.toml in the
+    /// same directory
     Init {
         /// The configuration file to write
         #[arg(long, value_name = "FILE", default_value = source::WORKER)]
         config: PathBuf,
     },
-    /// Tell everything that is wrong with the configuration, the queue and the databases
+    /// Check the configuration, the queue and the databases, and report all problems
     Check {
         #[command(flatten)]
         source: ConfigSource,
-        /// Ask neither queue nor databases
+        /// Do not contact queues, databases or AWS
         #[arg(long)]
         offline: bool,
     },
-    /// Make Hookgate's tables in each database, or bring them to this release's version
+    /// Create Hookgate's tables in each database, or upgrade them to this release's schema version
     Migrate(MigrateCommand),
-    /// Print the table and the MERGE of a destination with `merge`
+    /// Print the CREATE TABLE and MERGE statements of a destination that has `merge`
     Statements {
         /// The destination's name
         name: String,
-        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
+        /// The configuration file, or env:NAME to read the configuration from an environment variable
         #[arg(long, value_name = "FILE", default_value = source::WORKER)]
         config: PathBuf,
     },
-    /// Work until told to stop
+    /// Deliver events until SIGTERM or SIGINT
     #[command(after_help = EXAMPLES)]
     Run(ConfigSource),
-    /// Publish the rows of the outbox to HTTP and SQS, until told to stop
+    /// Publish the rows of the PostgreSQL outbox table to HTTP endpoints and SQS queues, until SIGTERM or SIGINT
     Relay {
-        /// The configuration: a file, or an environment variable that holds its text, as env:NAME
+        /// The configuration file, or env:NAME to read the configuration from an environment variable
         #[arg(long, value_name = "FILE", default_value = "relay.toml")]
         config: PathBuf,
     },
-    /// Ask whether the running worker lives, for health checks in images without a shell: not whether its queue answers,
-    /// which no restart mends
+    /// Check that the running worker is alive, for health checks in images without a shell. The queue is not checked,
+    /// because a restart would not fix a queue outage
     Health(ConfigFile),
-    /// See the running worker's destinations, or resume one
+    /// List the running worker's destinations, or resume a paused destination
     #[command(subcommand)]
     Destinations(DestinationsCommand),
-    /// What failed for good: look at it, try it again, or drop it
+    /// Inspect, retry or drop parked events (events that failed permanently, and later events with the same ordering
+    /// key)
     #[command(subcommand)]
     Parked(ParkedCommand),
-    /// Send parked events again, in order within each key, and wait for the result
+    /// Redeliver parked events, in order within each key, and wait for the result
     Replay(ReplayCommand),
-    /// Print what a shell needs to complete these commands
+    /// Print a shell completion script
     Completions(hookgate_process::shell::Completions),
-    /// Print the manual page, or write those of all commands
+    /// Print the man page, or write the man pages of all commands
     Man(hookgate_process::shell::Manual),
 }
 
 #[derive(Subcommand)]
 enum DestinationsCommand {
-    /// List the destinations: active, circuit-open or paused
+    /// List the destinations and their states: active, circuit-open or paused
     List(ConfigFile),
-    /// Call a destination again that answered 410, or whose circuit is open
+    /// Resume deliveries to a destination that responded with 410 or whose circuit breaker is open
     Resume {
         /// The destination's name
         name: String,
@@ -119,7 +123,7 @@ enum DestinationsCommand {
 }
 
 impl Cli {
-    /// Sends the log to standard error. With `--to` it has a line for each event.
+    /// Starts logging to standard error. With `--to`, every delivered event is logged.
     pub fn start_log(&self) {
         let (format, level) = match &self.command {
             Command::Run(source) if source.to.is_some() => {
@@ -141,7 +145,7 @@ impl Cli {
         }
     }
 
-    /// Runs the command: the exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         let ran = match &self.command {
             Command::Init { config } => init::run(config, out),
@@ -150,7 +154,7 @@ impl Cli {
             Command::Statements { name, config } => statements(name, config, out),
             Command::Run(source) => run(source, out),
             Command::Relay { config } => relay(config, out),
-            // Container engines know no other codes than 0 and 1.
+            // Container health checks support only the exit codes 0 and 1.
             Command::Health(file) => {
                 forward(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
             }
@@ -175,7 +179,7 @@ impl Cli {
     }
 }
 
-/// An exit code, and what to say.
+/// An exit code and the error message to print.
 type CommandError = (u8, String);
 
 fn failed(error: impl std::fmt::Display) -> CommandError {
@@ -189,7 +193,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
         .map_err(failed)
 }
 
-/// Asks the running worker, and prints its answer.
+/// Sends a request to the running worker's admin listener and prints the response.
 fn forward(
     file: &ConfigFile,
     method: Method,
@@ -235,7 +239,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let ((worker, access), stop, runtime) = (loaded.settings, CancellationToken::new(), runtime()?);
     warn_of(&loaded.problems);
     if source.to.is_some() {
-        // Without a worker.toml it is a developer's database, and one command is enough.
+        // `--to` is meant for development, so migrate automatically instead of requiring a separate command.
         for table in worker.processed() {
             let migrated = runtime
                 .block_on(table.database.settings().migrate())
@@ -273,7 +277,7 @@ fn ready(admin: SocketAddr, out: &mut dyn Write) {
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
 }
 
-/// Works until the first signal and drains. A second signal ends it at once.
+/// Runs until the first stop signal, then drains in-flight work. A second signal returns immediately.
 fn until_signalled(
     runtime: tokio::runtime::Runtime,
     stop: &CancellationToken,
@@ -292,7 +296,7 @@ fn until_signalled(
             () = twice => Err(failed("ended by a second signal: what was at work comes again")),
         }
     });
-    // A name that is still being looked up must not hold up the end.
+    // A pending DNS lookup must not delay the exit.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
     ended.inspect(|()| tracing::info!("stopped"))
 }

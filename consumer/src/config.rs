@@ -1,7 +1,7 @@
-//! `worker.toml`: what the operator wrote, read strictly, and everything that is wrong with it.
+//! Parses and validates `worker.toml`, and reports all problems together.
 //!
-//! Unknown keys are refused, durations and sizes carry their unit, and a secret's value never stands here, only where it
-//! is. Paths start at the file's directory.
+//! Unknown keys are errors, and durations and sizes include a unit. Secrets are given as references (`env:`, `file:`,
+//! `secretsmanager:` or `ssm:`), never inline. Relative paths are resolved against the file's directory.
 
 pub(crate) mod admin;
 pub(crate) mod database;
@@ -37,13 +37,13 @@ use crate::worker::{PARKING, ParkingSettings, Worker};
 use file::{File, Retry};
 use loader::Loader;
 
-/// A file without errors.
+/// A configuration that was loaded without errors.
 pub struct Loaded<T = Worker<ConfiguredDestination>> {
-    /// The settings that come of it.
+    /// The validated settings.
     pub settings: T,
-    /// Its warnings.
+    /// The warnings found while loading.
     pub problems: Problems,
-    /// The lines of its keys.
+    /// The parsed document, which maps keys to line numbers.
     pub document: Document,
 }
 
@@ -57,7 +57,7 @@ impl<T> Loaded<T> {
     }
 }
 
-/// What a file describes.
+/// The program that a configuration file describes: a worker or an outbox relay.
 pub(crate) enum Program {
     Worker(Box<Worker<ConfiguredDestination>>),
     Relay(Box<Relay>),
@@ -96,7 +96,7 @@ fn only_worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<Configure
     worker(file, reading)
 }
 
-/// Reads a relay's file.
+/// Reads a relay's configuration file.
 pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
     Loader::load(path, |file: File, reading| {
         let missing = "it is missing\nhint: give the relay a file of its own, with [outbox] and its `database`";
@@ -108,7 +108,7 @@ pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
     })
 }
 
-/// Reads a worker's file or a relay's.
+/// Reads a configuration file that may describe either a worker or a relay.
 pub(crate) fn load_either(path: &Path, offline: bool) -> Result<Loaded<Program>, Problems> {
     Loader::load(path, |file: File, reading| {
         reading.is_offline = offline;
@@ -178,7 +178,7 @@ fn backoff(retry: &Retry, reading: &mut Loader<'_>) -> Backoff {
     }
 }
 
-/// Reads where the parking is, for which no secret is needed but that of its database.
+/// Reads only the parking settings. No secrets are resolved except those of the parking database.
 pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
     let loaded = Loader::load(path, |file: File, reading| {
         let what = "a relay has no parking\nhint: look at the table `outbox`, for rows whose `due_at` is null";
@@ -191,7 +191,7 @@ pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
     Ok(loaded?.settings)
 }
 
-/// Reads the databases with their names, and nothing else.
+/// Reads only the `[databases]` section. Returns each database with its name.
 pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
     let loaded = Loader::load(path, |file: File, reading| {
         if file.databases.is_empty() {
@@ -241,7 +241,7 @@ fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
         .chain(file.outbox.iter().map(|outbox| &outbox.database))
         .flatten()
         .collect();
-    // After a name that is misspelt, the database that was meant is no second problem.
+    // If a database name is misspelled, do not also report the intended database as unused.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
             let what = "nothing uses it\nhint: name it as `database` of a destination or of the parking, or remove it";
@@ -334,7 +334,7 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
     routes
 }
 
-/// Reads `access_key` and `secret` of a table.
+/// Reads the `access_key` and `secret` keys of a TOML table.
 fn access_key(
     table: &KeyPath,
     id: Option<&str>,

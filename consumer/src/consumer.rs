@@ -1,4 +1,4 @@
-//! The library's entry: a queue and one handler.
+//! The library's entry point, which runs one handler for the events of one queue.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,7 +22,10 @@ use crate::postgres::{DatabaseSettings, schema_name};
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
 
-/// A consumer of one queue. Change its fields before it runs.
+/// Consumes one queue and calls a handler for each event.
+///
+/// Events with the same ordering key are handled one at a time, in order, and different keys are handled concurrently.
+/// Create a consumer with [`Self::new`], adjust its public fields, then call [`Self::run`] or [`Self::run_in`].
 ///
 /// ```no_run
 /// # use std::sync::{Arc, atomic::{AtomicUsize, Ordering}};
@@ -42,36 +45,42 @@ use crate::worker::{PARKING, ParkingSettings, StartError, Worker};
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Consumer {
-    /// The queue's URL.
+    /// The URL of the FIFO queue.
     pub url: String,
-    /// The handler's name in metrics, parking records and `processed_events`. Default `handler`. Of two consumers with
-    /// one name and one schema, each skips the events that the other has had.
+    /// The handler's name in metrics, parking records and the `processed_events` table. Defaults to `handler`.
+    ///
+    /// If two consumers share a name and a database schema, each skips the events that the other has processed.
     pub name: String,
-    /// For [`Self::run_in`]: the `sequence` of each key's first event. The handler then gets a key's events in the
-    /// provider's order, without gaps. Default: it gets them as they come.
+    /// For [`Self::run_in`]: the provider's `sequence` number of the first event of each ordering key.
+    ///
+    /// If set, the handler receives a key's events in the provider's order, without gaps. By default, it receives them
+    /// in queue order.
     pub first_sequence: Option<u32>,
-    /// The URL of its dead-letter queue, whose messages are brought into the parking. Default: they stay there.
+    /// The URL of the dead-letter queue. If set, the consumer moves that queue's messages to the parking store. By
+    /// default, they stay in the dead-letter queue.
     pub dead_letters: Option<String>,
-    /// The region. Default: the one in the URL, else `AWS_REGION`, else `us-east-1`.
+    /// The AWS region. Defaults to the region in the URL, then `AWS_REGION`, then `us-east-1`.
     pub region: Option<String>,
-    /// The access key. Default: the environment's credentials.
+    /// The access key for the queues. By default, the default AWS credential chain is used.
     pub key: Option<AccessKey>,
-    /// The time after which a handler is dropped, as a transient failure. Default 15 minutes, at most 12 hours.
+    /// The timeout for one call of the handler. When it expires, the handler's future is dropped and the attempt counts
+    /// as a transient failure. Defaults to 15 minutes; the maximum is 12 hours.
     pub timeout: Duration,
-    /// The bounds on what is held at once.
+    /// The limits on in-flight events, the visibility timeout and the shutdown grace period.
     pub limits: Limits,
-    /// The attempts and the waits between them.
+    /// The retry policy for failed attempts.
     pub backoff: Backoff,
-    /// The failures in a row after which the handler is left alone.
+    /// The settings of the circuit breaker, which suspends calls to the handler after consecutive failures.
     pub breaker: breaker::Limits,
-    /// The place where what failed is kept. Default: the directory `parking`.
+    /// The store for events that failed permanently. Defaults to a file in the directory `parking`.
     pub parking: ParkingSettings,
-    /// The address for health, metrics and the commands of `hookgate-worker`. Default: no listener.
+    /// The address of the admin listener, which serves health checks, metrics and `hookgate-worker` commands. By
+    /// default, no listener is started.
     pub admin: Option<SocketAddr>,
 }
 
 impl Consumer {
-    /// Makes a consumer of the queue at this URL, with the defaults of `worker.toml`.
+    /// Creates a consumer for the queue at `url`, with the same defaults as `worker.toml`.
     pub fn new(url: &str) -> Self {
         Self {
             url: url.to_owned(),
@@ -89,7 +98,10 @@ impl Consumer {
         }
     }
 
-    /// Handles events until SIGTERM or SIGINT, then finishes or gives back what is at work.
+    /// Calls `handler` for each event until the process receives SIGTERM or SIGINT. In-flight events then finish or are
+    /// released to the queue.
+    ///
+    /// Delivery is at least once. Use [`Webhook::effect`] to detect duplicates.
     pub async fn run<H, F>(self, handler: H) -> Result<(), StartError>
     where
         H: Fn(Webhook) -> F + Send + Sync + 'static,
@@ -99,7 +111,7 @@ impl Consumer {
         self.run_until(handler, signals.next()).await
     }
 
-    /// Handles events until `shutdown` ends, then finishes or gives back what is at work.
+    /// Like [`Self::run`], but stops when `shutdown` completes instead of on a signal.
     pub async fn run_until<H, F>(
         self,
         handler: H,
@@ -121,8 +133,10 @@ impl Consumer {
         self.work(call, shutdown).await
     }
 
-    /// Handles each event once, inside a transaction of this database, until SIGTERM or SIGINT. The transaction commits
-    /// if the handler returns `Ok`; the handler is not called again for an event whose transaction has committed.
+    /// Calls `handler` for each event inside a PostgreSQL transaction, until the process receives SIGTERM or SIGINT.
+    ///
+    /// The transaction commits if the handler returns `Ok`. The handler is not called again for an event whose
+    /// transaction has committed, so its writes are applied exactly once.
     ///
     /// ```no_run
     /// use hookgate_consumer::{Consumer, DatabaseSettings};
@@ -143,7 +157,7 @@ impl Consumer {
         self.run_in_until(database, handler, signals.next()).await
     }
 
-    /// Handles events as [`Self::run_in`] does, until `shutdown` ends.
+    /// Like [`Self::run_in`], but stops when `shutdown` completes instead of on a signal.
     pub async fn run_in_until<H>(
         mut self,
         mut database: DatabaseSettings,
@@ -225,7 +239,7 @@ impl Consumer {
     }
 }
 
-/// Checks a database's bounds, and writes its schema's name as SQL reads it.
+/// Validates the database settings and converts the schema name to lowercase, as SQL does.
 fn check_database(database: &mut DatabaseSettings) -> Result<(), StartError> {
     let schema = schema_name(&database.schema);
     database.schema = schema.map_err(|wrong| StartError::Setting("schema", wrong))?;

@@ -1,4 +1,4 @@
-//! Where effects happen. A destination is called with a whole event, and says whether it has its effect.
+//! The interface to destinations. A destination receives a complete event and reports whether it was processed.
 
 pub mod address;
 pub mod handler;
@@ -22,45 +22,47 @@ use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
 use pace::Pace;
 
-/// What calls a destination.
+/// Delivers events to one destination.
 ///
 /// # Cancel safety
 ///
-/// An attempt that is dropped may have had its effect. The event comes again, with the same id.
+/// If a `deliver` future is dropped, the destination may or may not have processed the event. The event is redelivered
+/// with the same id.
 ///
 /// # What this does not do
 ///
-/// It does not retry, wait for a breaker, or know what was delivered before.
+/// An implementation does not retry, wait for the circuit breaker or track earlier deliveries.
 pub trait Deliver: Send + Sync + 'static {
-    /// Makes one attempt.
+    /// Makes one attempt to deliver the event.
     fn deliver(&self, event: &Received<'_>) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Returns the limits that its attempts keep to.
+    /// Returns the destination's concurrency and rate limits, if it has any.
     fn pace(&self) -> Option<&Pace> {
         None
     }
 
-    /// Returns the rows by which it knows what is done, for the worker to prune.
+    /// Returns the destination's rows in `processed_events`, if it uses that table, so that the worker can prune them.
     fn processed(&self) -> Option<&Processed> {
         None
     }
 
-    /// Returns whether it takes a key's events only in the order of the provider's sequence, without gaps.
+    /// Returns whether the destination accepts a key's events only in the order of the provider's sequence numbers,
+    /// without gaps.
     fn guards_sequence(&self) -> bool {
         false
     }
 }
 
-/// A destination of `worker.toml`.
+/// Any of the destinations that `worker.toml` can configure.
 #[non_exhaustive]
 pub enum ConfiguredDestination {
-    /// An endpoint.
+    /// An HTTP endpoint.
     Http(Box<http::Http>),
-    /// A database.
+    /// A PostgreSQL inbox table or function.
     Postgres(Box<postgres::Postgres>),
-    /// A table of a warehouse.
+    /// A warehouse table.
     Merge(Box<merge::Merge>),
-    /// A queue, for the relay.
+    /// An SQS queue. Only the outbox relay can use it.
     Queue(Box<sqs::Queue>),
 }
 
@@ -95,16 +97,16 @@ impl Deliver for ConfiguredDestination {
     }
 }
 
-/// A destination with its breaker.
+/// A destination and its circuit breaker.
 pub struct Destination<D> {
-    /// What calls it.
+    /// The client that delivers events.
     pub call: D,
-    /// Whether it is left alone.
+    /// The circuit breaker, which suspends deliveries while the destination is failing.
     pub breaker: Breaker,
 }
 
 impl<D: Deliver> Destination<D> {
-    /// Waits until limits and breaker allow an attempt.
+    /// Waits until the concurrency limit, the rate limit and the circuit breaker allow an attempt.
     pub(crate) async fn turn(&self) -> (AttemptPermit<'_>, Option<SemaphorePermit<'_>>) {
         match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker).await,
@@ -112,7 +114,8 @@ impl<D: Deliver> Destination<D> {
         }
     }
 
-    /// Returns whether a failure uses up one of the event's attempts. A pause and an outage do not.
+    /// Returns whether a failure counts against the event's attempt limit. A paused destination, or an outage while the
+    /// circuit is open, does not count.
     pub(crate) fn counts(&self, failure: &Failure) -> bool {
         match failure {
             Failure::Gone(_) => false,
@@ -121,7 +124,7 @@ impl<D: Deliver> Destination<D> {
         }
     }
 
-    /// Makes one attempt. A panic is a permanent failure of this event.
+    /// Makes one attempt. A panic is caught and treated as a permanent failure of this event.
     pub(crate) async fn attempt(&self, event: &Received<'_>) -> Result<(), Failure> {
         let attempt = AssertUnwindSafe(async { self.call.deliver(event).await });
         attempt.catch_unwind().await.unwrap_or_else(|panic| {
@@ -134,11 +137,11 @@ impl<D: Deliver> Destination<D> {
     }
 }
 
-/// Tells the breaker how an attempt went. Returns the result's name in metrics.
+/// Reports an attempt's outcome to the circuit breaker. Returns the value for the `result` metric label.
 pub(crate) fn report(permit: AttemptPermit<'_>, outcome: &Result<(), Failure>) -> &'static str {
     let (tell, result): (fn(_), _) = match outcome {
         Ok(()) => (AttemptPermit::succeeded, "done"),
-        // The destination is well: it is this event that it refuses.
+        // The destination is healthy and rejected only this event.
         Err(Failure::Permanent(_)) => (AttemptPermit::succeeded, "permanent"),
         Err(Failure::OutOfOrder(_)) => (AttemptPermit::succeeded, "out-of-order"),
         Err(Failure::Conflict(_)) => (AttemptPermit::succeeded, "conflict"),
@@ -151,7 +154,7 @@ pub(crate) fn report(permit: AttemptPermit<'_>, outcome: &Result<(), Failure>) -
     result
 }
 
-/// All destinations by their names.
+/// Destinations, keyed by name.
 pub type Destinations<D> = BTreeMap<String, Destination<D>>;
 
 /// Former name of [`ConfiguredDestination`].

@@ -1,8 +1,9 @@
-//! Order, parallelism and bounds: messages are pulled as far as there is room, those of one key are worked on one after
-//! another, and each is acknowledged once its effect or its parking is durable.
+//! Schedules events. The engine receives messages up to the in-flight limits and processes the messages of each
+//! ordering key one at a time. It acknowledges a message after the event has been durably delivered or parked.
 //!
-//! The messages of a key that one pull brought share a lease, which heartbeats keep. Once it is lost another worker may
-//! have them, so none of them is started or acknowledged here any more: their next receive does the rest.
+//! The messages of one key that arrive in the same pull share a lease, which heartbeats extend. If the lease is lost,
+//! another worker may receive the messages, so this worker neither starts nor acknowledges any of them. They are
+//! completed after their next receive.
 
 mod budget;
 mod dead_letters;
@@ -27,19 +28,20 @@ use crate::work::{Work, WorkLease as _};
 use budget::{InFlightBudget, InFlightEvent};
 use lease::Lease;
 
-/// The most pulls at once. A pull that comes back full allows one more, any other ends that.
+/// The maximum number of concurrent pulls. Each pull that returns a full batch raises the current limit by one. Any
+/// other result resets the limit to one.
 const PULLS: usize = 8;
 
-/// What is held at once, and for how long.
+/// Limits on the number, size and duration of in-flight messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// The most messages that are here.
+    /// The maximum number of messages held in memory.
     pub max_in_flight: usize,
-    /// The most bytes that they hold; one message may go beyond it.
+    /// The maximum total size of the messages held in memory, in bytes. It may be exceeded by one message.
     pub max_bytes: usize,
-    /// How long a message is hidden at a time. A third of it lies between heartbeats.
+    /// The visibility timeout of received messages. A heartbeat renews it each time a third of it has passed.
     pub visibility: Duration,
-    /// How long what is at work may take once the worker is told to stop.
+    /// The grace period for in-flight events during shutdown.
     pub drain: Duration,
 }
 
@@ -54,28 +56,28 @@ impl Default for Limits {
     }
 }
 
-/// The tasks that work on leases. Each ends with its key.
+/// The tasks that process leases. Each task returns its ordering key.
 #[derive(Default)]
 struct KeyTasks {
     tasks: JoinSet<String>,
-    /// The end of each key's latest task, which the next one waits for.
+    /// For each key, a token that is cancelled when the key's latest task finishes. The key's next task waits for it.
     latest: HashMap<String, CancellationToken>,
 }
 
-/// The engine.
+/// Receives messages from a broker and processes them concurrently, in order within each ordering key.
 pub struct Engine<B, D, P> {
     broker: Arc<B>,
-    /// The broker's dead-letter queue.
+    /// The dead-letter queue, if one is configured.
     dead: Option<B>,
     work: Arc<Work<D, P>>,
     limits: Limits,
     room: Arc<InFlightBudget>,
-    /// Ends attempts too, when the time to drain is over.
+    /// Cancelled when the shutdown grace period expires, which also aborts attempts in progress.
     cut: CancellationToken,
 }
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
-    /// Makes an engine.
+    /// Creates an engine. If `dead` is given, the messages of that dead-letter queue are moved to the parking store.
     pub fn new(broker: B, dead: Option<B>, work: Work<D, P>, limits: Limits) -> Arc<Self> {
         Arc::new(Self {
             broker: Arc::new(broker),
@@ -91,7 +93,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         Arc::clone(&self.work)
     }
 
-    /// Works until it is told to stop, then finishes or gives back what is here.
+    /// Processes events until the `stop` token of [`Work`] is cancelled. In-flight events then finish or are released
+    /// to the queue.
     pub async fn run(self: &Arc<Self>) {
         let stop = &self.work.stop;
         let queue = async {
@@ -111,7 +114,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             () = too_late => self.cut.cancel(),
         }
         tracing::warn!("what is at work took too long: its messages come again");
-        // Giving back must not hold up the end where the queue is silent.
+        // Releasing messages must not delay shutdown if the queue is unresponsive.
         let _ = timeout(REST, all).await;
     }
 
@@ -140,7 +143,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
     }
 
-    /// Returns messages, and a moment from which on they are certainly hidden for one visibility.
+    /// Receives messages. Also returns the start time of the request, because the messages are certain to be invisible
+    /// for one visibility timeout from that time.
     async fn pull(&self, max: usize) -> (Vec<Pulled>, Instant) {
         let since = Instant::now();
         let pulled = self.broker.pull(max).await;
@@ -152,7 +156,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         (pulled.unwrap_or_default(), since)
     }
 
-    /// Starts a task for each key of a pull.
+    /// Groups received messages by ordering key and spawns a task for each key.
     fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks) {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
@@ -179,7 +183,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             keys.tasks.spawn(async move {
                 let _end = end.drop_guard();
                 engine.cut.run_until_cancelled(lease.confirm()).await;
-                // A task of its own, so that a handler that blocks its thread does not stop them.
+                // Send heartbeats from a separate task, so that they continue if a handler blocks its thread.
                 let heartbeats = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&lease).keep()));
                 if let Some(before) = before {
                     before.cancelled().await;
@@ -192,7 +196,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
     }
 
-    /// Works on a lease's events one after another, and never past one that is not acknowledged.
+    /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
     async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Lease<B>) {
         for held in events {
             let (work, event) = (&self.work, &held.event);
@@ -209,7 +213,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
                 let is_deleted = deletion.await == Some(true);
                 failpoint::here(failpoint::AFTER_ACKNOWLEDGE);
-                // Also after the cut: without the note, an event that is not deleted has its effect again.
+                // Record progress even after the grace period has expired. Otherwise an event whose message was not
+                // deleted would be delivered again.
                 work.note(event, ended, is_deleted).await;
                 if is_deleted {
                     continue;
@@ -229,7 +234,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 }
 
-/// Ends when the process is told to stop, for programs that run an [`Engine`] themselves.
+/// Completes when the process receives SIGTERM or SIGINT, or when `stop` is cancelled. Intended for programs that run
+/// an [`Engine`] directly.
 pub async fn stopped(stop: CancellationToken) -> std::io::Result<()> {
     stop.run_until_cancelled(StopSignals::new()?.next()).await;
     Ok(())

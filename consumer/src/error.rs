@@ -1,26 +1,27 @@
-//! The error of starting a worker or a relay.
+//! The error type for starting a worker or a relay.
 
 use std::io;
 use std::net::SocketAddr;
 
 use crate::parking::ParkingError;
 
-/// The reason why a worker cannot start.
+/// An error that prevented a worker from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A setting is out of its bounds.
+    /// A setting is invalid. Contains the setting's name and a description of the problem.
     #[error("{0}: {1}")]
     Setting(&'static str, &'static str),
-    /// The rows of `processed_events` would be pruned too soon.
+    /// `processed_ttl` is too short: rows of `processed_events` would be deleted while their events can still be
+    /// redelivered.
     #[error("processed_ttl: {0}")]
     Ttl(String),
-    /// The parking cannot be opened.
+    /// The parking store could not be opened.
     #[error(transparent)]
     Parking(#[from] ParkingError),
-    /// The admin listener cannot be opened.
+    /// The admin listener could not bind its address.
     #[error("cannot listen on {0}: {1}\nhint: choose another `admin.listen`")]
     Listen(SocketAddr, io::Error),
-    /// Signals cannot be received.
+    /// The signal handlers could not be installed.
     #[error("cannot wait for signals: {0}")]
     Signals(io::Error),
 }

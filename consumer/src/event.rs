@@ -1,85 +1,88 @@
-//! A message that was pulled: the gateway's message, where it stands, and what proves that it may be deleted.
+//! A message received from the queue, with its sequence number and receive count.
 //!
-//! Owned, so that it can wait, be parked and be read again; [`hookgate_message::Received`] borrows from it.
+//! [`Event`] owns its data, so it can be buffered, parked and read again. [`hookgate_message::Received`] is the parsed
+//! view that borrows from a message.
 
 use hookgate_message::{Message, ReadError, Received, attribute};
 use serde::{Deserialize, Serialize};
 
-/// An event on its way to its effect.
+/// An event that was received from the queue and is waiting to be delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// The message, without its body.
+    /// The queue message, with an empty body.
     pub message: Message,
-    /// Its body.
+    /// The message body, as encoded in the queue.
     pub body: String,
-    /// Its place in the queue, or in the provider's order where that is guarded: text that compares as the number does.
+    /// The event's position in the queue, or in the provider's order if a destination enforces that order. The number
+    /// is zero-padded, so that string order matches numeric order.
     pub sequence: String,
-    /// How often it was received.
+    /// The number of times that the message has been received from the queue.
     pub receives: u32,
-    /// The text by which its effect is made once: the same over every receive and every copy.
+    /// The idempotency key, which is the same for every receive and every copy of the event.
     pub effect: String,
 }
 
 impl Event {
-    /// Makes an event of what a queue gives out.
+    /// Creates an event from a received queue message.
     pub fn new(mut message: Message, body: String, sequence: &str, receives: u32) -> Self {
         message.body = bytes::Bytes::new();
         let effect = match Received::read(&message) {
             Ok(received) => received.effect().into_owned(),
-            // None of the gateway's: it is parked, and known by what the queue knows it by.
+            // The gateway did not write this message. It will be parked and identified by its deduplication id.
             Err(_) => message.deduplication_id.clone(),
         };
         Self {
             effect,
             message,
             body,
-            // SQS's has 20 digits, and may one day have more.
+            // SQS sequence numbers have 20 digits today. Pad to 40 in case they grow.
             sequence: format!("{sequence:0>40}"),
             receives,
         }
     }
 
-    /// Returns the key that keeps it in order.
+    /// Returns the message group id, which is the key within which events are ordered.
     pub fn group(&self) -> &str {
         &self.message.group_id
     }
 
-    /// Returns what it may hold of this process's memory, in bytes.
+    /// Returns the approximate memory usage in bytes.
     pub fn size(&self) -> usize {
         self.message.size() + self.body.len()
     }
 
-    /// Returns what it is known by over every receive.
+    /// Returns the idempotency key, which identifies the event across receives.
     pub fn known_by(&self) -> &str {
         &self.effect
     }
 
-    /// Returns an attribute's value.
+    /// Returns the value of a message attribute.
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.message.attribute(name)
     }
 
-    /// For the log: the event's id.
+    /// Returns the event's id for logging, or `?` if the attribute is missing.
     pub fn id(&self) -> &str {
         self.attribute(attribute::ID).unwrap_or("?")
     }
 
-    /// Returns its source, as `/tenant/source`.
+    /// Returns the event's source as `/tenant/source`, or `?` if the attribute is missing.
     pub fn source(&self) -> &str {
         self.attribute(attribute::SOURCE).unwrap_or("?")
     }
 
-    /// Returns its type.
+    /// Returns the event's type, or `?` if the attribute is missing.
     pub fn kind(&self) -> &str {
         self.attribute(attribute::TYPE).unwrap_or("?")
     }
 
-    /// Returns when the gateway received it, in ms since 1970; `None` for a foreign message.
+    /// Returns when the gateway received the event, in milliseconds since the Unix epoch. Returns `None` if the message
+    /// is not in the gateway's format.
     pub fn received_at(&self) -> Option<u64> {
         Some(Received::read(&self.message).ok()?.context.received_at)
     }
 
-    /// Puts message and body together, for it to be read.
+    /// Returns a copy of the message that includes the body, for use with [`Self::read`].
     pub fn whole(&self) -> Message {
         Message {
             body: self.body.clone().into(),
@@ -87,7 +90,7 @@ impl Event {
         }
     }
 
-    /// Reads a message that [`Self::whole`] made.
+    /// Parses a message returned by [`Self::whole`].
     pub fn read(message: &Message) -> Result<Received<'_>, ReadError> {
         Received::read(message)
     }
@@ -95,7 +98,7 @@ impl Event {
 
 #[cfg(test)]
 impl Event {
-    /// Replaces a text in the attributes of a sample.
+    /// Replaces `from` with `to` in all attribute values.
     pub(crate) fn with(mut self, from: &str, to: &str) -> Self {
         for (_, value) in &mut self.message.attributes {
             *value = value.replace(from, to);

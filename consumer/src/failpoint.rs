@@ -1,29 +1,29 @@
 //! The names of the worker's fail points. See [`hookgate_process::failpoint`] for how tests use them.
 
-/// With messages received, before anything is done with them.
+/// After messages are received, before they are processed.
 pub const AFTER_RECEIVE: &str = "after-receive";
 /// Before a destination is called.
 pub const BEFORE_EFFECT: &str = "before-effect";
-/// With the effect there, but nothing noted.
+/// After a destination has processed the event, before the progress is recorded.
 pub const AFTER_EFFECT: &str = "after-effect";
-/// With one destination noted as done, before the next one.
+/// After one destination is recorded as done, before the next destination is called.
 pub const AFTER_PROGRESS: &str = "after-progress";
-/// With all destinations done, before the message is deleted.
+/// After all destinations are done, before the message is deleted.
 pub const BEFORE_ACKNOWLEDGE: &str = "before-acknowledge";
-/// With the message deleted.
+/// After the message is deleted.
 pub const AFTER_ACKNOWLEDGE: &str = "after-acknowledge";
-/// With an event to be parked, before that is durable.
+/// Before a parked event is durably stored.
 pub const BEFORE_PARK: &str = "before-park";
-/// With an event parked, before its message is deleted.
+/// After an event is parked, before its message is deleted.
 pub const AFTER_PARK: &str = "after-park";
-/// With a parked event's effect there, before it is removed.
+/// After a parked event is delivered, before it is removed from the parking store.
 pub const AFTER_RETRY: &str = "after-retry";
-/// With a parked event removed, before the next one.
+/// After a parked event is removed from the parking store, before the next event is retried.
 pub const AFTER_FINISH: &str = "after-finish";
-/// With a parked event that failed again, before that is noted.
+/// After a parked event has failed again, before the failure is recorded.
 pub const BEFORE_FAIL_AGAIN: &str = "before-fail-again";
 
-/// All of them.
+/// The names of all fail points.
 pub const ALL: [&str; 11] = [
     AFTER_RECEIVE,
     BEFORE_EFFECT,
@@ -38,7 +38,8 @@ pub const ALL: [&str; 11] = [
     BEFORE_FAIL_AGAIN,
 ];
 
-/// Kills the process if the `FAILPOINTS` variable says so. Does nothing without the `failpoints` feature.
+/// Kills the process if the `FAILPOINTS` variable enables this fail point. Does nothing without the `failpoints`
+/// feature.
 #[inline]
 pub fn here(name: &str) {
     hookgate_process::failpoint::here(name);

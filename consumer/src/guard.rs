@@ -1,4 +1,4 @@
-//! Guards for a handler's writes: against an event that is out of order, and against a lost update.
+//! Checks that protect a handler's writes from out-of-order events and lost updates.
 //!
 //! ```no_run
 //! use hookgate_consumer::{Failure, Transaction, guard};
@@ -16,7 +16,8 @@ use hookgate_message::Received;
 
 use crate::outcome::Failure;
 
-/// Fails with [`Failure::OutOfOrder`] unless the version that comes is the one after that which the row has.
+/// Returns [`Failure::OutOfOrder`] unless the event's version (`comes`) is exactly one more than the stored version
+/// (`has`).
 pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
     match has.checked_add(1) == Some(comes) {
         true => Ok(()),
@@ -26,7 +27,7 @@ pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
     }
 }
 
-/// Fails with [`Failure::Conflict`] if an `UPDATE … WHERE version = $n` has found no row.
+/// Returns [`Failure::Conflict`] if `rows`, the number of rows changed by an `UPDATE … WHERE version = $n`, is zero.
 pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
     match rows {
         0 => Err(Failure::Conflict(
@@ -36,7 +37,7 @@ pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
     }
 }
 
-/// Returns the provider's number of an event within its key.
+/// Returns the sequence number that the provider assigned to the event within its ordering key.
 pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     let written = event.context.sequence.as_deref();
     let wrong = match written.map(|text| text.trim().parse()) {
@@ -50,7 +51,8 @@ pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     )))
 }
 
-/// Returns the place of a numbered event in its parked key: by its number, and before all that the queue has placed.
+/// Returns the sort position of a parked event that has a provider's sequence number. Such events sort by that number,
+/// and before all events that are positioned by the queue's sequence number.
 pub(crate) fn place(sequence: i64) -> String {
     format!("-{sequence:020}")
 }
@@ -60,7 +62,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::event::{Event, sample};
 
-    /// Returns an event of the key `a` that its provider has given this sequence.
+    /// Returns an event with the ordering key `a` and the given provider sequence number.
     pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
         let with = format!(r#""sequence":"{sequence}","generation""#);
         let mut event = sample("a", id, in_queue).with("\"generation\"", &with);

@@ -1,36 +1,51 @@
-//! The consumer: takes events from the queue to their effect. In order per key, many keys at once, each acknowledged only
-//! once its effect or its parking is durable. To handle events in Rust, begin with [`Consumer`].
+//! Delivers Hookgate events from the queue to HTTP endpoints, databases, warehouses or a Rust function.
+//!
+//! This crate contains the `hookgate-worker` program and the library that it is built on. To handle events in Rust,
+//! start with [`Consumer`].
+//!
+//! Events with the same ordering key are delivered one at a time, in order, and different keys are processed
+//! concurrently. If an event fails permanently, its key is *parked*: that event and all later events of the key are
+//! stored until an operator retries or drops them.
 //!
 //! ```text
-//!  queue ── SQS ──> broker      pull, bounded by count and bytes; heartbeats; acknowledge
+//!  queue ── SQS ──> broker      receives messages, extends their visibility timeout and deletes them
 //!                     │
-//!                   engine      one task per key: the next event of a key waits for the one before it
+//!                   engine      limits in-flight events; runs one task per key, which handles its events in order
 //!                     │
-//!                   work        the key is parked? store the event behind it. Else route, attempt, back off
+//!                   work        stores the event if its key is parked; otherwise routes, attempts and retries it
 //!                     │
-//!                destination    a signed POST, a transaction in PostgreSQL, a batch for a warehouse, or a Rust handler
+//!                destination    a signed POST, a PostgreSQL transaction, a warehouse batch or a Rust handler
 //!                     │
-//!                   parking     what failed for good, and all that follows it by key; retried in order
+//!                   parking     stores events that failed permanently, and later events of the same key
 //! ```
 //!
-//! | module | owns |
+//! | Module | Responsibility |
 //! |---|---|
-//! | [`worker`] | the parts put together |
-//! | [`broker`] | the seam to the queue, and SQS behind it |
-//! | [`event`] | a message that was pulled, and what is known of it |
-//! | [`engine`], [`work`] | order, bounds, attempts, acknowledgement |
-//! | [`destination`] | where effects happen, and at what pace |
-//! | [`guard`] | adjacent versions, and optimistic concurrency |
-//! | [`outcome`], [`backoff`], [`breaker`] | what a failure means, and how long to wait |
-//! | [`parking`] | the seam to what failed and what is done, in a file, DynamoDB or PostgreSQL |
-//! | [`aws`] | how SQS and DynamoDB are called |
-//! | [`postgres`] | connections, migrations, and the time for which an effect is remembered |
-//! | `relay` | the outbox, from PostgreSQL to HTTP and SQS |
-//! | [`config`], [`route`] | `worker.toml` |
-//! | [`admin`], [`telemetry`], [`cli`] | health, metrics, commands |
+//! | [`worker`] | Assembles and runs the components |
+//! | [`broker`] | The queue interface and its SQS implementation |
+//! | [`event`] | A received message and its metadata |
+//! | [`engine`] | Ordering, in-flight limits, leases, acknowledgement, dead letters and retries of parked keys |
+//! | [`work`] | Routing, attempts and parking for one event |
+//! | [`destination`] | The destination interface, its implementations, and concurrency and rate limits |
+//! | [`guard`] | Version checks and optimistic concurrency control for handlers |
+//! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
+//! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
+//! | [`aws`] | AWS client configuration |
+//! | [`postgres`], `prune` | Connection pools, migrations and the retention of `processed_events` |
+//! | `relay` | Publishes a PostgreSQL outbox table to HTTP endpoints and SQS queues |
+//! | [`config`], `bounds`, [`route`] | `worker.toml`, validation of settings, and routing rules |
+//! | [`admin`], [`telemetry`], [`cli`] | The admin listener, metrics and the command line |
+//! | [`failpoint`] | The points at which crash tests kill the process |
 //!
-//! Invariants: nothing is acknowledged without its effect or its parking record; an event of a key is started only when
-//! the one before it has its effect, is parked or is dropped; memory is bounded by configuration.
+//! Code that is shared with the gateway is in other crates. `hookgate-net` has TLS, the HTTP client, the
+//! private-address filter, request signing and the circuit breaker's state machine. `hookgate-process` has logging,
+//! signals and access control for the admin listener.
+//!
+//! # Guarantees
+//!
+//! - A message is acknowledged only after its event has been durably delivered or parked, or dropped by a route.
+//! - An event is started only after the previous event of its key has been delivered, parked or dropped.
+//! - Memory use is bounded by the configuration.
 
 pub mod admin;
 pub mod aws;

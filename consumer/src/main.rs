@@ -1,4 +1,5 @@
-//! `hookgate-worker`: parse, log, run, exit code. The only place that ends the process.
+//! The `hookgate-worker` executable. It parses the arguments, starts logging, runs the command and returns the exit
+//! code. No other module exits the process.
 
 use std::process::ExitCode;
 

@@ -1,44 +1,45 @@
-//! The ways in which an attempt fails. Each decides what follows: try again, park, or wait for the destination.
+//! Classifies failed delivery attempts. The class determines whether the worker retries the event, parks it or waits
+//! for the destination.
 
 use std::time::Duration;
 
-/// Why an event has no effect yet.
+/// The reason why an attempt to deliver an event failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// It never will, however often it is tried.
+    /// Retrying cannot succeed. The event's ordering key is parked immediately.
     #[error("{0}")]
     Permanent(String),
-    /// It may, later.
+    /// A later attempt may succeed. The event is retried with backoff until it runs out of attempts.
     #[error("{reason}")]
     Transient {
-        /// What happened.
+        /// A description of the failure.
         reason: String,
-        /// How long the destination asks to be left alone.
+        /// The delay that the destination requested before the next attempt, for example with `Retry-After`.
         after: Option<Duration>,
     },
-    /// It is not the next of its key. Tried again as a transient failure is, never skipped.
+    /// The event is not the next one expected for its key. It is retried like a transient failure and is never skipped.
     #[error("it is out of order: {0}")]
     OutOfOrder(String),
-    /// Another transaction was in the way. Tried again at once for some times, then as a transient failure is. The
-    /// destination counts as well.
+    /// The attempt conflicted with another transaction. The event is retried several times with very short delays, and
+    /// then like a transient failure. The circuit breaker counts the attempt as a success.
     #[error("{0}")]
     Conflict(String),
-    /// The destination takes no events now, so this one is not to blame. Transient, but it uses up no attempt while the
-    /// circuit is open.
+    /// The destination is not accepting any events at the moment. The event is retried like a transient failure, but
+    /// the attempt does not count against its limit while the circuit breaker is open.
     #[error("{reason}")]
     Unavailable {
-        /// The cause.
+        /// A description of the failure.
         reason: String,
-        /// The time for which the destination asks to be left alone.
+        /// The delay that the destination requested before the next attempt, for example with `Retry-After`.
         after: Option<Duration>,
     },
-    /// The destination wants no more events. It is paused, and they wait until it is resumed.
+    /// The destination wants no more events (HTTP 410). It is paused, and its events wait until an operator resumes it.
     #[error("{0}")]
     Gone(String),
 }
 
 impl Failure {
-    /// Returns a transient failure.
+    /// Creates a [`Failure::Transient`] without a requested delay.
     pub fn transient(reason: impl Into<String>) -> Self {
         Self::Transient {
             reason: reason.into(),
@@ -46,7 +47,7 @@ impl Failure {
         }
     }
 
-    /// Returns the failure of a destination that takes no events now.
+    /// Creates a [`Failure::Unavailable`] without a requested delay.
     pub fn unavailable(reason: impl Into<String>) -> Self {
         Self::Unavailable {
             reason: reason.into(),
@@ -54,12 +55,12 @@ impl Failure {
         }
     }
 
-    /// Returns whether another attempt may help.
+    /// Returns whether a retry may succeed.
     pub fn may_pass(&self) -> bool {
         !matches!(self, Self::Permanent(_))
     }
 
-    /// Returns how long the destination asks to be left alone.
+    /// Returns the delay that the destination requested before the next attempt, if any.
     pub fn after(&self) -> Option<Duration> {
         match self {
             Self::Transient { after, .. } | Self::Unavailable { after, .. } => *after,
@@ -68,7 +69,7 @@ impl Failure {
     }
 }
 
-/// Writes an error with what it came of.
+/// Formats an error together with its chain of sources.
 pub fn chain(error: &dyn std::error::Error) -> String {
     hookgate_net::error_chain(error)
 }

@@ -1,8 +1,12 @@
-//! What failed: parked keys with all their events in order, and which destinations of an event under way are done.
+//! The interface to the parking store. The store holds the events of parked keys in order, and records which
+//! destinations have already received an unfinished event.
 //!
-//! A key is parked by the event that failed; every later event of the key is stored behind it, durably, before its
-//! message is deleted. A key is unparked in the transaction that removes its last event, so no event can fall between.
-//! An event that leaves before its message is known to be deleted is remembered as finished: it may come again.
+//! An ordering key is parked when one of its events fails permanently. Every later event of the key is stored durably
+//! after the failed event before its message is deleted. A key is unparked in the same transaction that removes its
+//! last event, so a new event cannot be stranded in between.
+//!
+//! If an event is removed before the deletion of its message is confirmed, the event is recorded as finished, because
+//! the queue may redeliver the message.
 
 pub mod command;
 pub mod dynamodb;
@@ -19,119 +23,122 @@ use crate::event::Event;
 use crate::outcome::Failure;
 use command::{Audit, Change};
 
-/// In the place of destinations' names: nothing is left to do about the event, whatever routes say.
+/// A marker in the list of completed destinations. It means that the event needs no further delivery, regardless of the
+/// routes.
 pub const FINISHED: &str = "*";
 
-/// Added to an event's sequence while another event has that place. A queue that was made anew repeats sequences.
+/// Appended to an event's sequence number for as long as a different event occupies that position. A queue that was
+/// recreated reuses sequence numbers.
 const NEXT_PLACE: char = '+';
 
-/// The events that are read at once from a key. Each may have 1 MiB.
+/// The number of events per page when reading a key. Each event can be up to 1 MiB.
 pub(crate) const EVENTS_PAGE: usize = 50;
 
-/// The keys that are read at once.
+/// The number of keys per page when scanning the store.
 pub(crate) const KEYS_PAGE: usize = 1_000;
 
-/// The pause between two pages. In DynamoDB they share a partition's capacity with the lookup of every event.
+/// The delay between pages of keys. In DynamoDB, the scan shares a partition's capacity with the key lookup that every
+/// event needs.
 const PAGE_REST: Duration = Duration::from_millis(100);
 
-/// Why what is parked cannot be used.
+/// The error returned when an operation on the parking store fails.
 #[derive(Debug, thiserror::Error)]
 pub enum ParkingError {
-    /// Another process has the file.
+    /// Another process has the database file open.
     #[error(
         "{} is open in another process\nhint: stop the other worker, or give this one its own `parking.path`",
         _0.display()
     )]
     InUse(PathBuf),
-    /// The directory cannot be made, or the file may not be written.
+    /// The directory cannot be created, or the file is not writable.
     #[error("cannot use {}: {reason}\nhint: check `parking.path`, and that this user may write there", path.display())]
     Unusable {
-        /// The directory or the file.
+        /// The path of the directory or the file.
         path: PathBuf,
-        /// The system's word for it.
+        /// The underlying I/O error.
         reason: std::io::Error,
     },
-    /// The file cannot be read or written.
+    /// Reading or writing the database file failed.
     #[error(
         "the parking database failed: {0}\nhint: nothing is acknowledged until it works again; check the disk of \
          `parking.path` and its free space"
     )]
     Database(String),
-    /// The file is not as it was written.
+    /// The database file is corrupt.
     #[error(
         "the parking database is damaged: {0}\nhint: keep a copy of `parking.path`, and restore it from a backup"
     )]
     Damaged(String),
-    /// The file was removed or replaced under the worker.
+    /// The database file was removed or replaced while the worker had it open.
     #[error(
         "{} is no longer the file that this worker opened\nhint: put it back; a worker that is restarted \
          without it knows nothing of what was parked",
         _0.display()
     )]
     Gone(PathBuf),
-    /// The table does not answer, or refuses.
+    /// The DynamoDB table is unreachable or rejected a request.
     #[error(
         "the parking table {table} failed: {reason}\nhint: nothing is acknowledged until it works again; check \
          `parking.table`, the region, and that this worker may use it"
     )]
     Table {
-        /// Its name.
+        /// The table's name.
         table: String,
-        /// What it said.
+        /// A description of the failure.
         reason: String,
     },
-    /// The database does not answer, or refuses.
+    /// The PostgreSQL database is unreachable or rejected a statement.
     #[error("the parking in PostgreSQL failed: {0}")]
     Postgres(#[from] Failure),
-    /// A record cannot be read.
+    /// A stored record cannot be deserialized.
     #[error("a record of what is parked is damaged: {0}")]
     Record(#[from] serde_json::Error),
 }
 
-/// How an event failed.
+/// The details of an event's failure.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureRecord {
-    /// What the last attempt said.
+    /// The error message of the last attempt.
     pub error: String,
-    /// The destination that failed; empty where none was called.
+    /// The name of the destination that failed. Empty if no destination was called.
     pub destination: String,
-    /// Attempts in all.
+    /// The total number of attempts.
     pub attempts: u32,
-    /// When the first one was made, in ms since 1970.
+    /// The time of the first attempt, in milliseconds since the Unix epoch.
     pub first_at: u64,
-    /// When the last one was made, in ms since 1970.
+    /// The time of the last attempt, in milliseconds since the Unix epoch.
     pub last_at: u64,
 }
 
-/// A parked event.
+/// An event in the parking store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ParkedEvent {
-    /// The event, whole.
+    /// The complete event, including its body.
     pub event: Event,
-    /// When it was parked, in ms since 1970.
+    /// The time at which the event was parked, in milliseconds since the Unix epoch.
     pub parked_at: u64,
-    /// How it failed; `None` where it only waits for one before it.
+    /// The event's failure, or `None` if the event is only waiting for an earlier event of its key.
     pub failed: Option<FailureRecord>,
-    /// Destinations that are done.
+    /// The names of the destinations that have already received the event.
     #[serde(default)]
     pub done: Vec<String>,
-    /// Whether its message is certainly deleted. Until then it may come again.
+    /// Whether the deletion of the event's message is confirmed. Until then, the queue may redeliver the message.
     #[serde(default)]
     pub acknowledged: bool,
 }
 
-/// What is to become of a parked key.
+/// The state of a parked key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyState {
-    /// It waits for somebody.
+    /// The key is waiting for an operator.
     Parked,
-    /// Its events are tried again, in order.
+    /// The key is marked for retry, so a worker redelivers its events in order.
     Retry,
 }
 
 impl KeyState {
-    /// Returns its name in records and output.
+    /// Returns the state's name in stored records and command output.
     pub fn name(self) -> &'static str {
         match self {
             Self::Parked => "parked",
@@ -140,37 +147,37 @@ impl KeyState {
     }
 }
 
-/// A parked key.
+/// The record of a parked ordering key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key {
-    /// Whether it is being retried.
+    /// Whether the key is waiting or is being retried.
     pub state: KeyState,
-    /// Since when it has been parked, in ms since 1970.
+    /// The time at which the key was parked, in milliseconds since the Unix epoch.
     pub since: u64,
-    /// Events a second of a retry; 0 for as fast as can be.
+    /// The maximum number of events per second during a retry, or 0 for no limit.
     #[serde(default)]
     pub rate: u32,
-    /// Set where the rate holds for all such keys together.
+    /// Whether `rate` is shared by all keys that have this flag, instead of applying to this key alone.
     #[serde(default)]
     pub shares_rate: bool,
-    /// How many of its events are parked.
+    /// The number of parked events of this key.
     #[serde(default)]
     pub events: u64,
 }
 
-/// How much is parked.
+/// Totals over all parked keys.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ParkedTotals {
-    /// Keys.
+    /// The number of parked keys.
     pub keys: u64,
-    /// Events.
+    /// The number of parked events.
     pub events: u64,
-    /// Since when the oldest key has been parked, in ms since 1970.
+    /// The time at which the oldest key was parked, in milliseconds since the Unix epoch.
     pub oldest: Option<u64>,
 }
 
 impl ParkedTotals {
-    /// Counts one more key.
+    /// Returns the totals with `key` added.
     #[must_use]
     pub fn with(self, key: &Key) -> Self {
         Self {
@@ -181,43 +188,49 @@ impl ParkedTotals {
     }
 }
 
-/// Where what failed is kept.
+/// A durable store for parked events and delivery progress.
+///
+/// In the methods, `group` is an ordering key ([`Event::group`]), `known_by` is an idempotency key
+/// ([`Event::known_by`]), and `now` is the time in milliseconds since the Unix epoch.
 ///
 /// # Cancel safety
 ///
-/// A call that is dropped may have been carried out whole, or not at all. Each may be made again.
+/// If a future is dropped, the operation either took effect completely or not at all. Every operation is safe to
+/// repeat.
 ///
 /// # What this does not do
 ///
-/// It does not deliver, or decide what is parked: [`crate::work`] does. It deletes nothing by age.
+/// The store does not deliver events or decide which events to park; [`crate::work`] does. Parked events never expire.
 pub trait Parking: Send + Sync + 'static {
-    /// Parks an event that failed, and its key with it. One that is parked already, as a dead letter that comes again, stays
-    /// as it is, and so does a retry that is under way.
+    /// Stores a failed event and parks its key. If the event is already stored, for example because a dead letter was
+    /// redelivered, neither the event nor a retry in progress is changed.
     fn park(
         &self,
         parked: &ParkedEvent,
         now: u64,
     ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Stores an event after the others of its key, where that is parked. `false` where it is not. One that is stored
-    /// already, as after a kill, is stored once.
+    /// If the event's key is parked, stores the event after the key's other events and returns `true`. Otherwise
+    /// returns `false`. An event that is already stored, for example before a crash, is not stored again.
     fn follow(
         &self,
         event: &Event,
         now: u64,
     ) -> impl Future<Output = Result<bool, ParkingError>> + Send;
 
-    /// Returns a key, or `None` if it is not parked.
+    /// Returns a key's record, or `None` if the key is not parked.
     fn key(&self, group: &str) -> impl Future<Output = Result<Option<Key>, ParkingError>> + Send;
 
-    /// Returns the next keys by name. Fewer than `limit` are the last ones.
+    /// Returns up to `limit` parked keys whose names sort after `after`, in name order. A shorter page is the last
+    /// page.
     fn keys(
         &self,
         after: Option<&str>,
         limit: usize,
     ) -> impl Future<Output = Result<Vec<(String, Key)>, ParkingError>> + Send;
 
-    /// Returns a key's next events after a sequence, in order. Fewer than `limit` are the last ones.
+    /// Returns up to `limit` of a key's events whose sequence numbers sort after `after`, in order. A shorter page is
+    /// the last page.
     fn events(
         &self,
         group: &str,
@@ -225,60 +238,61 @@ pub trait Parking: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<ParkedEvent>, ParkingError>> + Send;
 
-    /// Takes a key that is to be tried again, or goes on having it, for [`TAKEN`]. Returns `None` if it is not to be
-    /// tried again any more, or another worker has it.
+    /// Acquires or renews this worker's lease on a key that is marked for retry. The lease lasts for [`TAKEN`]. Returns
+    /// `None` if the key is no longer marked for retry or another worker holds the lease.
     fn take(
         &self,
         group: &str,
         now: u64,
     ) -> impl Future<Output = Result<Option<Key>, ParkingError>> + Send;
 
-    /// Removes an event that nothing is left to do about. Whether its key is unparked by that.
+    /// Removes an event that was delivered or dropped. Returns whether the key is now unparked.
     fn finish(
         &self,
         group: &str,
         sequence: &str,
     ) -> impl Future<Output = Result<bool, ParkingError>> + Send;
 
-    /// Notes that the message of an event that was parked is deleted: it does not come again.
+    /// Records that a parked event's message has been deleted, so the queue will not redeliver it.
     fn acknowledged(&self, event: &Event) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Notes that a parked event failed again, and stops the retry of its key. One that was dropped meanwhile stays away.
+    /// Records that a parked event failed again, and stops the retry of its key. An event that was dropped in the
+    /// meantime is not restored.
     fn fail_again(
         &self,
         parked: &ParkedEvent,
     ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Returns the destinations of an event that are done.
+    /// Returns the names of the destinations that have already received an event.
     fn done(
         &self,
         known_by: &str,
     ) -> impl Future<Output = Result<Vec<String>, ParkingError>> + Send;
 
-    /// Notes which destinations of an event are done.
+    /// Records the names of the destinations that have received an event.
     fn progress(
         &self,
         known_by: &str,
         done: &[String],
     ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Forgets what is done of an event that is acknowledged.
+    /// Deletes the progress record of an acknowledged event.
     fn forget(&self, known_by: &str) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Changes keys as an operator asks. It may be cut off midway, but never before its audit record is durable. A
-    /// worker that has taken one of the keys keeps it.
+    /// Applies an operator's change. The change may be interrupted partway, but never takes effect before its audit
+    /// record is durable. A worker that holds the lease on an affected key keeps the lease.
     fn change(&self, change: &Change) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
-    /// Returns the latest audit records, the newest first.
+    /// Returns up to `limit` audit records, newest first.
     fn audit(&self, limit: usize) -> impl Future<Output = Result<Vec<Audit>, ParkingError>> + Send;
 }
 
-/// Returns whether a note of progress says [`FINISHED`].
+/// Returns whether a progress record contains [`FINISHED`].
 pub(crate) fn is_finished(done: &[String]) -> bool {
     done.iter().any(|done| done == FINISHED)
 }
 
-/// Goes through all parked keys. Returns how much is parked.
+/// Calls `see` for every parked key and returns the totals.
 pub(crate) async fn survey<F: Future<Output = ()>>(
     parking: &impl Parking,
     see: impl Fn(String, Key) -> F,
@@ -298,7 +312,7 @@ pub(crate) async fn survey<F: Future<Output = ()>>(
     }
 }
 
-/// Returns a key's first event.
+/// Returns a key's first parked event, if there is one.
 pub async fn first(
     parking: &impl Parking,
     group: &str,
@@ -306,7 +320,8 @@ pub async fn first(
     Ok(parking.events(group, None, 1).await?.pop())
 }
 
-/// Returns a key's first event after a sequence that `is_wanted`, which sees them in order.
+/// Returns the first event of a key after the sequence number `after` for which `is_wanted` returns true. The predicate
+/// is called on the events in order.
 pub(crate) async fn find(
     parking: &impl Parking,
     group: &str,
@@ -325,7 +340,7 @@ pub(crate) async fn find(
     }
 }
 
-/// How long a worker has a key that it tries again, without saying so anew.
+/// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.
 pub const TAKEN: Duration = Duration::from_secs(15);
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! PostgreSQL for destinations and the parking: a bounded pool of connections to the one host that takes writes.
+//! A bounded pool of connections to the PostgreSQL primary, used by destinations and the parking store.
 //!
-//! Nothing is kept in a session (no prepared statement, setting or lock), so a transaction pooler may stand in between.
-//! A connection is used again only after work that ended in order; any other end closes it, which rolls back.
+//! Connections keep no session state (prepared statements, settings or locks), so they work through a transaction
+//! pooler. A connection is reused only after its work has finished cleanly. Otherwise it is closed, which rolls back
+//! any open transaction.
 
 mod failure;
 pub mod processed;
@@ -26,13 +27,13 @@ pub(crate) use schema::RequiredVersion;
 pub use settings::{DatabaseSettings, UrlError};
 pub(crate) use settings::{function_name, is_plain, is_url, schema_name};
 
-/// The age at which a connection is replaced. Its successor looks up the host's name and the schema's version anew.
+/// The maximum age of a connection. Each new connection resolves the host name and checks the schema version again.
 const LIFETIME: Duration = Duration::from_mins(10);
 
-/// The idle time after which a connection is replaced: a firewall may have forgotten it without a word.
+/// The idle time after which a connection is replaced, because a firewall may have dropped it silently.
 const IDLE: Duration = Duration::from_mins(1);
 
-/// The time limit of a statement that is the worker's own business.
+/// The timeout for the worker's internal statements.
 pub(crate) const STATEMENT: Duration = Duration::from_secs(10);
 
 /// A connection, and the task that reads and writes its socket.
@@ -56,7 +57,8 @@ impl Connector {
         }
     }
 
-    /// Connects to the first host that takes writes. Each has its own time limit, or a frozen one would hide the others.
+    /// Connects to the first host that accepts writes. Each host has a separate timeout, so that an unresponsive host
+    /// does not prevent trying the others.
     async fn connect(&self) -> Result<PooledClient, Failure> {
         let mut refusals = Vec::new();
         for host in &self.settings.hosts {
@@ -89,7 +91,7 @@ impl Manager for Connector {
     type Error = Failure;
 
     async fn create(&self) -> Result<PooledClient, Failure> {
-        // Boxed, or the future of every statement would hold these rare and deep ones.
+        // Box these large, rarely used futures, which would otherwise increase the size of every statement's future.
         let link = Box::pin(self.connect()).await?;
         within(
             STATEMENT,
@@ -112,7 +114,7 @@ impl Manager for Connector {
     }
 }
 
-/// A pool of connections. None is opened before it is needed.
+/// A connection pool. Connections are opened on demand.
 #[derive(Clone)]
 pub(crate) struct Database(Pool<Connector>);
 
@@ -131,12 +133,12 @@ impl Database {
         &self.0.manager().settings
     }
 
-    /// Puts the schema's name into a statement, in the place of `{schema}`.
+    /// Replaces `{schema}` in a statement with the quoted schema name.
     pub fn sql(&self, statement: &str) -> String {
         schema::named(statement, &self.settings().schema)
     }
 
-    /// Waits for a connection to a database whose schema fits.
+    /// Waits for a connection from the pool. Opening a connection fails if the schema version is incompatible.
     pub async fn connection(&self) -> Result<Connection, Failure> {
         match self.0.get().await {
             Ok(link) => Ok(Connection(Some(link))),
@@ -145,7 +147,7 @@ impl Database {
         }
     }
 
-    /// Asks whether the role may read and change these tables of the schema.
+    /// Checks that the role can read and modify the given tables of the schema.
     pub async fn check(&self, tables: &[&str]) -> Result<(), Failure> {
         let connection = self.connection().await?;
         let asked = schema::expect_rights(&connection, &self.settings().schema, tables);
@@ -154,11 +156,13 @@ impl Database {
     }
 }
 
-/// A connection of the pool. Dropped without [`Self::end`], it has its statement cancelled and is closed.
+/// A pooled connection. If it is dropped without a call to [`Self::end`], its running statement is cancelled and the
+/// connection is closed.
 pub(crate) struct Connection(Option<Object<Connector>>);
 
 impl Connection {
-    /// Passes on what the work came to, and gives the connection back unless the failure may be its own or its server's.
+    /// Returns `ended` unchanged and puts the connection back in the pool. The connection is closed instead if the
+    /// connection or the server may have caused the failure.
     pub fn end<T>(mut self, ended: Result<T, Failure>) -> Result<T, Failure> {
         if !matches!(
             ended,
@@ -193,11 +197,12 @@ impl Drop for Connection {
         else {
             return;
         };
-        // After a failover the idle connections lead to the old primary too.
+        // Discard the idle connections too. After a failover, they still point to the old primary.
         pool.retain(|_, _| false);
         let (token, link) = (link.client.cancel_token(), DiscardedConnection(Some(link)));
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            // PostgreSQL goes on with a statement whose connection is closed, and holds its locks meanwhile.
+            // Cancel explicitly, because PostgreSQL keeps running a statement, and holding its locks, after the
+            // connection is closed.
             runtime.spawn(async move {
                 let connector = pool.manager();
                 let cancel = token.cancel_query(connector.tls.clone());
@@ -208,7 +213,7 @@ impl Drop for Connection {
     }
 }
 
-/// A connection that is never used again, but has its place in the pool for as long as it is open.
+/// A connection that will not be reused, but counts against the pool size until it is closed.
 struct DiscardedConnection(Option<Object<Connector>>);
 
 impl Drop for DiscardedConnection {
@@ -217,7 +222,7 @@ impl Drop for DiscardedConnection {
     }
 }
 
-/// Gives work on a database a time limit.
+/// Applies a timeout to a database operation. Exceeding the timeout is a transient failure.
 pub(crate) async fn within<T, E: Into<Failure>>(
     limit: Duration,
     work: impl Future<Output = Result<T, E>>,

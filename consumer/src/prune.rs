@@ -1,7 +1,8 @@
-//! The pruning of `processed_events`, at the start and every hour.
+//! Deletes old rows from `processed_events` at startup and every hour.
 //!
-//! The configured horizon is an assumption. Each round asks queues and parking what they really keep, and prunes nothing
-//! that one of them could bring again; without their answers it prunes nothing at all.
+//! The configured `[horizon]` is only an assumption about how long events can be redelivered. Each round therefore
+//! queries the queues' actual retention periods and the age of the oldest parked key, and keeps every row that may
+//! still be needed. If those queries fail, the round deletes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +17,10 @@ use crate::postgres::processed::{Horizon, Processed};
 
 const EVERY: Duration = Duration::from_hours(1);
 
-/// The pause after a round that failed.
+/// The delay after a failed round.
 const REST: Duration = Duration::from_mins(1);
 
-/// What prunes, and whom it asks.
+/// The tables to prune, and the queues and parking store that determine how long rows must be kept.
 pub(crate) struct Pruner<P> {
     pub tables: Vec<Processed>,
     pub queue: Sqs,
@@ -32,7 +33,7 @@ impl<P: Parking> Pruner<P> {
         again_and_again(|| self.round()).await;
     }
 
-    /// Prunes every table. Returns whether all went well.
+    /// Prunes every table. Returns whether the whole round succeeded.
     async fn round(&self) -> bool {
         let seen = match self.seen().await {
             Ok(seen) => seen,
@@ -64,14 +65,14 @@ impl<P: Parking> Pruner<P> {
     }
 }
 
-/// Runs a round now and every hour, or sooner after one that returns `false`.
+/// Runs `round` immediately and then every hour. If a round returns `false`, the next one runs after a minute.
 pub(crate) async fn again_and_again<F: Future<Output = bool>>(round: impl Fn() -> F) {
     loop {
         sleep(if round().await { EVERY } else { REST }).await;
     }
 }
 
-/// Prunes these tables. Returns whether all went well.
+/// Prunes the given tables. Returns whether pruning succeeded for all of them.
 pub(crate) async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
     let mut is_well = true;
     for table in tables {
@@ -95,7 +96,7 @@ pub(crate) async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
     is_well
 }
 
-/// Asks the queues for their part of the horizon.
+/// Queries the retention periods of the queue and the dead-letter queue.
 pub(crate) async fn retentions(
     queue: &Sqs,
     dead_letters: Option<&Sqs>,

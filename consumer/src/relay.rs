@@ -1,7 +1,8 @@
-//! The relay: publishes the rows of the outbox, in order per key and at least once.
+//! The outbox relay, which publishes the rows of the `outbox` table at least once and in order within each key.
 //!
-//! A key's first row is leased, sent, and deleted. No transaction is open meanwhile, and any number of relays may run: the
-//! lease of one that has died ends by the database's clock. A row that fails for good stays, and holds its key back.
+//! The relay leases the first row of a key, sends it and deletes it. No transaction stays open while a row is sent. Any
+//! number of relays can run, because the lease of a crashed relay expires according to the database's clock. A row that
+//! fails permanently stays in the table and blocks the later rows of its key.
 
 mod outbox;
 
@@ -28,16 +29,17 @@ use outbox::LeasedRow;
 
 pub(crate) use outbox::Outbox;
 
-/// The part of a lease that is for the wait for a turn. As much again is for its commit and the row's deletion.
+/// Extra lease time, which is added twice: once to wait for the destination's limits, and once to commit the lease and
+/// delete the row.
 const SLACK: Duration = Duration::from_secs(3);
 
-/// The pause after a failure of the database, and between two counts of the outbox.
+/// The delay after a database failure, and the minimum interval between counts of the outbox.
 const REST: Duration = Duration::from_secs(5);
 
-/// All that a relay is made of.
+/// The settings and state of an outbox relay.
 pub(crate) struct Relay {
     pub outbox: Outbox,
-    /// The wait after a look that found nothing to do.
+    /// The delay before polling again when there are no rows to send.
     pub poll: Duration,
     pub backoff: Backoff,
     pub admin: SocketAddr,
@@ -45,20 +47,20 @@ pub(crate) struct Relay {
     pub destinations: Destinations<ConfiguredDestination>,
     pub lanes: Vec<DestinationLimits>,
     pub telemetry: Telemetry,
-    /// Ends waiting, not attempts.
+    /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
 }
 
-/// The limits of one destination's rows.
+/// The concurrency limit and timeout for sending rows to one destination.
 pub(crate) struct DestinationLimits {
     pub name: Arc<str>,
     pub at_once: usize,
-    /// The longest that an attempt takes.
+    /// The timeout for one attempt.
     pub timeout: Duration,
 }
 
 impl Relay {
-    /// Works until `stop` is cancelled, then drains. `listens` is told the admin listener's address.
+    /// Publishes rows until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
     pub async fn run(self, listens: impl FnOnce(SocketAddr)) -> Result<(), StartError> {
         let listener = admin::listen(self.admin, listens).await?;
         let (relay, mut tasks) = (Arc::new(self), JoinSet::new());
@@ -89,7 +91,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Publishes a destination's rows. The keys take turns, by their names.
+    /// Publishes one destination's rows, visiting the keys round-robin in name order.
     async fn publish(self: &Arc<Self>, lane: &DestinationLimits) {
         let (mut tasks, mut after) = (JoinSet::new(), String::new());
         while !self.stop.is_cancelled() {
@@ -131,14 +133,15 @@ impl Relay {
         while tasks.join_next().await.is_some() {}
     }
 
-    /// Makes one attempt with a leased row, unless its turn comes too late for the lease, and notes the result.
+    /// Makes one attempt to send a leased row and records the result. If the attempt cannot start by `latest`, releases
+    /// the row instead.
     async fn send(self: Arc<Self>, name: Arc<str>, row: LeasedRow, latest: Instant) {
         let destination = &self.destinations[&*name];
         let turn = self
             .stop
             .run_until_cancelled(timeout_at(latest, destination.turn()))
             .await;
-        // A process that was frozen gets its turn before its timer fires.
+        // Check the time again. After the process was suspended, the permit can arrive before the expired timer fires.
         let noted = match turn
             .and_then(Result::ok)
             .filter(|_| Instant::now() <= latest)
@@ -164,7 +167,7 @@ impl Relay {
         }
     }
 
-    /// Has a row wait for its next attempt, or parks it.
+    /// Records a failed attempt, and either schedules the row's next attempt or parks the row.
     async fn fail(
         &self,
         (name, destination): (&str, &Destination<ConfiguredDestination>),
@@ -206,7 +209,7 @@ impl Relay {
         self.outbox.fail(row, attempts, &error, wait).await
     }
 
-    /// Keeps the metrics of the outbox up to date, and tells of rows that no destination takes.
+    /// Periodically updates the outbox metrics, and logs a warning about rows for unknown destinations.
     async fn count(self: Arc<Self>) {
         let mut told = Vec::new();
         loop {
@@ -226,12 +229,12 @@ impl Relay {
                 }
                 told = foreign;
             }
-            // Counting a large outbox must not keep the database busy.
+            // Sleep longer after a slow count, so that counting a large outbox does not keep the database busy.
             sleep((began.elapsed() * 20).clamp(REST, Duration::from_mins(1))).await;
         }
     }
 
-    /// Prunes the counts by which an event's rows are told apart.
+    /// Prunes the counters in `processed_events` that give each outbox row of an event a distinct idempotency key.
     async fn prune(self: Arc<Self>) {
         let counts: Vec<_> = self
             .destinations

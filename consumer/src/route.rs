@@ -1,20 +1,21 @@
-//! Which destinations an event goes to: by tenant, source and type, each a text in which `*` is anything.
+//! Selects an event's destinations by matching its tenant, source and type against patterns in which `*` matches any
+//! text.
 
-/// A rule for events. An event goes to the destinations of all routes that fit.
+/// A routing rule. An event is delivered to the destinations of all routes that match it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
-    /// A pattern of the tenant.
+    /// A pattern for the tenant's name.
     pub tenant: String,
-    /// A pattern of the source.
+    /// A pattern for the source's name.
     pub source: String,
-    /// A pattern of the type.
+    /// A pattern for the event type.
     pub kind: String,
-    /// The destinations' names. An empty list: such events are acknowledged and dropped.
+    /// The names of the destinations. Use an empty list to acknowledge and drop matching events.
     pub to: Vec<String>,
 }
 
 impl Route {
-    /// Makes a route of all events to one destination.
+    /// Creates a route that sends all events to one destination.
     pub fn all_to(name: &str) -> Self {
         Self {
             tenant: "*".into(),
@@ -29,7 +30,8 @@ impl Route {
     }
 }
 
-/// Returns the destinations of all routes that fit, each once, in their order; `None` where no route fits.
+/// Returns the destinations of all matching routes, in order and without duplicates. Returns `None` if no route
+/// matches.
 pub fn destinations<'a>(
     routes: &'a [Route],
     tenant: &str,
@@ -50,7 +52,7 @@ pub fn destinations<'a>(
     Some(all)
 }
 
-/// Returns whether a text fits a pattern in which `*` is any text, none included.
+/// Returns whether `text` matches `pattern`, in which `*` matches any text, including the empty string.
 pub(crate) fn fits(pattern: &str, text: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else {
         return pattern == text;
@@ -63,7 +65,7 @@ pub(crate) fn fits(pattern: &str, text: &str) -> bool {
         if parts.peek().is_none() {
             return text.ends_with(part);
         }
-        // The first place is as good as any: what follows has the more room.
+        // The earliest match is always safe to take, because it leaves the most text for the remaining parts.
         match text.find(part) {
             Some(at) => text = &text[at + part.len()..],
             None => return false,

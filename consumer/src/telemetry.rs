@@ -1,4 +1,4 @@
-//! Every metric, as a typed function: no metric's name stands anywhere else.
+//! Defines all metrics and the typed methods that update them. No other module contains a metric name.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,16 +28,16 @@ struct DestinationLabels {
     destination: String,
 }
 
-/// One destination's rows of the outbox.
+/// Statistics about one destination's rows in the outbox.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Backlog {
     pub rows: i64,
     pub parked: i64,
-    /// The age of the oldest, in seconds.
+    /// The age of the oldest row, in seconds.
     pub oldest: i64,
 }
 
-/// All metrics, and whether the worker is ready.
+/// The worker's metrics and readiness state.
 pub struct Telemetry {
     registry: Registry,
     events: Family<OutcomeLabels, Counter>,
@@ -172,20 +172,20 @@ impl Telemetry {
         );
     }
 
-    /// Writes all metrics as OpenMetrics text.
+    /// Encodes all metrics in the OpenMetrics text format.
     pub fn encode(&self) -> String {
         let mut text = String::new();
-        // Writing into memory does not fail.
+        // Writing to a `String` cannot fail.
         let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry);
         text
     }
 
-    /// An event ended here: `done`, `parked`, `followed`, `dropped`, `retried` or `left`.
+    /// Counts an event by outcome: `done`, `parked`, `followed`, `dropped`, `retried` or `left`.
     pub fn event(&self, outcome: &'static str) {
         self.events.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
-    /// A destination was called.
+    /// Counts a delivery attempt by destination and result.
     pub fn attempt(&self, destination: &str, result: &'static str) {
         let labels = AttemptLabels {
             destination: destination.to_owned(),
@@ -194,7 +194,7 @@ impl Telemetry {
         self.attempts.get_or_create(&labels).inc();
     }
 
-    /// Sets the state of a destination's breaker.
+    /// Updates the gauges for a destination's circuit breaker.
     pub fn circuit(&self, destination: &str, breaker: &Breaker) {
         let of = DestinationLabels {
             destination: destination.to_owned(),
@@ -207,7 +207,7 @@ impl Telemetry {
             .set(breaker.is_paused().into());
     }
 
-    /// The queue was asked for messages, and answered or not.
+    /// Records whether a request to receive messages succeeded, which also determines readiness.
     pub fn pulled(&self, is_well: bool) {
         if !is_well {
             self.pull_failures.inc();
@@ -215,29 +215,29 @@ impl Telemetry {
         self.is_ready.store(is_well, Ordering::Relaxed);
     }
 
-    /// Returns whether the queue answered the last time it was asked.
+    /// Returns whether the last request to receive messages succeeded.
     pub fn is_ready(&self) -> bool {
         self.is_ready.load(Ordering::Relaxed)
     }
 
-    /// Counts a call of the parking that failed.
+    /// Counts a failed call to the parking store.
     pub fn parking_failed(&self) {
         self.parking_failures.inc();
     }
 
-    /// A receipt ended while its message was at work.
+    /// Counts a receipt handle that expired while its message was in flight.
     pub fn receipt_lost(&self) {
         self.lost.inc();
     }
 
-    /// So many events of so many bytes are here.
+    /// Sets the number and total size of the events held in memory.
     pub fn in_flight(&self, events: usize, bytes: usize) {
         self.in_flight
             .set(i64::try_from(events).unwrap_or(i64::MAX));
         self.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
-    /// Sets what the outbox holds. Of the destinations without rows, only the `known` ones are told.
+    /// Sets the outbox gauges. A destination without rows is reported only if it is in `known`.
     pub(crate) fn outbox<'a>(
         &self,
         known: impl Iterator<Item = &'a String>,
@@ -253,7 +253,8 @@ impl Telemetry {
                 parked,
                 oldest,
             } = backlogs.get(name).copied().unwrap_or_default();
-            // Any role that writes the outbox chooses these names, and a label's value is written as it is.
+            // Sanitize the name. Any role that can write to the outbox can choose it, and the encoder does not escape
+            // label values.
             let destination = name.replace(|c: char| c.is_control() || c == '"' || c == '\\', "?");
             let of = DestinationLabels { destination };
             for (family, value) in families.into_iter().zip([rows, parked, oldest]) {
@@ -262,7 +263,7 @@ impl Telemetry {
         }
     }
 
-    /// So much is parked.
+    /// Sets the gauges for parked keys and events. `now` is the time in milliseconds since the Unix epoch.
     pub fn parked(&self, amount: ParkedTotals, now: u64) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         self.parked_keys.set(number(amount.keys));

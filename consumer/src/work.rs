@@ -1,9 +1,12 @@
-//! What is done with one event: routed, delivered to each of its destinations, or parked. Ends with an event that may be
-//! acknowledged, or with one that must not be.
+//! Processes one event: routes it, delivers it to each of its destinations, and parks it if delivery fails permanently.
+//! The result determines whether the event's message may be acknowledged.
 //!
-//! An attempt that fails may be made again; while a destination's breaker is open its events wait without using up their
-//! attempts. What fails for good is parked with its key, durably, before anything is acknowledged. While the
-//! parking fails the event is held: giving it back would count as a receive, and end with the next of its key overtaking it.
+//! Failed attempts are retried. While a destination's circuit breaker is open, its events wait without using up their
+//! attempts. An event that fails permanently is parked durably, together with its key, before its message is
+//! acknowledged.
+//!
+//! While the parking store is failing, the worker keeps the message invisible. Releasing it would increase its receive
+//! count until it moved to the dead-letter queue, and the next event of its key would overtake it.
 
 mod sequence;
 
@@ -24,71 +27,73 @@ use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError, is_finis
 use crate::route::{self, Route};
 use crate::telemetry::Telemetry;
 
-/// The pause after a failure of the parking.
+/// The delay before retrying a failed call to the parking store.
 const PARKING_REST: Duration = Duration::from_secs(10);
 
-/// The most bytes that are kept of an error. A handler's may be larger than an item of DynamoDB.
+/// The maximum length of a stored error message in bytes. A handler's error could otherwise exceed DynamoDB's item size
+/// limit.
 const MAX_ERROR: usize = 16 << 10;
 
-/// The right to work on an event. Its end stops waiting, not an attempt that has begun.
+/// The exclusive right to process an event. Losing the lease interrupts waiting, but not an attempt in progress.
 pub(crate) trait WorkLease: Sync {
-    /// Returns a token that is cancelled soon after the end.
+    /// Returns a token that is cancelled shortly after the lease is lost.
     fn over(&self) -> &CancellationToken;
 
-    /// Returns whether it lasts at this very moment.
+    /// Returns whether the lease is valid right now.
     fn lasts(&self) -> impl Future<Output = bool> + Send;
 }
 
-/// What works on events.
+/// The destinations, routes and shared state needed to process events.
 pub struct Work<D, P> {
-    /// Where effects happen.
+    /// The destinations to which events can be delivered.
     pub destinations: Destinations<D>,
-    /// Which events go where.
+    /// The rules that select each event's destinations.
     pub routes: Vec<Route>,
-    /// What failed.
+    /// The store for parked events and delivery progress.
     pub parking: Arc<P>,
-    /// When to try again.
+    /// The retry policy for failed attempts.
     pub backoff: Backoff,
-    /// Metrics.
+    /// The worker's metrics and readiness state.
     pub telemetry: Arc<Telemetry>,
-    /// Ends waiting, not attempts.
+    /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
 }
 
-/// Why an event is not to be acknowledged.
+/// An error that interrupted the processing of an event. The event's message must not be acknowledged.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkError {
-    /// The worker stops, or the message is not its own any more.
+    /// The worker is shutting down or has lost its lease on the event.
     #[error("the work on it was called off")]
     Stopping,
-    /// Parking does not work.
+    /// The parking store failed.
     #[error(transparent)]
     Parking(#[from] ParkingError),
 }
 
-/// What an event came to, after which its message may be deleted.
+/// The result of processing an event. In every case, the event's message may be deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WorkOutcome {
-    /// It has its effects.
+    /// The event was delivered to all of its destinations.
     Done {
-        /// The destinations; empty where no route wants it.
+        /// The names of the destinations. Empty if the matching routes drop the event.
         at: Vec<String>,
-        /// Set where the parking has a note of its progress.
+        /// Whether the parking store has a progress record for the event.
         is_noted: bool,
     },
-    /// It is parked.
+    /// The event was stored in the parking store.
     Parked,
 }
 
-/// What an event's deliveries came to.
+/// The combined result of delivering an event to its destinations. Both variants list the destinations that received
+/// it.
 enum DeliveryResult {
     Done(Vec<String>),
     Dead(FailureRecord, Vec<String>),
 }
 
 impl<D: Deliver, P: Parking> Work<D, P> {
-    /// Takes an event to its effect, or into the parking. It may be acknowledged then. One that is `given_up` is
-    /// parked without an attempt.
+    /// Delivers or parks an event, after which its message may be acknowledged. If `given_up` is set, the event is
+    /// parked with that failure and no attempt is made.
     pub(crate) async fn event(
         &self,
         event: &Event,
@@ -131,7 +136,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         }
     }
 
-    /// Remembers what is done of an event for as long as its message may come again, and no longer.
+    /// Updates the parking store after an attempt to delete the event's message. The event's progress record is kept
+    /// only while the message may still be redelivered.
     pub(crate) async fn note(&self, event: &Event, ended: WorkOutcome, is_deleted: bool) {
         let (parking, known_by) = (&self.parking, event.known_by());
         let noted = match ended {
@@ -146,7 +152,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         }
     }
 
-    /// Parks an event and its key.
+    /// Stores a failed event, parks its key and logs the failure. `done` lists the destinations that have received the
+    /// event.
     pub async fn park(
         &self,
         event: &Event,
@@ -177,13 +184,13 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         Ok(())
     }
 
-    /// Tries a parked event again: whether its key goes on with the next one.
+    /// Retries a parked event. Returns whether to continue with the key's next event.
     pub(crate) async fn again(
         &self,
         parked: ParkedEvent,
         hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
-        // A retry that was killed may have come further than what was parked.
+        // An earlier retry that crashed may have reached more destinations than the parked record lists.
         let mut done = self.parking.done(parked.event.known_by()).await?;
         done.extend(parked.done.iter().cloned());
         done.sort_unstable();
@@ -223,7 +230,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
                 self.insist(&parked.event, hold, || self.parking.fail_again(&parked))
                     .await?;
-                // That has also stopped a retry for a predecessor that came during the attempt.
+                // If an earlier event arrived during this attempt, it started a retry that `fail_again` has just
+                // stopped. Restart that retry.
                 let event = &parked.event;
                 let is_before = |first: &Event| first.sequence < event.sequence;
                 self.insist(event, hold, || Box::pin(self.resume(event, is_before)))
@@ -233,7 +241,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         }
     }
 
-    /// Delivers an event to those of its destinations that are not done.
+    /// Delivers an event to each of its destinations that is not listed in `done`.
     async fn deliver(
         &self,
         event: &Event,
@@ -272,7 +280,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 Ok(()) => {
                     failpoint::here(failpoint::AFTER_EFFECT);
                     done.push((*name).to_owned());
-                    // The last one is as good as acknowledged.
+                    // Skip the progress record for the last destination, because the message is acknowledged next.
                     if n + 1 < names.len() {
                         self.insist(event, hold, || {
                             self.parking.progress(event.known_by(), &done)
@@ -288,7 +296,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         Ok(DeliveryResult::Done(done))
     }
 
-    /// Calls one destination until the event has its effect there, or fails for good. `None` where it is called off.
+    /// Attempts delivery to one destination until it succeeds or fails permanently. Returns `Err(None)` if the worker
+    /// stops or loses the lease.
     async fn attempts(
         &self,
         name: &str,
@@ -301,7 +310,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         loop {
             let turn = hold.over().run_until_cancelled(destination.turn()).await;
             let (permit, place) = turn.ok_or(None)?;
-            // A process that was frozen may get its turn before the token is cancelled.
+            // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
             if !hold.lasts().await {
                 return Err(None);
             }
@@ -357,7 +366,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         }
     }
 
-    /// Calls the parking until it answers, or the work is called off.
+    /// Retries a call to the parking store until it succeeds, the worker stops or the lease is lost.
     async fn insist<T, F>(
         &self,
         event: &Event,

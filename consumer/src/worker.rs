@@ -1,4 +1,5 @@
-//! A worker put together: queue, parking, admin listener and engine. The program and the library both start here.
+//! Assembles a worker from its queue, parking store, admin listener and engine. Both `hookgate-worker` and the library
+//! start a worker through this module.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -26,47 +27,49 @@ use crate::work::Work;
 
 pub use crate::error::StartError;
 
-/// The file in the parking's directory by which commands find the admin listener of the worker that has it open.
+/// The file in the parking directory in which a running worker records its admin listener's address, so that commands
+/// can find it.
 pub(crate) const ADMIN_FILE: &str = "admin-address";
 
-/// The place where what failed is kept.
+/// The location of the parking store, which keeps events that failed permanently.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParkingSettings {
-    /// In a file of this directory.
+    /// A database file in this directory. Only one worker can use it.
     File(PathBuf),
-    /// In a table.
+    /// A DynamoDB table, which several workers can share.
     Table(TableSettings),
-    /// In PostgreSQL.
+    /// A PostgreSQL database, which several workers can share.
     Database(DatabaseSettings),
 }
 
-/// The default directory of the parking.
+/// The default directory of the parking store.
 pub(crate) const PARKING: &str = "parking";
 
-/// All that a worker is made of.
+/// The settings and destinations of a worker. Call [`Self::run`] to start it.
 pub struct Worker<D> {
-    /// The queue.
+    /// The queue from which events are received.
     pub queue: QueueSettings,
-    /// Its dead-letter queue.
+    /// The dead-letter queue, whose messages are moved to the parking store.
     pub dead_letters: Option<QueueSettings>,
-    /// The access key for both; `None` takes the environment's credentials.
+    /// The access key for both queues. `None` uses the default AWS credential chain.
     pub key: Option<AccessKey>,
-    /// The bounds on what is held at once.
+    /// The limits on in-flight events, the heartbeats' visibility timeout and the shutdown grace period.
     pub limits: Limits,
-    /// The attempts and the waits between them.
+    /// The retry policy for failed attempts.
     pub backoff: Backoff,
-    /// The place where what failed is kept.
+    /// The store for events that failed permanently.
     pub parking: ParkingSettings,
-    /// The address for health, metrics and commands.
+    /// The address of the admin listener, which serves health checks, metrics and commands. `None` disables the
+    /// listener.
     pub admin: Option<SocketAddr>,
-    /// The routes.
+    /// The rules that select each event's destinations.
     pub routes: Vec<Route>,
-    /// The destinations.
+    /// The destinations to which events can be delivered.
     pub destinations: Destinations<D>,
 }
 
 impl<D: Deliver> Worker<D> {
-    /// Works until `stop` is cancelled, then drains. `listens` is told the admin listener's address.
+    /// Processes events until `stop` is cancelled, then drains. Calls `listens` with the admin listener's address.
     pub async fn run(
         self,
         stop: CancellationToken,
@@ -92,7 +95,8 @@ impl<D: Deliver> Worker<D> {
                     }
                     listens(at);
                 };
-                // The parking stays locked until the note is removed, or that could be the next worker's.
+                // Keep the store locked until the address file is removed. Otherwise the file could belong to the next
+                // worker.
                 let ran = Box::pin(self.run_with(parking.clone(), access, stop, listens)).await;
                 let _ = std::fs::remove_file(directory.join(ADMIN_FILE));
                 ran
@@ -107,7 +111,7 @@ impl<D: Deliver> Worker<D> {
         }
     }
 
-    /// Makes clients of the queue and of its dead-letter queue.
+    /// Creates clients for the queue and its dead-letter queue.
     pub(crate) async fn queues(&self) -> (Sqs, Option<Sqs>) {
         let queue = Sqs::new(self.queue.clone(), self.key.clone()).await;
         match self.dead_letters.clone() {
@@ -116,7 +120,7 @@ impl<D: Deliver> Worker<D> {
         }
     }
 
-    /// Returns the destinations' rows of `processed_events`.
+    /// Returns a handle to the rows in `processed_events` of each destination that uses that table.
     pub(crate) fn processed(&self) -> impl Iterator<Item = &Processed> {
         self.destinations
             .values()
@@ -160,7 +164,8 @@ impl<D: Deliver> Worker<D> {
             tasks.spawn(admin.serve_with_access(listener, access));
         }
         engine.run().await;
-        // They share the parking, which is free for the next worker only after this.
+        // Wait for these tasks, because they share the parking store. The next worker can open it only after they have
+        // exited.
         tasks.shutdown().await;
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! Lets calls that are made at the same time share a request. Each caller waits for its own answer, so a key's messages
-//! are still deleted one by one.
+//! Combines concurrent queue operations into batch requests. Each caller waits for the result of its entry, so the
+//! messages of one ordering key are still deleted one at a time.
 
 use std::time::Duration;
 
@@ -9,17 +9,18 @@ use tokio::time::sleep;
 
 use super::{BATCH, BrokerError};
 
-/// The longest that a batch waits for more entries, and only while another request is on its way.
+/// The maximum time that a batch waits for more entries. A batch waits only while another request is in flight.
 const LINGER: Duration = Duration::from_millis(1);
 
-/// The answer to one entry.
+/// The result for one entry of a batch.
 pub(super) type EntryResult = Result<(), BrokerError>;
 
-/// Batches of one operation. The channel holds no more entries than there are messages in flight.
+/// Batches calls of one SQS operation. The channel is unbounded, but never holds more entries than there are messages
+/// in flight.
 pub(super) struct Batcher<T>(mpsc::UnboundedSender<(T, oneshot::Sender<EntryResult>)>);
 
 impl<T: Send + 'static> Batcher<T> {
-    /// Starts sending. `send` answers each entry, in their order.
+    /// Spawns the task that sends batches. `send` must return one result per entry, in the same order.
     pub fn start<F>(send: impl Fn(Vec<T>) -> F + Send + 'static) -> Self
     where
         F: Future<Output = Vec<EntryResult>> + Send + 'static,
@@ -50,7 +51,7 @@ impl<T: Send + 'static> Batcher<T> {
         Self(sender)
     }
 
-    /// Sends an entry with the next batch.
+    /// Adds an entry to the next batch and waits for the entry's result.
     pub async fn call(&self, entry: T) -> EntryResult {
         let (caller, answer) = oneshot::channel();
         let _ = self.0.send((entry, caller));

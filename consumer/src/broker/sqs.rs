@@ -1,4 +1,5 @@
-//! A FIFO queue of SQS: AWS's, or the gateway's own, which answers the same protocol.
+//! A client for an SQS FIFO queue. It works with Amazon SQS and with the gateway's embedded queue, which speaks the
+//! same protocol.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,26 +24,27 @@ use crate::aws::{AccessKey, ClientSettings};
 use crate::event::Event;
 use crate::outcome::chain;
 
-/// The longest wait of a receive (SQS API reference, ReceiveMessage).
+/// The long polling time in seconds. This is the maximum that `ReceiveMessage` allows.
 const WAIT: i32 = 20;
-/// How long an answer may take beyond that.
+/// The time that a response may take in addition to the long polling time.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Where the queue is, and who asks.
+/// The location and visibility timeout of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueSettings {
     /// The queue's URL.
     pub url: String,
-    /// The region; none takes the environment's.
+    /// The AWS region. `None` uses the region from the environment.
     pub region: Option<String>,
-    /// The endpoint; none takes AWS's own.
+    /// The endpoint URL. `None` uses the default AWS endpoint.
     pub endpoint: Option<String>,
-    /// How long a message is hidden at a time.
+    /// The visibility timeout of received messages.
     pub visibility: Duration,
 }
 
 impl QueueSettings {
-    /// Takes region and endpoint from the URL. A queue that is not AWS's is in `us-east-1`.
+    /// Creates settings whose region and endpoint are derived from the URL. A queue outside AWS gets the region
+    /// `us-east-1`.
     pub fn at(url: &str, visibility: Duration) -> Self {
         let endpoint = url.parse::<http::Uri>().ok().and_then(|uri| {
             let (host, scheme, authority) = (uri.host()?, uri.scheme()?, uri.authority()?);
@@ -61,7 +63,7 @@ impl QueueSettings {
         }
     }
 
-    /// Replaces region and endpoint by those that are given.
+    /// Overrides the region and the endpoint. `None` keeps the current value.
     #[must_use]
     pub fn with(self, region: Option<String>, endpoint: Option<String>) -> Self {
         Self {
@@ -71,7 +73,7 @@ impl QueueSettings {
         }
     }
 
-    /// Returns `AWS_REGION`, for a URL that names no region.
+    /// Returns the value of `AWS_REGION`, unless the URL contains a region.
     pub(crate) fn ambient_region(url: &str) -> Option<String> {
         std::env::var("AWS_REGION")
             .ok()
@@ -79,36 +81,38 @@ impl QueueSettings {
     }
 }
 
-/// A queue's rule for dead letters.
+/// A queue's redrive policy and retention period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Redrive {
-    /// The receives after which a message is dead.
+    /// The number of receives after which a message is moved to the dead-letter queue.
     pub max_receives: u64,
-    /// The time for which the queue keeps a message.
+    /// How long the queue retains a message.
     pub retention: Duration,
 }
 
-/// The queue.
+/// A client for one SQS FIFO queue.
 pub struct Sqs {
     deletions: Batcher<Receipt>,
     hidings: Batcher<(Receipt, Duration)>,
-    /// Set while pulls are answered. Until then none waits for messages, so that readiness is known at once.
+    /// Whether the last pull succeeded. While this is false, pulls do not use long polling, so that the worker learns
+    /// immediately when it is ready.
     answers: AtomicBool,
-    /// Held by the one pull that may wait. A long poll outlives its worker at SQS, and uses up a receive of what it gets.
+    /// Allows only one long poll at a time. SQS continues a long poll after the worker has exited, and increases the
+    /// receive count of any messages that the poll returns.
     long_poll: Semaphore,
     client: Client,
     settings: QueueSettings,
 }
 
 impl Sqs {
-    /// Makes a client. Without an access key credentials come from where every program that uses AWS has them.
+    /// Creates a client. Without an access key, the client uses the default AWS credential chain.
     pub async fn new(settings: QueueSettings, key: Option<AccessKey>) -> Self {
         let calls = ClientSettings {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
             key,
             timeout: Duration::from_secs(WAIT.unsigned_abs().into()) + SILENCE,
-            // Every call is one that the engine makes again.
+            // The engine retries failed calls itself.
             retry: RetryConfig::disabled(),
         };
         let client = Client::new(&calls.config().await);
@@ -136,12 +140,12 @@ impl Sqs {
         Ok(attributes.unwrap_or_default())
     }
 
-    /// Asks the queue how long it keeps a message. Returns zero if it does not say.
+    /// Queries the queue's message retention period. Returns zero if the queue does not report one.
     pub async fn retention(&self) -> Result<Duration, BrokerError> {
         Ok(retention(&self.attributes().await?).unwrap_or_default())
     }
 
-    /// Asks the queue whether it can be used. Returns its rule for dead letters, where it has one.
+    /// Checks that the queue is accessible, and returns its redrive policy if it has one.
     pub async fn check(&self) -> Result<Option<Redrive>, BrokerError> {
         Ok(redrive(&self.attributes().await?))
     }
@@ -162,7 +166,7 @@ fn redrive(attributes: &HashMap<QueueAttributeName, String>) -> Option<Redrive> 
     })
 }
 
-/// Rounds up, so that a message is hidden for no less than the engine counts on.
+/// Converts a duration to seconds. Rounds up, so that a message stays invisible at least as long as the engine assumes.
 fn seconds(hidden: Duration) -> i32 {
     i32::try_from(hidden.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
 }
@@ -209,7 +213,8 @@ async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> V
     }
 }
 
-/// Returns the answer to each entry of a batch. Of a refusal only the code is told: its message may hold the receipt.
+/// Returns the result for each entry of a batch. Errors include only the error code, because the error message may
+/// contain the receipt handle.
 fn answers<'a>(
     count: usize,
     done: impl Iterator<Item = &'a String>,
@@ -235,7 +240,8 @@ fn answers<'a>(
     (0..count).map(answer).collect()
 }
 
-/// Returns what a failed call means. Nothing of the request is told: a receipt is as good as a key.
+/// Converts an SDK error. The result includes nothing from the request, because a receipt handle is as sensitive as a
+/// credential.
 pub(crate) fn failed<E, R>(error: &SdkError<E, R>) -> BrokerError
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -254,7 +260,8 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     let text = |name: System| system.get(&name).cloned().unwrap_or_default();
     let attributes = message.message_attributes.unwrap_or_default();
     let attributes = attributes.into_iter().filter_map(|(name, value)| {
-        // The gateway writes no binary attribute, but a foreign message is parked whole.
+        // The gateway never writes binary attributes, but a message from another producer must be parked with all of
+        // its data.
         let binary = value
             .binary_value
             .map(|bytes| BASE64.encode(bytes.as_ref()));

@@ -1,4 +1,4 @@
-//! Requests to the admin listener of a worker that runs.
+//! Sends requests to the admin listener of a running worker.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,13 +19,13 @@ use crate::admin::COMMAND_HEADER;
 use crate::config::admin::AdminEndpoint;
 use crate::worker::ADMIN_FILE;
 
-/// How long the worker may take to say how it is: less than health checks wait by default (5 s).
+/// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
 pub(super) const SOON: Duration = Duration::from_secs(3);
 
-/// How long a command may take.
+/// The timeout for commands on parked keys.
 pub(super) const LATER: Duration = Duration::from_mins(5);
 
-/// Asks the worker whose admin listener is there.
+/// Sends a request to the worker's admin listener and returns the response's status and body.
 pub(super) async fn ask(
     worker: &AdminEndpoint,
     method: Method,
@@ -64,7 +64,8 @@ pub(super) async fn ask(
     })
 }
 
-/// Returns the admin listener's address: as the worker that has the parking noted it, else as it is configured.
+/// Returns the admin listener's address. The address that the running worker recorded in the parking directory takes
+/// precedence over the configured address.
 fn admin(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
     let file = worker.directory.as_ref().map(|at| at.join(ADMIN_FILE));
     let noted = file.and_then(|file| std::fs::read_to_string(file).ok());

@@ -1,4 +1,5 @@
-//! `hookgate-worker check`: the file, then queues, parking and databases. No event is sent anywhere.
+//! `hookgate-worker check`: validates the configuration, then checks the queues, the parking store and the databases.
+//! It delivers no events.
 
 use std::io::Write;
 
@@ -16,7 +17,7 @@ use crate::prune;
 use crate::relay::Relay;
 use crate::worker::{ParkingSettings, Worker};
 
-/// The restarts of workers that a waiting event should outlive.
+/// The number of worker restarts that a waiting event should survive without reaching the dead-letter queue.
 const RESTARTS: u64 = 10;
 
 pub(super) fn run(
@@ -114,7 +115,7 @@ async fn ask_relay(relay: &Relay) -> Vec<Problem> {
         .collect()
 }
 
-/// Asks the destinations that are queues or warehouses.
+/// Checks the destinations that are queues or warehouses.
 async fn ask_others(destinations: &Destinations<ConfiguredDestination>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, destination) in destinations {
@@ -133,13 +134,13 @@ async fn ask_others(destinations: &Destinations<ConfiguredDestination>) -> Vec<P
     problems
 }
 
-/// Asks the destinations' databases, and compares their TTL with what the queues really keep.
+/// Checks the destinations' databases, and compares their `processed_ttl` with the queues' actual retention periods.
 async fn ask_databases(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
     if worker.processed().next().is_none() {
         return Vec::new();
     }
     let (queue, dead_letters) = worker.queues().await;
-    // A queue that does not answer has its problem already.
+    // An unreachable queue has already been reported.
     let seen = prune::retentions(&queue, dead_letters.as_ref()).await.ok();
     let mut problems = Vec::new();
     for (name, destination) in &worker.destinations {
@@ -168,7 +169,8 @@ async fn ask_databases(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
     problems
 }
 
-/// Compares the queue's count with the receives of an event that waits for as long as the queue keeps it.
+/// Returns a warning if the queue's maximum receive count is too low for an event that waits for the whole retention
+/// period.
 fn too_few_receives(
     Redrive {
         max_receives,

@@ -1,4 +1,4 @@
-//! `hookgate-worker init`: a commented configuration with one destination, and a fresh secret that signs for it.
+//! `hookgate-worker init`: writes a commented configuration with one destination, and a new signing secret.
 
 use std::io::Write;
 use std::path::Path;
@@ -14,7 +14,8 @@ use crate::config::gateway;
 
 const TEXT: &str = include_str!("init/worker.toml.txt");
 
-/// Writes the files for the queue of the gateway beside them, and says what to do next.
+/// Writes the configuration and the secret, and prints the next steps. The queue settings come from the `hookgate.toml`
+/// in the same directory.
 pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = SystemRandom::new().fill(&mut *key);

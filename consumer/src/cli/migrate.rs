@@ -1,4 +1,4 @@
-//! `hookgate-worker migrate`: brings the schema of each database to this release's version.
+//! `hookgate-worker migrate`: upgrades the schema of each database to this release's version.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,10 +11,10 @@ use crate::config::{self, database::of_flag};
 
 #[derive(Args)]
 pub(super) struct MigrateCommand {
-    /// The configuration, of which `[databases]` is used: a file, or env:NAME
+    /// The configuration file, or env:NAME. Only its `[databases]` section is used
     #[arg(long, value_name = "FILE", default_value = WORKER)]
     config: PathBuf,
-    /// Migrate the schema `hookgate` of this database instead; needs no worker.toml
+    /// Migrate the `hookgate` schema of the database at this URL instead. No worker.toml is needed
     #[arg(long, value_name = "URL", conflicts_with = "config")]
     to: Option<String>,
 }

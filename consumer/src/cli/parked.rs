@@ -1,4 +1,4 @@
-//! `hookgate-worker parked …`: the arguments, and the command that they make.
+//! `hookgate-worker parked …`: parses the arguments and runs the resulting command on the parking store.
 
 mod payload;
 mod print;
@@ -17,21 +17,21 @@ use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
 pub(super) use replay::ReplayCommand;
 use store::ParkingAccess;
 
-/// The keys of a page of `list`.
+/// The default number of keys that `list` prints.
 const LISTED: usize = 100;
 
-/// The keys of a page of `show`, and the events of each.
+/// The default number of keys that `show` prints, and of events per key.
 const SHOWN: usize = 10;
 
-/// The most bytes of `--who` and of `--reason`, which every audit record repeats.
+/// The maximum length of `--who` and `--reason` in bytes. Both are copied into every audit record.
 const MAX_NOTE: usize = 1_000;
 
-/// The commands on parked keys.
+/// The subcommands of `hookgate-worker parked`.
 #[derive(Debug, Subcommand)]
 pub(super) enum ParkedCommand {
-    /// List the keys that are parked
+    /// List the parked keys
     List(ViewArgs),
-    /// Show keys with their events: error, attempts, headers and payload
+    /// Show parked keys and their events, with errors, attempts, headers and payloads
     Show {
         #[command(flatten)]
         look: ViewArgs,
@@ -39,23 +39,23 @@ pub(super) enum ParkedCommand {
         #[arg(long, value_name = "N")]
         events: Option<NonZeroUsize>,
     },
-    /// Have all events of keys tried again, in order; a key is unparked when none is left
+    /// Retry all events of the selected keys, in order. A key is unparked when it has no events left
     Retry(RetryArgs),
-    /// End a retry or a replay; the events that are left stay parked
+    /// Stop a retry or a replay. The remaining events stay parked
     Stop(ChangeArgs),
-    /// Remove the event that failed from keys, and try the others again
+    /// Remove the failed event from each selected key, and retry the remaining events
     Skip {
         #[command(flatten)]
         paced: RetryArgs,
-        /// Only this event, if it is its key's first, whether it has failed or not
+        /// Skip only the event with this id, even if it has not failed. It must be the first event of its key
         #[arg(long)]
         id: Option<String>,
     },
-    /// Remove all events of keys: they never have their effect
+    /// Remove all events of the selected keys without delivering them
     Drop(RetryArgs),
-    /// Tell who changed what and when, the newest first
+    /// Print the audit log of changes to parked keys, newest first
     Audit {
-        /// Tell at most this many records
+        /// Print at most this many records
         #[arg(long, value_name = "N", default_value = "100")]
         limit: NonZeroUsize,
         #[command(flatten)]
@@ -76,13 +76,13 @@ pub(super) struct CommonArgs {
 pub(super) struct ViewArgs {
     #[command(flatten)]
     which: KeyFilter,
-    /// Only the event with this id, wherever it stands in its key
+    /// Select only the event with this id, at any position in its key
     #[arg(long)]
     id: Option<String>,
-    /// Begin after this key
+    /// Start after this key
     #[arg(long, value_name = "KEY", conflicts_with = "key")]
     after: Option<String>,
-    /// Tell at most this many keys [default: list 100, show 10; with --json all]
+    /// Print at most this many keys [default: list 100, show 10; with --json all]
     #[arg(long, value_name = "N")]
     limit: Option<NonZeroUsize>,
     #[command(flatten)]
@@ -93,16 +93,16 @@ pub(super) struct ViewArgs {
 pub(super) struct ChangeArgs {
     #[command(flatten)]
     which: KeyFilter,
-    /// Do it with every parked key
+    /// Select all parked keys
     #[arg(long)]
     all: bool,
-    /// Only tell what would be done
+    /// Print what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
     /// Your name in the audit record [default: $USER]
     #[arg(long, value_name = "NAME", value_parser = note)]
     who: Option<String>,
-    /// A reason for the audit record
+    /// The reason to store in the audit record
     #[arg(long, value_name = "TEXT", value_parser = note)]
     reason: Option<String>,
     #[command(flatten)]
@@ -113,7 +113,7 @@ pub(super) struct ChangeArgs {
 pub(super) struct RetryArgs {
     #[command(flatten)]
     change: ChangeArgs,
-    /// Events a second of each key's retry; 0 for no limit
+    /// The maximum number of events per second for each key; 0 for no limit
     #[arg(long, default_value_t = 0)]
     rate: u32,
 }
@@ -197,7 +197,7 @@ impl ParkedCommand {
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
         };
-        // The store is closed before the output, which a pager may hold up.
+        // Close the store before printing, because a pager can block the output indefinitely.
         let report = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
             store.run(&command, err).await

@@ -1,4 +1,4 @@
-//! The arguments that say where a command's configuration is.
+//! The command-line arguments that locate a command's configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -17,24 +17,25 @@ use crate::worker::{PARKING, ParkingSettings};
 pub(super) const WORKER: &str = "worker.toml";
 pub(super) const GATEWAY: &str = "hookgate.toml";
 
-/// The configuration of a worker that is started or checked.
+/// The configuration arguments of `run` and `check`.
 #[derive(Args)]
 pub(super) struct ConfigSource {
-    /// The configuration: a file, or an environment variable that holds its text, as env:NAME. Default: worker.toml;
-    /// with --to the gateway's, hookgate.toml
+    /// The configuration file, or env:NAME to read the configuration from an environment variable. Default:
+    /// worker.toml, or the gateway's hookgate.toml with --to
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Take every event out of the gateway's queue and post it to this URL, or store it at postgres://…; needs no
-    /// worker.toml
+    /// Deliver every event in the gateway's queue to this HTTP URL or postgres:// database. No worker.toml is needed
     #[arg(long, value_name = "URL")]
     pub to: Option<String>,
-    /// With --to postgres://…: call this function with each event, instead of filling the inbox
+    /// With --to postgres://…: call this SQL function for each event instead of inserting the event into the inbox
+    /// table
     #[arg(long, requires = "to", value_name = "NAME")]
     function: Option<String>,
-    /// With --to: sign with this secret (Standard Webhooks), as env:NAME or file:PATH
+    /// With --to: sign requests (Standard Webhooks) with this secret, given as env:NAME, file:PATH, secretsmanager:NAME
+    /// or ssm:NAME
     #[arg(long, requires = "to")]
     secret: Vec<String>,
-    /// With --to: allow an address of a private network; this machine is always allowed
+    /// With --to: allow private network addresses. Loopback addresses are always allowed
     #[arg(long, requires = "to")]
     allow_private: bool,
 }
@@ -93,17 +94,18 @@ impl ConfigSource {
     }
 }
 
-/// The configuration of the worker that a command is about.
+/// The configuration argument of commands that inspect or control an existing worker.
 #[derive(Debug, Args)]
 pub(super) struct ConfigFile {
-    /// The configuration, of which `[admin]` and `[parking]` are used. Default: worker.toml; without one, the worker whose
-    /// parking is in this directory
+    /// The configuration file. Only its `[admin]` and `[parking]` sections are used. Default: worker.toml, or if that
+    /// does not exist, the worker whose parking store is in the current directory
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
 
 impl ConfigFile {
-    /// Returns the file, or `None` beside the parking of a worker that has none.
+    /// Returns the path of the configuration file, or `None` if there is no such file but the current directory
+    /// contains a worker's parking directory.
     fn path(&self) -> Result<Option<&Path>, CommandError> {
         let path = self.config.as_deref().unwrap_or(Path::new(WORKER));
         if self.config.is_some() || path.exists() {

@@ -1,4 +1,4 @@
-//! From a database as it is written to its settings. Its URL is never repeated: it may hold a password.
+//! Converts a `[databases.NAME]` section to settings. Messages never include the URL, which may contain a password.
 
 use hookgate_config::problem::{KeyPath, nearest};
 use hookgate_config::secret::{Environment as _, ProcessEnvironment, SecretRef};
@@ -8,7 +8,7 @@ use super::loader::Loader;
 use crate::bounds;
 use crate::postgres::{DatabaseSettings, processed, schema_name};
 
-/// Reads the database that the key `at` names.
+/// Reads the database called `name`. `at` is the key that refers to it, for error messages.
 pub(super) fn named(
     file: &File,
     name: &str,
@@ -16,7 +16,7 @@ pub(super) fn named(
     reading: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
     let Some(written) = file.databases.get(name) else {
-        // It is not repeated: it may be a URL with a password.
+        // Do not print the name, because the user may have written a URL with a password here.
         let hint = match file.databases.is_empty() || name.contains(':') {
             true => "write its URL as `url` in [databases.NAME], and that NAME here".into(),
             false => nearest(name, "databases", file.databases.keys().map(String::as_str)),
@@ -86,7 +86,7 @@ fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<Dat
     Some(settings)
 }
 
-/// Reads a URL of the command line.
+/// Parses a database URL from the command line. If the URL has no password, `PGPASSWORD` is used.
 pub fn of_flag(url: &str) -> Result<DatabaseSettings, crate::postgres::UrlError> {
     let mut settings = DatabaseSettings::from_url(url)?;
     take_pgpassword(&mut settings);

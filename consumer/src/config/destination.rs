@@ -1,4 +1,4 @@
-//! From a destination as it is written to one that can be called. Its URL is never repeated: it may hold a token.
+//! Builds destinations from `[destinations.NAME]` sections. Messages never include the URL, which may contain a token.
 
 use hookgate_config::problem::KeyPath;
 use http::Uri;
@@ -20,7 +20,7 @@ const HTTP: &str = "HTTP";
 const DATABASE: &str = "a database";
 pub(super) const MERGE: &str = "a merge";
 
-/// Checks the limits that every destination has. Returns its breaker's.
+/// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
 pub(super) fn limits(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
@@ -46,7 +46,7 @@ pub(super) fn limits(
     }
 }
 
-/// Refuses the keys that are for another kind of destination.
+/// Reports an error for each key that applies only to another kind of destination.
 pub(super) fn refuse_others(
     kind: &str,
     written: &Written,
@@ -86,7 +86,7 @@ pub(super) fn refuse_others(
     }
 }
 
-/// Makes a destination that is a queue.
+/// Builds an SQS destination.
 pub(super) fn queue(
     url: &str,
     written: &Written,
@@ -102,7 +102,8 @@ pub(super) fn queue(
     }
 }
 
-/// Makes a destination in a database, which is `None` after an error of its own. `at` tells where each key was written.
+/// Builds a PostgreSQL destination. `database` is `None` if its section had an error, which has already been reported.
+/// `at` returns a key's path for error messages.
 pub(super) fn postgres(
     (name, written): (&str, &Written),
     database: Option<DatabaseSettings>,
@@ -139,7 +140,7 @@ pub(super) fn postgres(
     })
 }
 
-/// Makes a destination over HTTP. `at` tells where each key was written.
+/// Builds an HTTP destination. `at` returns a key's path for error messages.
 pub(super) fn http(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
@@ -195,7 +196,7 @@ pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
     let url = url
         .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some(""));
     let url = url.ok_or("it is no URL that begins with http:// or https://\nhint: write it as http://localhost:3000/hooks")?;
-    // A port that cannot be read would be taken for the scheme's own.
+    // Without this check, an invalid port would be silently replaced by the scheme's default port.
     let authority = url
         .authority()
         .map_or("", |authority| authority.as_str().trim_end_matches(':'));
@@ -205,7 +206,8 @@ pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
     Ok(url)
 }
 
-/// Warns where the attempts of an event may outlast its receipt, after which they are counted from the start.
+/// Warns if an event's attempts can take longer than a receipt handle is valid. The message would then be redelivered,
+/// and its attempt count would restart from zero.
 pub(super) fn warn_of_endless_attempts(
     written: &Written,
     retry: &Retry,

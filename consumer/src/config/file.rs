@@ -1,4 +1,4 @@
-//! The shape of `worker.toml`. What the fields' comments say is `docs/reference/worker.md`.
+//! The structure of `worker.toml`. `docs/reference/worker.md` is generated from the doc comments in this file.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use crate::breaker;
 use crate::engine::Limits;
 use crate::postgres::{DatabaseSettings, processed};
 
-/// Reads a quantity, after giving `unit` to a text that may go without one.
+/// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
 fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
     from: D,
     is_bare: fn(&str) -> bool,
@@ -31,17 +31,17 @@ fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
     Q::deserialize(value).map_err(|error| D::Error::custom(error.message()))
 }
 
-/// Reads a duration. `"0"` needs no unit.
+/// Deserializes a duration. `"0"` needs no unit.
 fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
     quantity(from, |text| text == "0", 's').map(|Time(time)| time)
 }
 
-/// Reads a size. Digits alone are bytes.
+/// Deserializes a size. A string of digits without a unit is a number of bytes.
 fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Size, D::Error> {
     quantity(from, |text| text.parse::<u64>().is_ok(), 'B')
 }
 
-/// The whole file.
+/// The top level of the configuration file.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct File {
@@ -74,33 +74,36 @@ impl Shape for File {
     }
 }
 
-/// The queue that events are taken from.
+/// The queue from which the worker receives events.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Queue {
-    /// The queue's URL. Needed. It ends with `.fifo`: another queue would lose the order.
+    /// The queue's URL. It must end with `.fifo`, because other queues do not preserve order. Required.
     pub url: Option<String>,
-    /// The URL of its dead-letter queue, whose messages are brought into the parking. Default: they stay there.
+    /// The URL of the dead-letter queue. The worker moves its messages to the parking store. Default: dead letters stay
+    /// in their queue.
     pub dead_letters: Option<String>,
-    /// The region. Default: the one in the URL.
+    /// The AWS region. Default: the region in the URL.
     pub region: Option<String>,
-    /// The endpoint. Default: what the URL begins with, where that is not AWS's.
+    /// The endpoint URL. Default: the scheme, host and port of `url` if the queue is not on AWS.
     pub endpoint: Option<String>,
-    /// The id of an access key. Default: credentials come from where every program that uses AWS has them.
+    /// An access key id. Default: the default AWS credential chain is used.
     pub access_key: Option<String>,
-    /// Where the access key's secret is, as `"env:NAME"` or `"file:PATH"`. Needed with `access_key`.
+    /// A secret reference to the secret access key. Required with `access_key`.
     pub secret: Option<SecretRef>,
-    /// How long a message is hidden from others at a time, 3 seconds to 12 hours; extended at a third of it while the
-    /// event is at work. Default `"1m"`.
+    /// The visibility timeout of received messages, from 3 seconds to 12 hours. While an event is in flight, the worker
+    /// renews the timeout each time a third of it has passed. Default `"1m"`.
     #[serde(deserialize_with = "time")]
     pub visibility: Duration,
-    /// The most events held at once. Default 100.
+    /// The maximum number of events held in memory. Default 100.
     pub max_in_flight: usize,
-    /// The most bytes of messages held at once; one message may go beyond it. Default `"64MiB"`. A message counts as
-    /// 1 MiB until it is here, so below `"10MiB"` pulls get smaller.
+    /// The maximum total size of the messages held in memory, which may be exceeded by one message. Each requested
+    /// message counts as 1 MiB until it arrives, so values below `"10MiB"` make receive batches smaller. Default
+    /// `"64MiB"`.
     #[serde(deserialize_with = "size")]
     pub max_bytes: Size,
-    /// How long what is at work may go on after SIGTERM, before it is given back. Default `"25s"`.
+    /// The grace period for in-flight events after SIGTERM. Unfinished events are then released to the queue. Default
+    /// `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
 }
@@ -123,24 +126,27 @@ impl Default for Queue {
     }
 }
 
-/// Where events are kept that have no effect yet and wait for somebody.
+/// The [parking store](../guides/parking.md), which keeps events that failed permanently, and later events with the
+/// same ordering key, until an operator retries or drops them.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Parking {
-    /// The directory of the parking database, for one worker alone. Default `"parking"`.
+    /// The directory of a file-based store, which only one worker can use. Default `"parking"`.
     pub path: Option<PathBuf>,
-    /// The name of a table of DynamoDB instead, with the keys `pk` and `sk` (both text) and `expires_at` as its time to
-    /// live, for any number of workers. Credentials come from where every program that uses AWS has them. Default: none.
+    /// The name of a DynamoDB table to use instead of a file. Any number of workers can share it. The table needs the
+    /// string keys `pk` and `sk`, and `expires_at` as its TTL attribute. The default AWS credential chain is used.
+    /// Default: none.
     pub table: Option<String>,
-    /// The table's region. Default: the environment's.
+    /// The AWS region of the table. Default: the region from the environment.
     pub region: Option<String>,
-    /// The table's endpoint. Default: AWS's own.
+    /// The DynamoDB endpoint URL. Default: the standard AWS endpoint.
     pub endpoint: Option<String>,
-    /// The name of one of `[databases]` instead, for any number of workers. Default: none.
+    /// The name of a database in `[databases]` to use instead of a file. Any number of workers can share it. Default:
+    /// none.
     pub database: Option<String>,
 }
 
-/// The listener for health, metrics and the commands `parked` and `destinations`.
+/// The HTTP listener for health checks, metrics, and the `parked` and `destinations` commands.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Admin {
@@ -167,18 +173,19 @@ impl Default for Admin {
     }
 }
 
-/// What happens after an attempt that failed and may succeed later.
+/// The retry policy for attempts that fail with a temporary error.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Retry {
-    /// How often an event is tried at a destination before its key is parked. Default 8.
+    /// The maximum number of attempts to deliver an event to a destination before its ordering key is parked. Default
+    /// 8.
     pub attempts: u32,
-    /// The longest wait before the second attempt; it doubles from attempt to attempt, and each wait is any time up
-    /// to it. Default `"500ms"`.
+    /// The maximum delay before the second attempt. The maximum doubles with each further attempt, and the actual delay
+    /// is chosen at random between zero and the maximum. Default `"500ms"`.
     #[serde(deserialize_with = "time")]
     pub first: Duration,
-    /// The longest wait of all. Default `"1m"`. A destination's own `Retry-After` is followed instead, up to 10
-    /// minutes.
+    /// The upper limit for the delay between attempts. A destination's `Retry-After` header takes precedence, up to 10
+    /// minutes. Default `"1m"`.
     #[serde(deserialize_with = "time")]
     pub most: Duration,
 }
@@ -198,45 +205,48 @@ impl Default for Retry {
     }
 }
 
-/// A place where events have their effect.
+/// A destination to which events are delivered.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Destination {
-    /// Where events are posted to, by `http` or `https`. Needed, or `database` or `merge`. Redirects are not followed.
+    /// The `http` or `https` URL to which events are posted. Redirects are not followed. Required unless `database`,
+    /// `merge` or `queue` is set.
     pub url: Option<String>,
-    /// The name of one of `[databases]`, in which events have their effect. Needed, or `url`.
+    /// The name of a database in `[databases]` to which events are delivered, instead of `url`. Default: none.
     pub database: Option<String>,
-    /// For a relay, instead of `url`: the URL of a FIFO queue of SQS. Default: none.
+    /// For a relay: the URL of an SQS FIFO queue to send to, instead of `url`. Default: none.
     pub queue: Option<String>,
-    /// With `database`: the function that is called with each event, as `NAME` (of `public`) or `SCHEMA.NAME`. Default:
-    /// none.
+    /// With `database`: the SQL function to call for each event, as `NAME` (in the `public` schema) or `SCHEMA.NAME`.
+    /// Default: none.
     pub function: Option<String>,
-    /// With `database`: whether each event becomes a row of `webhook_events`. Default: `true` unless there is a
-    /// `function`.
+    /// With `database`: whether each event is inserted into the inbox table `webhook_events`. Default: `true` unless
+    /// `function` is set.
     pub inbox: Option<bool>,
-    /// With `database`: the `sequence` of each key's first event. A key's events then have their effect in the
-    /// provider's order, without gaps. Default: as they come.
+    /// With `database`: the provider's `sequence` number of the first event of each ordering key. If set, a key's
+    /// events are processed in the provider's order, without gaps. Default: events are processed in queue order.
     pub first_sequence: Option<u32>,
-    /// A table that events are merged into: see below. Default: none.
+    /// The warehouse table into which events are merged, described in the next section. Default: none.
     pub merge: Option<Merge>,
-    /// With `url`: where the secrets are that sign requests (Standard Webhooks), each as `"env:NAME"` or `"file:PATH"`; all sign.
-    /// Default: none, and requests are not signed.
+    /// With `url`: a list of secret references for signing requests (Standard Webhooks). Each request is signed with
+    /// all of the secrets. Default: requests are not signed.
     pub secrets: Vec<SecretRef>,
-    /// How long a transaction or a batch may take, or a request until its status is here; at most 12 hours. Default `"30s"`.
+    /// The timeout for a database transaction, for a warehouse batch, or for an HTTP request until the response headers
+    /// arrive. At most 12 hours. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub timeout: Duration,
-    /// With `url`: how long connecting may take. Default `"5s"`.
+    /// With `url`: the timeout for establishing a connection. Default `"5s"`.
     #[serde(deserialize_with = "time")]
     pub connect_timeout: Duration,
-    /// Without `merge`: the most attempts at once; for a relay up to 1000. Default 32.
+    /// Without `merge`: the maximum number of concurrent attempts. A relay allows at most 1000. Default 32.
     pub max_concurrent: usize,
-    /// The most attempts a second. Default 0: as many as there are.
+    /// The maximum number of attempts per second. Default 0, which means no limit.
     pub max_per_second: u32,
-    /// With `url`: whether the address may be one of this machine or of a private network. Default `false`.
+    /// With `url`: whether loopback and private network addresses are allowed. Default `false`.
     pub allow_private: bool,
-    /// The failures in a row after which it is left alone. Default 10; without `url` at most `retry.attempts`.
+    /// The number of consecutive failures that opens the circuit breaker, which suspends deliveries. For destinations
+    /// without `url`, the value is capped at `retry.attempts`. Default 10.
     pub breaker_failures: u32,
-    /// How long it is left alone before one event tries it again. Default `"30s"`.
+    /// How long the circuit breaker stays open before one event is sent to probe the destination. Default `"30s"`.
     #[serde(deserialize_with = "time")]
     pub breaker_rest: Duration,
 }
@@ -264,32 +274,34 @@ impl Default for Destination {
     }
 }
 
-/// A table of [a warehouse](../guides/warehouse.md). It is in the destination's `database`, in `duckdb`, or behind a `stage`.
+/// A table in [a warehouse](../guides/warehouse.md). The table is in the destination's `database`, is in the `duckdb`
+/// file, or is loaded from files that the worker writes to `stage`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Merge {
-    /// The table, as `NAME` or `SCHEMA.NAME`. Default `"events"`.
+    /// The table's name, as `NAME` or `SCHEMA.NAME`. Default `"events"`.
     pub table: String,
-    /// The most events of a batch, up to 100000. Default 1000.
+    /// The maximum number of events in a batch, up to 100000. Default 1000.
     pub max_events: usize,
-    /// The time for which a batch that is not full waits for more, up to 1 minute. Default `"10ms"`.
+    /// How long an incomplete batch waits for more events, up to 1 minute. Default `"10ms"`.
     #[serde(deserialize_with = "time")]
     pub linger: Duration,
-    /// The file of DuckDB. Default: none.
+    /// The path of a DuckDB database file. Default: none.
     pub duckdb: Option<PathBuf>,
-    /// With `duckdb`: its program. Default `"duckdb"`, found by `PATH`.
+    /// With `duckdb`: the DuckDB executable. Default `"duckdb"`, which is looked up in `PATH`.
     pub program: Option<PathBuf>,
-    /// The place of the staged files, as `"s3://BUCKET/DIRECTORY"` or `"gs://BUCKET/DIRECTORY"`. Default: none.
+    /// The object storage location for staged files, as `"s3://BUCKET/DIRECTORY"` or `"gs://BUCKET/DIRECTORY"`.
+    /// Default: none.
     pub stage: Option<String>,
-    /// `"snowflake"` or `"bigquery"`. Needed with `stage`.
+    /// The warehouse that loads the staged files: `"snowflake"` or `"bigquery"`. Required with `stage`.
     pub warehouse: Option<String>,
-    /// The bucket's region. Default: the environment's.
+    /// The bucket's region. Default: the region from the environment.
     pub region: Option<String>,
-    /// The store's endpoint. Default: Amazon's or Google's own.
+    /// The object store's endpoint URL. Default: the standard endpoint of Amazon S3 or Google Cloud Storage.
     pub endpoint: Option<String>,
-    /// The id of an access key for the bucket. Needed for `gs://`. Default: the environment's credentials.
+    /// An access key id for the bucket. Required for `gs://`. Default: the default AWS credential chain is used.
     pub access_key: Option<String>,
-    /// Where its secret is, as `"env:NAME"` or `"file:PATH"`. Needed with `access_key`.
+    /// A secret reference to the secret access key. Required with `access_key`.
     pub secret: Option<SecretRef>,
 }
 
@@ -311,36 +323,38 @@ impl Default for Merge {
     }
 }
 
-/// Which events go where. An event goes to the destinations of all routes that fit; in a pattern `*` is any text.
+/// Routes select the destinations of an event. An event is delivered to the destinations of all matching routes. In a
+/// pattern, `*` matches any text.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Route {
-    /// A pattern of the tenant. Default `"*"`.
+    /// A pattern for the tenant's name. Default `"*"`.
     pub tenant: Option<String>,
-    /// A pattern of the source. Default `"*"`.
+    /// A pattern for the source's name. Default `"*"`.
     pub source: Option<String>,
-    /// A pattern of the type, such as `"github.push"` or `"stripe.*"`. Default `"*"`.
+    /// A pattern for the event type, such as `"github.push"` or `"stripe.*"`. Default `"*"`.
     #[serde(rename = "type")]
     pub kind: Option<String>,
-    /// The destinations' names. Needed. An empty list: such events are acknowledged and dropped.
+    /// The names of the destinations. Use an empty list to acknowledge and drop matching events. Required.
     pub to: Option<Vec<String>>,
 }
 
-/// A database of PostgreSQL, for destinations, the parking and the outbox.
+/// A PostgreSQL database for destinations, the parking store or the outbox.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Database {
-    /// `"postgres://USER@HOST:5432/DATABASE"` without a password, or where a whole URL is, as `"env:NAME"` or
-    /// `"file:PATH"`. Needed.
+    /// The URL without a password, as `"postgres://USER@HOST:5432/DATABASE"`, or a reference to a complete URL, as
+    /// `"env:NAME"` or `"file:PATH"`. Required.
     pub url: Option<String>,
-    /// Where the password is, as `"env:NAME"` or `"file:PATH"`. Default: the URL's, else `PGPASSWORD`.
+    /// A secret reference to the password. Default: the password in the URL, or else `PGPASSWORD`.
     pub password: Option<SecretRef>,
-    /// The schema of Hookgate's tables; each queue needs its own. Default `"hookgate"`.
+    /// The schema that contains Hookgate's tables. Each queue needs a separate schema. Default `"hookgate"`.
     pub schema: String,
-    /// The most connections of each destination, of the parking and of a relay, up to 10000. Default 10.
+    /// The maximum size of each connection pool, up to 10000. Each destination, the parking store and a relay have
+    /// separate pools. Default 10.
     pub max_connections: usize,
-    /// The age at which rows of `processed_events` are pruned; longer than all of `[horizon]` together. Default
-    /// `"90days"`.
+    /// The age at which rows of `processed_events`, which prevent an event from being processed twice, are deleted. It
+    /// must be longer than the sum of the durations in `[horizon]`. Default `"90days"`.
     #[serde(deserialize_with = "time")]
     pub processed_ttl: Duration,
 }
@@ -357,20 +371,22 @@ impl Default for Database {
     }
 }
 
-/// How long a copy of an event may wait in each place. It bounds `processed_ttl`, and changes nothing in those places.
+/// How long a duplicate of an event can wait in each place before it reaches the worker. The sum of these durations is
+/// the lower limit for `processed_ttl`. They describe your setup and do not configure the queues or providers.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Horizon {
-    /// The queue's retention. Default `"14days"`, the longest of SQS.
+    /// The queue's retention period. Default `"14days"`, the maximum that SQS allows.
     #[serde(deserialize_with = "time")]
     pub queue_retention: Duration,
-    /// The dead-letter queue's retention. Default `"14days"`.
+    /// The dead-letter queue's retention period. Default `"14days"`.
     #[serde(deserialize_with = "time")]
     pub dead_letter_retention: Duration,
-    /// The longest that you leave a key parked. Default `"30days"`.
+    /// The longest time that you leave a key parked. Default `"30days"`.
     #[serde(deserialize_with = "time")]
     pub parking_age: Duration,
-    /// The longest that one of your providers retries. Default `"23days"`, which Amazon SNS does.
+    /// The longest time for which any of your providers retries a webhook. Default `"23days"`, the retry period of
+    /// Amazon SNS.
     #[serde(deserialize_with = "time")]
     pub retry_window: Duration,
 }
@@ -387,13 +403,14 @@ impl Default for Horizon {
     }
 }
 
-/// The outbox. It makes the file [a relay's](../guides/outbox.md), which has no `[queue]`, `[[routes]]` or `[parking]`.
+/// The outbox table that a relay publishes. A file with this section configures [a relay](../guides/outbox.md) instead
+/// of a worker, and cannot have `[queue]`, `[[routes]]` or `[parking]`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Outbox {
-    /// The name of one of `[databases]`. Needed.
+    /// The name of the database in `[databases]` that contains the outbox. Required.
     pub database: Option<String>,
-    /// The wait after a look that found no row to send, up to 1 minute. Default `"200ms"`.
+    /// The delay before polling again when there are no rows to send, up to 1 minute. Default `"200ms"`.
     #[serde(deserialize_with = "time")]
     pub poll: Duration,
 }

@@ -1,6 +1,6 @@
-//! A worker without a file of its own: every event of a gateway's queue to one URL.
+//! Configures a worker for `--to`, which delivers every event in a gateway's queue to one URL without a `worker.toml`.
 //!
-//! Of `hookgate.toml` only the keys that say where the queue is are read. The others are the gateway's to check.
+//! Only the keys of `hookgate.toml` that locate the queue are read. The gateway validates the other keys.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,25 +27,25 @@ use crate::postgres;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
 
-/// The destination's name.
+/// The name of the only destination.
 const NAME: &str = "app";
 
-/// The admin listener takes a free port, so that it is in nobody's way.
+/// The admin listener's address. Port 0 selects a free port, which avoids conflicts with other programs.
 pub(crate) const ADMIN: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
 const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and start the gateway anew:\n\
     [queue.listen]\naccess_keys.worker = \"file:worker.key\"";
 
-/// The destination as the command line names it.
+/// The command-line flags that describe the destination.
 pub struct DestinationFlags<'a> {
-    /// The URL.
+    /// The HTTP or PostgreSQL URL given as `--to`.
     pub url: &'a str,
-    /// The function that a database calls.
+    /// The SQL function to call for each event, if the destination is a database.
     pub function: Option<&'a str>,
-    /// The places of the secrets that sign.
+    /// References to the signing secrets, such as `env:NAME`.
     pub secrets: &'a [String],
-    /// Set to allow private networks. This machine is always allowed.
+    /// Whether private network addresses are allowed. Loopback addresses are always allowed.
     pub allow_private: bool,
 }
 
@@ -103,7 +103,7 @@ impl GatewayListener {
         self.address.unwrap_or(([127, 0, 0, 1], 9324).into())
     }
 
-    /// Returns the URLs of the queue and of its dead letters.
+    /// Returns the URLs of the queue and of its dead-letter queue.
     fn urls(&self) -> [String; 2] {
         let scheme = if self.tls_certificate.is_some() {
             "https"
@@ -125,10 +125,11 @@ impl GatewayListener {
     }
 }
 
-/// The keys of `[queue]` in a `worker.toml`, with their values.
+/// The keys and values of the `[queue]` section in a `worker.toml`.
 pub(crate) type QueueKeys = Vec<(&'static str, String)>;
 
-/// Returns the keys for a gateway's queue, in a file beside the gateway's; `None` if that names none to consume.
+/// Returns the `[queue]` keys for a `worker.toml` in the same directory as the gateway's configuration at `path`.
+/// Returns `None` if that configuration has no queue that a worker can consume.
 pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
     let (_, GatewayFile { queue, aws }) =
         Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
@@ -149,12 +150,12 @@ pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
     }
 }
 
-/// Returns the keys for the queue of a gateway that `hookgate init` has configured.
+/// Returns the `[queue]` keys that match the configuration written by `hookgate init`.
 pub(crate) fn usual_queue_keys() -> QueueKeys {
     GatewayListener::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
 }
 
-/// Reads the gateway's configuration, and makes a worker for its queue.
+/// Reads the gateway's configuration and builds a worker that consumes its queue.
 pub fn load(path: &Path, to: &DestinationFlags<'_>) -> Result<Loaded, Problems> {
     load_with(path, to, false)
 }
@@ -225,7 +226,7 @@ pub(crate) fn load_with(
     })
 }
 
-/// Returns the destination as `worker.toml` would have it.
+/// Converts the command-line flags to the equivalent `[destinations.NAME]` section.
 fn written(
     to: &DestinationFlags<'_>,
     secret_flag: &KeyPath,
@@ -242,14 +243,15 @@ fn written(
         secrets: secrets.collect(),
         allow_private: to.allow_private
             || destination::parse_url(to.url).is_ok_and(|url| is_local(&url)),
-        // An application in development is often stopped: its events wait, and come soon after its start.
+        // An application in development is often stopped. Open the circuit early so that events wait, and probe often
+        // so that they arrive soon after a restart.
         breaker_failures: 2,
         breaker_rest: Duration::from_secs(2),
         ..Destination::default()
     }
 }
 
-/// Returns the URLs of the embedded queues, and the first access key whose secret can be read.
+/// Returns the URLs of the embedded queue and its dead-letter queue, and the first access key whose secret is readable.
 fn listener(
     listen: Option<GatewayListener>,
     reading: &mut Loader<'_>,

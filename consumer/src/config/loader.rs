@@ -1,4 +1,4 @@
-//! A file on its way to settings: the problems found so far, and the secrets that it names.
+//! Collects problems and resolves secret references while a configuration file is converted to settings.
 
 use std::path::Path;
 
@@ -13,21 +13,21 @@ use hookgate_net::aws::secret_cache::SecretCache;
 use super::Loaded;
 use crate::aws::AccessKey;
 
-/// The state of one reading.
+/// The state for loading one configuration file.
 pub(super) struct Loader<'a> {
-    /// The directory that paths start at.
+    /// The directory against which relative paths are resolved.
     pub directory: &'a Path,
-    /// Where secret references to AWS are resolved. By default the environment decides.
+    /// The region and endpoint for resolving secret references to AWS. By default they come from the environment.
     pub aws: AwsSettings,
-    /// Set to skip secrets in AWS, with a note for each. The settings are then incomplete and must not be run.
+    /// Whether to skip secrets in AWS, with a note for each. The resulting settings are incomplete and must not be run.
     pub is_offline: bool,
     aws_secrets: SecretCache,
     problems: Problems,
 }
 
 impl Loader<'_> {
-    /// Reads a file and makes settings of it. `make` returns `None` only after it has noted an error, or
-    /// skipped a secret because it is offline.
+    /// Parses a file and converts it to settings with `make`. `make` may return `None` only if it has recorded an error
+    /// or has skipped a secret in offline mode.
     pub fn load<F: Shape, T>(
         path: &Path,
         make: impl FnOnce(F, &mut Loader<'_>) -> Option<T>,
@@ -62,7 +62,7 @@ impl Loader<'_> {
     }
 
     fn add(&mut self, problem: Problem) {
-        // A database is read once for each section that uses it.
+        // A database is validated once for each section that uses it, so the same problem can be found repeatedly.
         if !self.problems.iter().any(|known| *known == problem) {
             self.problems.add(problem);
         }
@@ -72,20 +72,20 @@ impl Loader<'_> {
         self.problems.add(Problem::warning(at, what));
     }
 
-    /// Notes an error where something is wrong.
+    /// Records an error if `wrong` contains a message.
     pub fn refuse(&mut self, at: KeyPath, wrong: Option<&str>) {
         if let Some(what) = wrong {
             self.error(at, what);
         }
     }
 
-    /// Returns the value, or notes the error.
+    /// Returns the `Ok` value, or records the error and returns `None`.
     pub fn take<T>(&mut self, at: &KeyPath, made: Result<T, impl ToString>) -> Option<T> {
         made.map_err(|what| self.error(at.clone(), what.to_string()))
             .ok()
     }
 
-    /// Reads a secret, and warns of what an editor or a shell has added to it.
+    /// Resolves a secret reference. Warns if the value contains characters that an editor or a shell probably added.
     pub fn secret(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
         let value = match place.at_aws() {
             Some(_) if self.is_offline => {
@@ -115,7 +115,8 @@ impl Loader<'_> {
         let (cache, aws) = (&mut self.aws_secrets, &self.aws);
         // During an outage, wait for one timeout instead of one for each secret.
         if cache.get(secret).is_none() && !cache.is_unreachable() {
-            // A library user may call from an asynchronous task, where the cache cannot block on its own runtime.
+            // Use another thread, because a library user may call this from an async task, where the cache's runtime
+            // cannot block.
             std::thread::scope(|scope| drop(scope.spawn(|| cache.fetch(aws, None, [place]))));
         }
         let skipped = || Err("AWS was unreachable for an earlier secret".into());

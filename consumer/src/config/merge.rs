@@ -1,4 +1,4 @@
-//! From a destination with `merge` to one that can be called.
+//! Builds a warehouse destination from a `[destinations.NAME.merge]` section.
 
 use std::path::Path;
 
@@ -124,7 +124,7 @@ fn stage(
     let endpoint =
         endpoint.and_then(|url| reading.take(&at.then("endpoint"), destination::parse_url(url)));
     let location = reading.take(&at.then("stage"), Location::read(url))?;
-    // The environment's credentials are Amazon's, and must not go to Google.
+    // The credentials in the environment are for AWS and must not be sent to Google.
     let keyless = "it is missing\nhint: make an HMAC key of Cloud Storage, and name it as `access_key` and `secret`";
     reading.refuse(
         at.then("access_key"),

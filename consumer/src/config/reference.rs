@@ -6,7 +6,7 @@ use hookgate_config::reference;
 
 const SOURCE: &str = include_str!("file.rs");
 
-/// The tables of the file, each with the struct that it is read into.
+/// The TOML tables of the file, each with the name of the struct that it is deserialized into.
 const TABLES: [(&str, &str); 10] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
@@ -47,7 +47,7 @@ to = [\"billing\"]
 
 #[test]
 fn the_stored_reference_is_current() {
-    // `merge` is listed as a key, and also has a heading of its own.
+    // `merge` is listed as a key and also has a separate section.
     let source = SOURCE.replace("Option<Merge>", "toml::Table");
     let (all, mut page) = (reference::sections(&source), INTRO.to_owned());
     for (heading, name) in TABLES {

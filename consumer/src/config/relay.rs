@@ -1,4 +1,4 @@
-//! From a file with `[outbox]` to a relay.
+//! Builds a relay from a configuration file that has an `[outbox]` section.
 
 use hookgate_config::problem::KeyPath;
 use tokio_util::sync::CancellationToken;
@@ -11,7 +11,7 @@ use crate::destination::Destinations;
 use crate::relay::{self, DestinationLimits, Relay};
 use crate::telemetry::Telemetry;
 
-/// The rows of one destination that are held at once, each of up to 1 MiB.
+/// The maximum number of outbox rows held in memory per destination. Each row can be up to 1 MiB.
 const MAX_AT_ONCE: usize = 1_000;
 
 pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Option<Relay> {

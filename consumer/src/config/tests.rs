@@ -13,7 +13,7 @@ source = "orders"
 to = ["orders"]
 "#;
 
-/// Loads a configuration that has these files beside it.
+/// Loads a configuration from a temporary directory that also contains `files`.
 pub(super) fn loaded(text: &str, files: &[(&str, &str)]) -> Result<Loaded, Problems> {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in files.iter().chain([&("worker.toml", text)]) {

@@ -1,4 +1,4 @@
-//! The addresses that a destination may have. Private, loopback and special-purpose addresses are rejected unless the
+//! Restricts the IP addresses of destinations. Private, loopback and special-purpose addresses are rejected unless the
 //! destination allows them.
 
 use std::io;
@@ -14,7 +14,7 @@ pub fn is_public(address: IpAddr) -> bool {
     hookgate_net::address::is_public(address)
 }
 
-/// Returns whether a URL names this machine, without looking anything up (RFC 6761).
+/// Returns whether a URL refers to the local host. No DNS lookup is made, because RFC 6761 reserves `localhost` names.
 pub fn is_local(url: &http::Uri) -> bool {
     is_local_host(url.host().unwrap_or_default())
 }
@@ -30,7 +30,7 @@ pub(crate) fn is_local_host(host: &str) -> bool {
     }
 }
 
-/// A DNS resolver that returns only the addresses that a destination may have.
+/// A DNS resolver that returns only the addresses that are allowed for a destination.
 #[derive(Debug, Clone)]
 pub struct Resolver {
     /// Whether private addresses are returned too.

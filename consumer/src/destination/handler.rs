@@ -1,4 +1,4 @@
-//! A destination in this process: one async function of an event.
+//! A destination that calls an async Rust function in this process.
 
 use std::time::Duration;
 
@@ -8,31 +8,31 @@ use tokio::time::timeout;
 use super::Deliver;
 use crate::outcome::Failure;
 
-/// An event as a handler gets it. It borrows nothing, so a closure can be a handler, and hand it on.
+/// An event, as passed to a handler. It owns its data, so a handler can be a closure and can move the event elsewhere.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Webhook {
-    /// The idempotency key: the same each time this event comes, and no other event's.
+    /// The idempotency key. It is the same for every redelivery of this event, and different for every other event.
     pub effect: String,
-    /// The event's id at its source.
+    /// The event's id, which is unique within its source.
     pub id: String,
-    /// The tenant's name.
+    /// The name of the tenant that received the event.
     pub tenant: String,
-    /// The source's name.
+    /// The name of the source that received the event.
     pub source: String,
-    /// The type, such as `github.push`.
+    /// The event type, such as `github.push`.
     pub kind: String,
-    /// The time at which it happened, or else arrived (RFC 3339, UTC).
+    /// The time at which the event occurred or, if that is unknown, at which the gateway received it (RFC 3339, UTC).
     pub time: String,
-    /// The ordering key.
+    /// The ordering key, if the event has one. Events with the same key are handled in order.
     pub subject: Option<String>,
     /// The body's content type.
     pub content_type: Option<String>,
-    /// The delivery's `traceparent`.
+    /// The W3C `traceparent` of the webhook request.
     pub traceparent: Option<String>,
-    /// Headers, flags, sequence and the other facts of the delivery.
+    /// Metadata about the webhook request, including headers, flags and the provider's sequence number.
     pub context: Context<'static>,
-    /// The bytes that the provider sent.
+    /// The request body, exactly as the provider sent it.
     pub body: Vec<u8>,
 }
 
@@ -54,7 +54,7 @@ impl From<&Received<'_>> for Webhook {
     }
 }
 
-/// A handler and its time limit.
+/// A handler function and its timeout.
 pub(crate) struct Handler<H> {
     pub handle: H,
     pub within: Duration,

@@ -1,8 +1,8 @@
-//! A destination over HTTP: the original bytes, CloudEvents in headers, a Standard Webhooks signature, and an
-//! idempotency key. What the answer means is decided in `answer`.
+//! A destination that posts events over HTTP. A request has the original body, CloudEvents headers, a Standard Webhooks
+//! signature and an idempotency key. The `response` module classifies the response.
 //!
-//! Redirects are never followed, private addresses are refused unless allowed, and no more of an answer is read than a
-//! record may hold.
+//! Redirects are never followed, private addresses are rejected unless allowed, and only a limited part of the response
+//! body is read.
 
 mod response;
 
@@ -25,45 +25,45 @@ use super::address::{Resolver, is_public};
 use super::pace::Pace;
 use crate::outcome::{Failure, chain};
 
-/// How long a connection is kept for the next event.
+/// How long an idle connection is kept open for reuse.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// A destination's settings. Without `Debug`, since the URL may hold a token.
+/// The settings of an HTTP destination. This type does not implement `Debug`, because the URL may contain a token.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HttpSettings {
-    /// The URL.
+    /// The URL to which events are posted.
     pub url: Uri,
-    /// How long an attempt may take until the answer's head.
+    /// The timeout for an attempt, measured until the response headers arrive.
     pub timeout: Duration,
-    /// How long connecting may take.
+    /// The timeout for establishing a connection.
     pub connect_timeout: Duration,
-    /// Attempts at once.
+    /// The maximum number of concurrent attempts.
     pub max_concurrent: usize,
-    /// Attempts a second; 0 for any.
+    /// The maximum number of attempts per second, or 0 for no limit.
     pub max_per_second: u32,
-    /// Whether it may be at a private address.
+    /// Whether loopback and private network addresses are allowed.
     pub allow_private: bool,
 }
 
-/// Why there is no such destination.
+/// The error returned when the settings or secrets of an HTTP destination are invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// A secret is too short.
+    /// A secret is shorter than 16 bytes. Contains the secret's length.
     #[error(
         "its secret has {0} bytes; at least 16 are wanted\nhint: make one by `echo whsec_$(openssl rand -base64 32)`"
     )]
     Short(usize),
-    /// `whsec_` is followed by what is no base64.
+    /// A secret starts with `whsec_`, but the rest is not valid base64.
     #[error("its secret begins with `whsec_`, but is no base64 after it")]
     NotBase64,
-    /// It is at a private address.
+    /// The URL's host is not a public address, and private addresses are not allowed.
     #[error(
         "{0} is no public address\nhint: where that is meant, set `allow_private = true`, or add `--allow-private` to `--to`"
     )]
     Private(String),
 }
 
-/// A secret that signs. Shown nowhere.
+/// A signing secret. The `Debug` output omits its value.
 pub struct Secret(hmac::Key);
 
 impl fmt::Debug for Secret {
@@ -73,7 +73,8 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// Reads a secret as Standard Webhooks writes it, `whsec_` and base64, or takes any other text as it is.
+    /// Parses a secret in the Standard Webhooks format, which is `whsec_` followed by base64. Any other value is used
+    /// as the key unchanged.
     pub fn new(text: &[u8]) -> Result<Self, HttpError> {
         let bytes = match text.strip_prefix(b"whsec_") {
             Some(encoded) => BASE64.decode(encoded).map_err(|_| HttpError::NotBase64)?,
@@ -110,7 +111,7 @@ pub(super) fn http_client(connect_timeout: Duration, allow_private: bool) -> Htt
     })
 }
 
-/// A destination over HTTP.
+/// A destination that posts each event to a URL.
 pub struct Http {
     settings: HttpSettings,
     secrets: Vec<Secret>,
@@ -119,7 +120,7 @@ pub struct Http {
 }
 
 impl Http {
-    /// Makes a client. All secrets sign, which is how one is rotated.
+    /// Creates the destination. Each request is signed with all of the secrets, which allows a secret to be rotated.
     pub fn new(settings: HttpSettings, secrets: Vec<Secret>) -> Result<Self, HttpError> {
         let host = settings.url.host().unwrap_or_default();
         let bare = host.trim_start_matches('[').trim_end_matches(']');
@@ -145,7 +146,7 @@ impl Http {
                 "user-agent",
                 concat!("hookgate-worker/", env!("CARGO_PKG_VERSION")),
             );
-        // What a header cannot hold is left out: some are the sender's text as it came.
+        // Skip values that are not valid in a header. Some values are unmodified text from the sender.
         for (name, value) in event.headers() {
             if let Ok(value) = HeaderValue::from_str(&value) {
                 request = request.header(name, value);

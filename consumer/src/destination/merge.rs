@@ -1,7 +1,8 @@
-//! A table of a warehouse as a destination: events that wait at the same time go there in one batch, by MERGE on their
-//! `effect`. Each waits for its batch, so it is acknowledged only after the batch is durable.
+//! A destination that writes events to a warehouse table in batches, using MERGE on the `effect` column (the
+//! idempotency key). Each attempt waits for its batch, so an event is acknowledged only after the batch is durable.
 //!
-//! One batch is written at a time, and the next gathers meanwhile. It holds at most one event of each key.
+//! One batch is written at a time while the next batch accumulates. A batch contains at most one event per ordering
+//! key.
 
 mod duckdb;
 mod postgres;
@@ -28,31 +29,32 @@ pub(crate) use duckdb::DuckDb;
 pub(crate) use stage::{Location, Stage, StageSettings};
 pub(crate) use statements::{Dialect, Statements, table_name};
 
-/// The place where batches go.
+/// The system to which batches are written.
 pub(crate) enum MergeTarget {
     Postgres(Database),
     DuckDb(DuckDb),
     Stage(Box<Stage>),
 }
 
-/// A destination's settings, all of them within their bounds.
+/// The validated settings of a warehouse destination.
 pub(crate) struct MergeSettings {
     pub target: MergeTarget,
     pub statements: Statements,
     pub max_events: usize,
-    /// The time for which a batch that is not full waits for more.
+    /// How long an incomplete batch waits for more events.
     pub linger: Duration,
     pub timeout: Duration,
     pub max_per_second: u32,
 }
 
-/// An event as a line of JSON, and the way to answer its attempt.
+/// An event serialized as a line of JSON, and the channel for the result of its attempt.
 type PendingRow = (String, oneshot::Sender<Result<(), Failure>>);
 
-/// A table that events are merged into.
+/// A destination that merges events into a warehouse table.
 pub struct Merge {
     settings: Arc<MergeSettings>,
-    /// It holds no more than the events in flight. Its task starts with the first event, when there is a runtime.
+    /// The channel to the batching task. It never holds more than the events in flight. The task is spawned on the
+    /// first event, when a runtime is available.
     waiting: OnceLock<mpsc::UnboundedSender<PendingRow>>,
     pace: Pace,
 }
@@ -73,7 +75,7 @@ impl Merge {
         &self.settings.statements
     }
 
-    /// Asks whether a batch could be written. Changes nothing.
+    /// Checks that a batch could be written, without changing anything.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let MergeSettings {
             target,
@@ -122,7 +124,7 @@ impl MergeSettings {
                     () = &mut over => break,
                 }
             }
-            // An attempt that was called off has given its event to another worker.
+            // Skip cancelled attempts, because another worker may have received their events.
             batch.retain(|(_, attempt)| !attempt.is_closed());
             let (lines, attempts): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
             for (attempt, answer) in attempts.into_iter().zip(self.answers(&lines).await) {
@@ -131,7 +133,8 @@ impl MergeSettings {
         }
     }
 
-    /// Writes a batch, and returns each line's result. One that is refused is halved until the culprits stand alone.
+    /// Writes a batch and returns the result for each line. A rejected batch is split in half repeatedly until the
+    /// invalid lines are isolated.
     async fn answers(&self, lines: &[String]) -> Vec<Result<(), Failure>> {
         let (mut answers, mut parts) = (Vec::new(), vec![lines]);
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
@@ -157,7 +160,8 @@ impl MergeSettings {
     }
 }
 
-/// Gives a batch its time limit. None of its events is to blame for a slow warehouse.
+/// Applies the timeout to a batch. Timeouts and transient errors are reported as an outage, because no single event
+/// causes them.
 async fn within(
     limit: Duration,
     work: impl Future<Output = Result<(), Failure>>,
@@ -173,7 +177,7 @@ async fn within(
     }
 }
 
-/// An event as a line of JSON, in which every value is text or null.
+/// An event as one line of JSON. Every value is a string or null.
 #[derive(serde::Serialize)]
 struct JsonRow<'a> {
     effect: &'a str,

@@ -1,4 +1,4 @@
-//! A destination's limits of concurrency and rate.
+//! Enforces a destination's concurrency and rate limits.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use crate::breaker::{AttemptPermit, Breaker};
 
-/// The limits of one destination.
+/// The concurrency and rate limiter of one destination.
 #[derive(Debug)]
 pub struct Pace {
     places: Semaphore,
     apart: Option<Duration>,
-    /// Held by the attempt that is next. Its timer is made at the first one.
+    /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
     line: Mutex<Option<Interval>>,
 }
 
 impl Pace {
-    /// Makes limits. A rate of 0 is none.
+    /// Creates a limiter. A `max_per_second` of 0 disables the rate limit.
     pub fn new(max_concurrent: usize, max_per_second: u32) -> Self {
         let apart = Duration::from_secs(1).checked_div(max_per_second);
         Self {
@@ -27,7 +27,8 @@ impl Pace {
         }
     }
 
-    /// Waits until an attempt may be made. The breaker is asked last, since it may open while the attempt stands in line.
+    /// Waits until an attempt is allowed. The circuit breaker is checked last, because it may open while the attempt
+    /// waits for the other limits.
     pub(super) async fn turn<'a>(
         &'a self,
         breaker: &'a Breaker,

@@ -1,7 +1,9 @@
-//! A destination in PostgreSQL: a row in the inbox, a call of the team's function, or both, once for each event.
+//! A destination that delivers each event to PostgreSQL exactly once, by inserting it into the inbox table, calling a
+//! user-defined function, or both.
 //!
-//! An attempt is one statement, and so one transaction and one round trip. It begins with the insert into
-//! `processed_events` (`take_event` in the migrations), and a worker that dies or freezes holds no lock.
+//! An attempt is a single statement, so it needs one transaction and one round trip, and a worker that crashes or
+//! freezes holds no locks. The statement first inserts a row into `processed_events` (see `take_event` in the
+//! migrations).
 
 #[cfg(test)]
 mod tests;
@@ -18,22 +20,22 @@ use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
 use crate::postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, within};
 
-/// A destination's settings, all of them within their bounds.
+/// The validated settings of a PostgreSQL destination.
 pub(crate) struct PostgresSettings {
-    /// The destination's name, under which its effects are noted.
+    /// The destination's name, under which events are recorded in `processed_events`.
     pub name: String,
     pub database: DatabaseSettings,
-    /// The function, as `function_name` writes it.
+    /// The function's quoted, schema-qualified name, as returned by `function_name`.
     pub function: Option<String>,
     pub inbox: bool,
-    /// The sequence of each key's first event, where the sequence is guarded.
+    /// The sequence number of each key's first event, if the provider's order is enforced.
     pub first_sequence: Option<u32>,
     pub timeout: Duration,
     pub max_concurrent: usize,
     pub max_per_second: u32,
 }
 
-/// A destination in PostgreSQL.
+/// A destination that inserts events into a PostgreSQL inbox table, passes them to a SQL function, or both.
 pub struct Postgres {
     processed: Processed,
     function: Option<String>,
@@ -74,7 +76,7 @@ impl Postgres {
         }
     }
 
-    /// Asks whether schema, rights and function are there. Calls nothing.
+    /// Checks that the schema, the privileges and the function exist. Does not call the function.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let database = &self.processed.database;
         let mut tables = vec!["processed_events"];
@@ -142,7 +144,7 @@ impl Deliver for Postgres {
     }
 }
 
-/// Makes a destination's pool, which needs the later schema only to guard the sequence.
+/// Creates a destination's connection pool. Schema version 2 is required only if `first_sequence` is set.
 pub(super) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -> Database {
     match first_sequence {
         Some(_) => Database::needing(settings, RequiredVersion::Outbox),
@@ -150,12 +152,13 @@ pub(super) fn guarded(settings: DatabaseSettings, first_sequence: Option<u32>) -
     }
 }
 
-/// Writes the context as JSON that `jsonb` takes: with U+FFFD in the place of U+0000, which a provider's id may hold.
+/// Serializes the context for a `jsonb` column. A provider's id may contain U+0000, which `jsonb` rejects, so that
+/// character is replaced with U+FFFD.
 pub(super) fn json(context: &Context<'_>) -> Result<String, Failure> {
     let text = serde_json::to_string(context);
     let text = text.map_err(|error| Failure::Permanent(error.to_string()))?;
     Ok(match text.contains(r"\u0000") {
-        // An escaped backslash before `u0000` is no such character.
+        // Rewrite escaped backslashes first, so that one followed by `u0000` is not mistaken for U+0000.
         true => text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"),
         false => text,
     })

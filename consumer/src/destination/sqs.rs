@@ -1,4 +1,5 @@
-//! A FIFO queue of SQS as a destination of the relay. Its messages are as the gateway's, so a worker can consume them.
+//! A relay destination that sends to an SQS FIFO queue. Messages use the gateway's format, so a worker can consume
+//! them.
 
 use std::time::Duration;
 
@@ -20,10 +21,10 @@ use crate::aws::ClientSettings;
 use crate::broker::sqs::{QueueSettings, failed};
 use crate::outcome::Failure;
 
-/// The codes by which SQS refuses one message. Any other error would hit every message.
+/// The error codes with which SQS rejects an individual message. Any other error would affect every message.
 const REFUSALS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
 
-/// A queue that events are sent to.
+/// A destination that sends events to an SQS FIFO queue.
 pub struct Queue {
     settings: QueueSettings,
     timeout: Duration,
@@ -55,7 +56,7 @@ impl Queue {
             .await
     }
 
-    /// Asks whether the queue is there.
+    /// Checks that the queue exists and is accessible.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let asked = self
             .client()
@@ -142,7 +143,7 @@ fn message(event: &Received<'_>) -> Result<Message, Failure> {
     }
 }
 
-/// Returns a text if SQS takes it as an id, and else its SHA-256.
+/// Returns `text` if SQS accepts it as a group or deduplication id, and otherwise its SHA-256 hash in hex.
 fn id(text: &str) -> String {
     match text.len() <= MAX_BROKER_ID && text.bytes().all(|byte| byte.is_ascii_graphic()) {
         true => text.to_owned(),

@@ -1,7 +1,7 @@
-//! A destination in this process whose effect is in PostgreSQL: a handler inside a transaction that is opened for it.
+//! A destination that calls a Rust handler inside a PostgreSQL transaction.
 //!
-//! The transaction begins with the insert into `processed_events`, so the handler's writes and that row commit together
-//! or not at all. The handler is not called for an event that has its row.
+//! The transaction first inserts a row into `processed_events`, so that row and the handler's writes commit atomically.
+//! The handler is not called for an event that already has a row.
 
 #[cfg(test)]
 mod tests;
@@ -23,17 +23,17 @@ use crate::outcome::Failure;
 use crate::postgres::processed::Processed;
 use crate::postgres::{DatabaseSettings, within};
 
-/// The future of a handler in a transaction: what `Box::pin(async move { … })` returns.
+/// The future that a transactional handler returns. Create it with `Box::pin(async move { … })`.
 pub type Handling<'a> = BoxFuture<'a, Result<(), Failure>>;
 
-/// A handler, its database and its time limit.
+/// A transactional handler with its database and timeout.
 pub(crate) struct InTransaction<H> {
     handle: H,
     processed: Processed,
     within: Duration,
     first: String,
     last: String,
-    /// The statement that guards the sequence.
+    /// The statement that enforces the provider's sequence, if `first_sequence` is set.
     guard: Option<String>,
     pace: Pace,
 }
@@ -51,7 +51,8 @@ where
     ) -> Self {
         let pace = Pace::new(database.max_connections, 0);
         let database = guarded(database, first_sequence);
-        // The server ends the transaction of a worker that is frozen or cut off, whose locks would stay for hours.
+        // Let the server abort the transaction of a frozen or disconnected worker. Otherwise its locks would be held
+        // for hours.
         let first = format!(
             "SELECT {{schema}}.is_first($1, $2), set_config('idle_in_transaction_session_timeout', '{}', true)",
             within.as_millis().max(1)
@@ -75,7 +76,8 @@ where
         }
     }
 
-    /// Returns, as `Ok`, also a transient failure of the handler after which the connection has answered.
+    /// Runs the handler in a transaction. A transient failure of the handler is returned as `Ok(Err(..))` if the
+    /// rollback succeeded, which shows that the connection can be reused.
     async fn transact(
         &self,
         client: &mut Client,
@@ -104,7 +106,8 @@ where
                 }
                 handled => handled?,
             }
-            // COMMIT of a transaction that has failed rolls back, and reports no error.
+            // Check that the transaction is still intact. COMMIT on an aborted transaction rolls back without reporting
+            // an error.
             match transaction.execute_typed(&self.last, &row).await {
                 Ok(0) => return Err(undone("rolled the transaction back")),
                 Err(error) if error.code() == Some(&SqlState::IN_FAILED_SQL_TRANSACTION) => {

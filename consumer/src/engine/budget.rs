@@ -1,4 +1,4 @@
-//! The bounds on what is held in memory, by count and by bytes.
+//! Limits the number and total size of the events held in memory.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,7 +9,7 @@ use crate::broker::BATCH;
 use crate::event::Event;
 use crate::telemetry::Telemetry;
 
-/// The largest message of SQS. One that is asked for counts as such until it is here.
+/// The maximum size of an SQS message. A requested message is assumed to be this large until it arrives.
 const LARGEST: usize = 1 << 20;
 
 #[derive(Default, Clone, Copy)]
@@ -18,7 +18,7 @@ struct BudgetUsage {
     bytes: usize,
 }
 
-/// The room for events.
+/// Tracks the number and size of in-flight events against the configured limits.
 pub(super) struct InFlightBudget {
     limits: Limits,
     taken: Mutex<BudgetUsage>,
@@ -26,7 +26,7 @@ pub(super) struct InFlightBudget {
     telemetry: Arc<Telemetry>,
 }
 
-/// An event that takes room until it is dropped.
+/// An event that counts against the in-flight budget until it is dropped.
 pub(super) struct InFlightEvent {
     pub event: Event,
     room: Arc<InFlightBudget>,
@@ -46,8 +46,8 @@ impl InFlightBudget {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for room beside the messages that are `asked` for already, and returns how many more to ask for. A second
-    /// pull at once is worth a full batch only.
+    /// Waits for free capacity and returns how many messages to request. `asked` is the number of messages that pending
+    /// pulls have already requested. An additional concurrent pull is started only for a full batch.
     pub async fn for_pull(&self, asked: usize) -> usize {
         let least = if asked == 0 { 1 } else { BATCH };
         loop {

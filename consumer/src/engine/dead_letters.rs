@@ -1,7 +1,8 @@
-//! Messages that the queue gives up on. They are brought into the parking, so that there is one place to look.
+//! Moves dead letters to the parking store, so that operators find all failed events in one place.
 //!
-//! The queue lets later events overtake a dead letter. So a message is parked at its last receive, while it still holds
-//! them back. One that reaches the dead-letter queue all the same is put where it belongs among its key's parked events.
+//! When the queue moves a message to the dead-letter queue, later events of the same key overtake it. To prevent that,
+//! a message is parked on its last receive, while it still blocks the later events. A message that reaches the
+//! dead-letter queue anyway is inserted at the correct position among its key's parked events.
 
 use std::collections::HashMap;
 
@@ -18,10 +19,10 @@ use crate::work::WorkOutcome;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate_consumer::engine::dead";
 
-/// The receives below which an event is always tried: a few restarts in a row are no reason to park it.
+/// The receive count below which an event is always attempted, so that a few consecutive restarts do not park it.
 const OFTEN: u32 = 5;
 
-/// The most keys whose latest dead letter is remembered.
+/// The maximum number of keys for which the position of the latest dead letter is cached.
 const REMEMBERED: usize = 1_000;
 
 fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
@@ -39,7 +40,7 @@ fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
 }
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
-    /// Returns a failure if the queue will not give this message out again.
+    /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
     pub(super) async fn last_receive(&self, event: &Event) -> Option<FailureRecord> {
         if event.receives < OFTEN || self.dead.is_none() {
             return None;
@@ -50,12 +51,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         })
     }
 
-    /// Empties the dead-letter queue into the parking, until the worker stops.
+    /// Moves messages from the dead-letter queue to the parking store until the worker stops.
     pub(super) async fn dead_letters(&self) {
         let Some(dead) = &self.dead else {
             return;
         };
-        // The place of each key's latest dead letter. The search for the next one's begins there.
+        // The position of each key's latest dead letter. The search for the next dead letter's position starts there.
         let mut places = HashMap::new();
         while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
             if let Err(error) = &pulled {
@@ -100,8 +101,11 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 }
 
-/// Returns a dead letter's place in its key. Its sequence is the dead-letter queue's, and orders it among dead letters
-/// alone. So the place is `A.B`: the sequence of the last parked event that the gateway received before it, and its own.
+/// Returns a dead letter's position among the parked events of its key.
+///
+/// A dead letter's sequence number comes from the dead-letter queue, so it is comparable only with those of other dead
+/// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
+/// received earlier, and `B` is the dead letter's sequence number.
 async fn place(
     parking: &impl Parking,
     letter: &Event,

@@ -1,6 +1,8 @@
-//! The hold on the messages of one key from one pull: extended by heartbeats, ended by deleting or giving back.
+//! A lease on the messages of one ordering key that arrived in one pull. Heartbeats extend the lease until the messages
+//! are deleted or released.
 //!
-//! It is lost when the queue refuses a receipt, and also when the visibility runs out with no word from the queue.
+//! The lease is lost if the queue rejects a receipt handle, or if the visibility timeout expires before the queue
+//! confirms an extension.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,22 +15,22 @@ use crate::broker::{Broker, BrokerError, MOST_HIDDEN, REST, Receipt};
 use crate::event::Event;
 use crate::work::WorkLease;
 
-/// The distance kept from [`MOST_HIDDEN`], which the queue counts by its own clock.
+/// A safety margin before [`MOST_HIDDEN`] is reached, because the queue measures that limit with its own clock.
 const MARGIN: Duration = Duration::from_secs(10);
 
-/// The time after which a heartbeat without an answer is sent again.
+/// The timeout after which a heartbeat without a response is sent again.
 const SILENCE: Duration = Duration::from_secs(10);
 
 struct LeaseState {
-    /// The end of the visibility.
+    /// The time at which the visibility timeout expires.
     until: Instant,
-    /// The number of messages whose deletion was asked for.
+    /// The number of messages whose deletion has been requested.
     finished: usize,
-    /// The number of those that are certainly deleted.
+    /// The number of messages whose deletion has been confirmed.
     deleted: usize,
 }
 
-/// The receipts of a key's messages, in their order.
+/// The receipt handles of one key's messages, in queue order, and the time until which they are valid.
 pub(super) struct Lease<B> {
     broker: Arc<B>,
     receipts: Vec<Receipt>,
@@ -73,8 +75,11 @@ impl<B: Broker> Lease<B> {
         self.over.cancel();
     }
 
-    /// Renews the lease where its pull was answered late, trying for one visibility. Such an answer may be fresh from a
-    /// long poll, or may have lain in the socket while its messages went to another worker. Only the queue knows.
+    /// Renews the lease if the pull took more than half of the visibility timeout, retrying for up to one visibility
+    /// timeout.
+    ///
+    /// A slow response may be a fresh result of a long poll, or it may have waited in the socket buffer while another
+    /// worker received the messages. Only the queue can tell the difference.
     pub async fn confirm(&self) {
         let now = Instant::now();
         if self.state().until >= now + self.visibility / 2 {
@@ -93,7 +98,7 @@ impl<B: Broker> Lease<B> {
         }
     }
 
-    /// Extends the visibility at each third of it, until the lease is lost.
+    /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.
     pub async fn keep(self: Arc<Self>) {
         let mut until = self.state().until;
         let last = until - self.visibility + MOST_HIDDEN - MARGIN;
@@ -116,7 +121,8 @@ impl<B: Broker> Lease<B> {
         self.lose();
     }
 
-    /// Asks once for more time, and returns the visibility's new end. Rests after a failure that may pass.
+    /// Makes one attempt to extend the visibility timeout and returns the new expiry time. Sleeps briefly before
+    /// returning a transient error.
     async fn heartbeat(&self, hidden: Duration, deadline: Instant) -> Result<Instant, BrokerError> {
         let now = Instant::now();
         let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
@@ -136,7 +142,7 @@ impl<B: Broker> Lease<B> {
         let deleted = self.state().deleted;
         let each = (deleted..self.receipts.len()).map(|n| async move {
             match self.broker.hide(&self.receipts[n], hidden).await {
-                // Its deletion overtook the heartbeat.
+                // The message was deleted while the heartbeat was in flight.
                 Err(BrokerError::Lost(_)) if n < self.state().finished => Ok(()),
                 extended => extended,
             }
@@ -144,7 +150,7 @@ impl<B: Broker> Lease<B> {
         try_join_all(each).await.map(drop)
     }
 
-    /// Deletes the first message that is left, which is this event's. Returns `false` where the lease is lost before that.
+    /// Deletes the first remaining message, which belongs to `event`. Returns `false` if the lease is lost first.
     pub async fn acknowledge(&self, event: &Event) -> bool {
         let receipt = &self.receipts[self.state().deleted];
         self.state().finished += 1;
@@ -164,7 +170,7 @@ impl<B: Broker> Lease<B> {
         false
     }
 
-    /// Makes the messages that are left visible at once, in order.
+    /// Releases the remaining messages to the queue, in order, by making them visible immediately.
     pub async fn give_back(&self) {
         if !self.is_held() {
             return;

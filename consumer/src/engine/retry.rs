@@ -1,4 +1,5 @@
-//! Parked keys that an operator wants tried again: a bounded number at once, each in order and by one worker.
+//! Redelivers the events of parked keys that are marked for retry. A limited number of keys are retried concurrently.
+//! Each key is retried in order and by only one worker.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -17,19 +18,19 @@ use crate::destination::Deliver;
 use crate::parking::{self, KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
 use crate::work::{WorkError, WorkLease};
 
-/// The pause between two looks at the parked keys.
+/// The interval for polling the parked keys.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// The time for which an event that was just read is tried without asking again.
+/// How long after reading an event it may be attempted without checking the parking store again.
 const FRESH: Duration = Duration::from_millis(100);
 
-/// The lateness of a timer that the next events make up for.
+/// The maximum timer delay that the rate limiter compensates for by sending later events sooner.
 const SLACK: Duration = Duration::from_millis(5);
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
-    /// Retries keys until the worker stops.
+    /// Retries parked keys until the worker stops.
     pub(super) async fn retries(self: &Arc<Self>) {
-        // Each key at work holds one event.
+        // Each key that is being retried holds one event in memory.
         let at_once = self
             .limits
             .max_in_flight
@@ -76,7 +77,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         while tasks.join_next().await.is_some() {}
     }
 
-    /// Goes through all parked keys: sends those that are to be retried, and tells how much is parked.
+    /// Scans all parked keys, sends those marked for retry to `found`, and updates the parking metrics.
     async fn look(&self, found: &mpsc::Sender<String>) -> Result<(), ParkingError> {
         let amount = parking::survey(&*self.work.parking, |group, key| async move {
             if key.state == KeyState::Retry {
@@ -87,7 +88,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         Ok(())
     }
 
-    /// Tries a key's events again, in order, as long as the key is this worker's to try.
+    /// Retries a key's events in order, for as long as this worker holds the lease on the key.
     async fn retry(self: Arc<Self>, group: String, shared: Arc<RateSchedule>) {
         let own = RateSchedule::default();
         while !self.work.stop.is_cancelled() {
@@ -101,7 +102,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
     }
 
-    /// Tries a key's first event again. Returns whether the key goes on with the next one.
+    /// Retries a key's first event. Returns whether to continue with the next event.
     async fn retry_first(
         &self,
         group: &str,
@@ -138,7 +139,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 }
 
-/// The line in which events wait for a rate: the moment of the next turn.
+/// A rate limiter for retries. It stores the time at which the next event may be sent.
 #[derive(Default)]
 struct RateSchedule(Mutex<Option<Instant>>);
 
@@ -156,7 +157,8 @@ impl RateSchedule {
     }
 }
 
-/// The hold on a key's first event. It ends when the event is removed, the retry is stopped, or another worker has the key.
+/// A lease on the first event of a parked key. The lease is lost when the event is removed, the retry is stopped, or
+/// another worker takes over the key.
 struct RetryLease<'a, P> {
     parking: &'a P,
     group: &'a str,
@@ -166,7 +168,7 @@ struct RetryLease<'a, P> {
 }
 
 impl<P: Parking> RetryLease<'_, P> {
-    /// Takes the key anew, and ends the hold if it is lost. Returns `false` if the parking does not answer.
+    /// Renews the lease, and cancels `over` if the lease has been lost. Returns `false` if the parking store fails.
     async fn renew(&self) -> bool {
         let first = match self.parking.take(self.group, wall_ms()).await {
             Ok(Some(_)) => parking::first(self.parking, self.group).await,
@@ -182,7 +184,7 @@ impl<P: Parking> RetryLease<'_, P> {
         first.is_ok()
     }
 
-    /// Keeps the key from other workers, also while an attempt outlasts the hold.
+    /// Renews the lease periodically, so that no other worker takes over the key during a long attempt.
     async fn keep(&self) -> ! {
         loop {
             sleep(TAKEN / 3).await;

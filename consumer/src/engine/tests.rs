@@ -22,7 +22,7 @@ use crate::parking::{self, ParkedTotals};
 use crate::route::Route;
 use crate::telemetry::Telemetry;
 
-/// A FIFO queue in memory: a key with a message in flight gives out nothing.
+/// An in-memory FIFO queue. It returns no messages of a key that already has a message in flight.
 #[derive(Default)]
 struct FakeQueue {
     state: Mutex<QueueState>,
@@ -36,9 +36,9 @@ struct QueueState {
     receipts: u32,
     hidden: Vec<Duration>,
     loses_receipts: bool,
-    /// The time that hiding takes.
+    /// The latency of `hide` calls.
     latency: Duration,
-    /// The answers to the next calls that hide or delete, by receipt.
+    /// The errors to return from the next `hide` or `delete` calls, keyed by receipt handle.
     refusals: BTreeMap<&'static str, Vec<BrokerError>>,
     most_in_flight: usize,
 }
@@ -134,12 +134,12 @@ impl Broker for MemoryParking {
     }
 }
 
-/// A destination that notes what it is called with, and answers as a test says.
+/// A destination that records the delivered events and fails as configured by the test.
 #[derive(Clone, Default)]
 struct Effects {
     seen: Arc<Mutex<Vec<String>>>,
     at_work: Arc<Mutex<(usize, usize)>>,
-    /// How the events of these ids fail, and how often.
+    /// For each event id, the failure to return and how many more times to return it.
     failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
     slow: Duration,
     pace: Option<Arc<Pace>>,
@@ -261,7 +261,7 @@ impl TestEngine {
         )
     }
 
-    /// Runs until something holds, then stops.
+    /// Runs the engine until `holds` returns true, then stops the engine.
     async fn until(&self, holds: impl AsyncFn() -> bool) {
         let engine = self.engine();
         let running = tokio::spawn(async move { engine.run().await });
@@ -280,7 +280,7 @@ impl TestEngine {
         amount(&*self.parking).await
     }
 
-    /// Returns what was seen of one key.
+    /// Returns the ids of the delivered events of one key.
     fn of(&self, key: &str) -> Vec<String> {
         let seen = self.effects.seen().into_iter();
         seen.filter(|id| id.starts_with(key)).collect()
@@ -333,7 +333,7 @@ async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
         stop: CancellationToken::new(),
         ..rig
     };
-    // One more arrives meanwhile: it waits after the others.
+    // An event that arrives during the retry is delivered after the parked events.
     rig.queue.send(sample("a", "a4", 20));
     rig.until(async || rig.of("a").len() == 5 && rig.queue.is_empty())
         .await;
@@ -400,7 +400,7 @@ async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
     rig.queue.send(sample("a", "a0", 1));
     rig.until(async || rig.effects.seen().len() == 1).await;
     assert!(!rig.queue.is_empty(), "it was not acknowledged");
-    // It comes again, as its visibility ends.
+    // Simulate redelivery after the visibility timeout expires.
     let again: Vec<Event> = std::mem::take(&mut rig.queue.state().in_flight)
         .into_values()
         .collect();
@@ -446,7 +446,8 @@ async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
     assert_eq!(rig.effects.seen(), numbered("a", 5));
 }
 
-/// The receipt was lost before the parked event's message could be deleted: it comes again after an operator's retry.
+/// The receipt handle expires before the parked event's message is deleted, so the queue redelivers the message after
+/// an operator has retried the event.
 #[tokio::test]
 async fn a_parked_event_whose_message_comes_again_after_its_retry_has_no_second_effect() {
     let mut rig = TestEngine::new();

@@ -1,5 +1,5 @@
-//! An operator's commands on parked keys, a page of keys at a time. They run the same on a stopped worker's file, on a
-//! table, and in the admin listener of a running worker. Every change leaves an audit record.
+//! Runs operator commands on parked keys, one page of keys at a time. The same code runs against a stopped worker's
+//! file, against a shared store, and in a running worker's admin listener. Every change writes an audit record.
 
 mod change;
 mod filter;
@@ -14,72 +14,73 @@ pub use change::{Audit, Change, Step};
 pub use filter::KeyFilter;
 pub use report::{Report, Row};
 
-/// The keys that one page looks at.
+/// The number of keys that are examined per page.
 const PAGE: usize = 100;
 
-/// The keys whose events are read at once.
+/// The number of keys whose events are read concurrently.
 const AT_ONCE: usize = 16;
 
-/// The events of each key that `show` tells by default.
+/// The default number of events per key that `show` returns.
 const SHOWN: usize = 100;
 
-/// The kind of a command.
+/// The operation that a [`Command`] performs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CommandKind {
-    /// Tell the keys.
+    /// Lists the keys.
     #[default]
     List,
-    /// Tell the keys with their events.
+    /// Lists the keys with their events.
     Show,
-    /// Try all events of the keys again, in order.
+    /// Retries all events of the keys, in order.
     Retry,
-    /// The same for keys in which any event fits, at one rate for all of them.
+    /// Like `Retry`, but selects keys in which any event matches the filter, and applies one rate limit to all keys
+    /// together.
     Replay,
-    /// End the retry of the keys.
+    /// Stops retrying the keys.
     Stop,
-    /// Remove the event that failed from each key, and try the others again.
+    /// Removes the failed event from each key and retries the remaining events.
     Skip,
-    /// Remove all events of the keys.
+    /// Removes all events of the keys without delivering them.
     Drop,
 }
 
-/// A command.
+/// An operator's command to inspect or change parked keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Its kind.
+    /// The operation to perform.
     pub what: CommandKind,
-    /// The filters.
+    /// The filter that selects the keys.
     pub which: KeyFilter,
-    /// The id of an event that the key must hold.
+    /// If set, selects only keys that contain the event with this id.
     pub id: Option<String>,
-    /// The key after which to begin.
+    /// The key after which the page starts.
     pub after: Option<String>,
-    /// The most keys of a page.
+    /// The maximum number of keys per page.
     pub limit: Option<usize>,
-    /// The most events that `show` tells of each key.
+    /// The maximum number of events per key that `show` returns.
     pub events: Option<usize>,
-    /// Set where it only tells what it would do.
+    /// Whether to report the affected keys without changing them.
     #[serde(default)]
     pub dry_run: bool,
-    /// Events a second of a retry; 0 for no limit.
+    /// The maximum number of events per second during a retry, or 0 for no limit.
     #[serde(default)]
     pub rate: u32,
-    /// The operator, for the audit.
+    /// The operator's name, for the audit record.
     #[serde(default)]
     pub who: String,
-    /// The reason, for the audit.
+    /// The reason for the change, for the audit record.
     #[serde(default)]
     pub reason: String,
 }
 
 impl Command {
-    /// Returns whether it writes.
+    /// Returns whether the command modifies the parking store.
     pub fn changes(&self) -> bool {
         !self.dry_run && !matches!(self.what, CommandKind::List | CommandKind::Show)
     }
 
-    /// Runs on all pages.
+    /// Runs the command on all pages and returns the combined report.
     pub async fn run(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
         let mut report = self.page(parking, now).await?;
         while let after @ Some(_) = report.next.take() {
@@ -95,7 +96,7 @@ impl Command {
         Ok(report)
     }
 
-    /// Runs on one page, in which perhaps no key fits.
+    /// Runs the command on one page. A page may have no matching keys even if more pages follow.
     pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
         let mut keys = match &self.which.key {
             Some(group) => {
@@ -129,7 +130,7 @@ impl Command {
         Ok(report)
     }
 
-    /// Returns a key's row, or `None` if the key is not meant.
+    /// Returns a key's report row, or `None` if the command does not select the key.
     async fn row(
         &self,
         parking: &impl Parking,
@@ -175,7 +176,8 @@ impl Command {
         Ok(Some(row))
     }
 
-    /// Returns whether `skip` would remove an event that neither failed nor is named, as when it is run twice.
+    /// Returns whether `skip` must leave this key unchanged, because its first event is not the one selected by `id`
+    /// or, without an id, has not failed. This makes it safe to run `skip` twice.
     fn spares(&self, row: &Row) -> bool {
         self.what == CommandKind::Skip
             && self
@@ -213,7 +215,8 @@ impl Command {
         Ok(())
     }
 
-    /// Adds a key's events to a change, which is made whenever it is full. Events that arrive meanwhile are delivered.
+    /// Adds the removal of a key's events to `change`, and applies the change whenever it is full. Events that arrive
+    /// in the meantime are delivered, not dropped.
     async fn drop_events(
         &self,
         parking: &impl Parking,

@@ -1,15 +1,15 @@
-//! Parking in a table of DynamoDB, which any number of workers use side by side.
+//! A parking store in a DynamoDB table, which any number of workers can share.
 //!
-//! | `pk` | `sk` | what |
+//! | `pk` | `sk` | Content |
 //! |---|---|---|
-//! | `keys` | the key | a parked key: state, rate, since when, how many events, which worker tries it again |
-//! | `key#` and the key | `e#` and the sequence | an event, or its beginning |
-//! | the same | `p#`, sequence, `#`, number | the rest of an event that is too large for one item |
-//! | `done#` and what an event is known by | `-` | the destinations that are done; deleted by age (`expires_at`) |
-//! | `audit` | time and a random part | what an operator did |
+//! | `keys` | The ordering key | A parked key: state, rate, time parked, event count and the worker that is retrying it |
+//! | `key#` + ordering key | `e#` + sequence | An event, or the first part of a large event |
+//! | `key#` + ordering key | `p#` + sequence + `#` + number | A further part of an event that is too large for one item |
+//! | `done#` + idempotency key | `-` | The destinations that have received the event; expires by TTL (`expires_at`) |
+//! | `audit` | Time and a random suffix | An audit record |
 //!
-//! An event and its key's count change in one transaction, so that a key is unparked with its last event and never
-//! before. What one transaction meets of another is tried again.
+//! An event and its key's event count change in one transaction, so a key is unparked exactly when its last event is
+//! removed. Transactions that conflict with each other are retried.
 
 mod calls;
 mod record;
@@ -31,46 +31,46 @@ use record::{
     is_acknowledged, key_at, number, parked_key, part_at, read, text, unpacked,
 };
 
-/// How often a transaction is tried that met another.
+/// The maximum number of attempts for an operation that conflicts with another transaction.
 const ROUNDS: u32 = 8;
 
-/// How long a call may take.
+/// The timeout for one DynamoDB operation.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where the table is.
+/// The name and location of the DynamoDB table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableSettings {
-    /// Its name.
+    /// The table's name.
     pub table: String,
-    /// The region; none takes the environment's.
+    /// The AWS region. `None` uses the region from the environment.
     pub region: Option<String>,
-    /// The endpoint; none takes AWS's own.
+    /// The endpoint URL. `None` uses the default AWS endpoint.
     pub endpoint: Option<String>,
 }
 
-/// Parking in a table.
+/// A parking store in a DynamoDB table.
 pub struct DynamoParking {
     client: Client,
     table: String,
-    /// What this worker is known by to the others.
+    /// A random id that identifies this worker as the holder of a retry lease.
     worker: String,
 }
 
 impl DynamoParking {
-    /// Makes a client. Nothing is called yet.
+    /// Creates the store without sending any request to the table.
     pub async fn new(settings: TableSettings) -> Self {
         let calls = ClientSettings {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
             key: None,
             timeout: TIMEOUT,
-            // Every call may be made twice.
+            // Every operation is safe to repeat, so the SDK may retry it.
             retry: RetryConfig::standard(),
         };
         Self::with(Client::new(&calls.config().await), settings.table)
     }
 
-    /// Uses this client.
+    /// Creates the store with an existing client.
     pub(super) fn with(client: Client, table: String) -> Self {
         Self {
             client,
@@ -79,12 +79,12 @@ impl DynamoParking {
         }
     }
 
-    /// Asks the table for a key, to know whether it can be used.
+    /// Checks that the table is usable by querying for one key.
     pub async fn check(&self) -> Result<(), ParkingError> {
         self.keys(None, 1).await.map(drop)
     }
 
-    /// Puts a whole event together from its items. Returns `None` if it left meanwhile.
+    /// Reassembles an event from its items. Returns `None` if the event was removed in the meantime.
     async fn parked(&self, group: &str, head: &Item) -> Result<Option<ParkedEvent>, ParkingError> {
         let mut packed = read(head, "event", as_bytes)?.to_vec();
         let sequence = read(head, "sk", as_text)?.trim_start_matches("e#");
@@ -105,7 +105,8 @@ impl DynamoParking {
         }))
     }
 
-    /// Stores an event and updates its key, unless the event is stored already. Returns `false` if the key refuses.
+    /// Stores an event and applies the update `key` to the key's record, unless the event is already stored. Returns
+    /// `false` if the condition of that update fails.
     async fn add(
         &self,
         mut parked: ParkedEvent,
@@ -114,7 +115,7 @@ impl DynamoParking {
         failpoint::here(failpoint::BEFORE_PARK);
         loop {
             let event = &parked.event;
-            // The event's note of progress stays: a retry may have changed it since it was read.
+            // Keep the event's progress record, because a retry may have changed it since it was read.
             let mut items = vec![key.clone()];
             items.extend(self.puts(&parked)?);
             match self.write(items).await? {
@@ -134,7 +135,7 @@ impl DynamoParking {
 
     async fn step(&self, step: &Step, change: &Change) -> Result<(), ParkingError> {
         if step.remove.len() > 1 {
-            // Or a retry would deliver the events that are next to be dropped.
+            // Stop any retry first. Otherwise it could deliver the events that are about to be dropped.
             self.set_state(&step.group, KeyState::Parked, change)
                 .await?;
         }
@@ -230,7 +231,7 @@ impl Parking for DynamoParking {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        // `!` sorts before every character of a sequence, and `$` after `#`.
+        // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
         let query = self
             .partition(&format!("key#{group}"))
             .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
@@ -337,7 +338,7 @@ impl Parking for DynamoParking {
                 return Ok(());
             }
             if self.get(at).await?.is_none() {
-                // Finished meanwhile.
+                // The event was removed in the meantime, so its progress record is no longer needed.
                 return self.forget(event.known_by()).await;
             }
             sequence.push(NEXT_PLACE);
@@ -359,7 +360,7 @@ impl Parking for DynamoParking {
             [(":parked", text("parked"))],
         )?;
         let progress = self.delete_of(done_at(parked.event.known_by()))?;
-        // Refused where it was dropped meanwhile.
+        // The conditions fail if the event was dropped in the meantime, which is not an error.
         self.write(vec![event, key, progress]).await.map(drop)
     }
 

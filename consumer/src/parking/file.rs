@@ -1,5 +1,5 @@
-//! Parking in a file: a database of this process's own. One file, one process; commands reach a running worker through its
-//! admin listener.
+//! A parking store in a local database file. Only one process can open the file, so commands reach a running worker's
+//! store through its admin listener.
 
 mod database;
 mod tables;
@@ -18,12 +18,12 @@ use crate::failpoint;
 use database::ParkingFile;
 use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, json};
 
-/// Parking in a file.
+/// A parking store in a local database file.
 #[derive(Clone)]
 pub struct FileParking(Arc<ParkingFile>);
 
 impl FileParking {
-    /// Opens the database of this directory, or makes it.
+    /// Opens the database in `directory`, creating it if necessary.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
         Self::with_tables(ParkingFile::open(directory)?)
     }
@@ -37,8 +37,8 @@ impl FileParking {
         Ok(Self(Arc::new(database)))
     }
 
-    /// Opens it for a command, and makes no file: the worker could not write one that root made. Reading alone is quick at
-    /// any size, unless its worker was killed.
+    /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
+    /// by root. Opening read-only is fast for any file size, unless the worker was killed.
     pub(crate) fn open_for_command(directory: &Path, writes: bool) -> Result<Self, ParkingError> {
         if let Some(empty) = ParkingFile::in_place_of_missing(directory)? {
             return Self::with_tables(empty);
@@ -52,7 +52,7 @@ impl FileParking {
         }
     }
 
-    /// Runs something on the database, apart from the threads that wait for the network.
+    /// Runs a database operation on a blocking thread, so that it does not stall the async runtime.
     async fn run<T: Send + 'static>(
         &self,
         run: impl FnOnce(&ParkingFile) -> Result<T, ParkingError> + Send + 'static,
@@ -79,7 +79,8 @@ impl FileParking {
         self.run(|database| database.write(change)).await
     }
 
-    /// Writes an event that will be nowhere else.
+    /// Stores an event. Checks first that the file has not been removed or replaced, because it will hold the only copy
+    /// of the event.
     async fn keep<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError> + Send + 'static,
@@ -93,7 +94,8 @@ impl FileParking {
         .await
     }
 
-    /// Looks one record up. Every event needs two, and each costs less than the way to another thread.
+    /// Looks up one record, on the current thread if possible. Every event needs two lookups, and a lookup is cheaper
+    /// than switching to a blocking thread.
     async fn get<T: DeserializeOwned + Send + 'static>(
         &self,
         table: TableDefinition<'static, &'static str, &'static [u8]>,
@@ -171,7 +173,7 @@ impl Parking for FileParking {
     }
 
     async fn take(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
-        // The file is one worker's.
+        // No lease is needed, because only one worker can open the file.
         let key = self.key(group).await?;
         Ok(key.filter(|key| key.state == KeyState::Retry))
     }

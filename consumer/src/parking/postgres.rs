@@ -1,7 +1,7 @@
-//! Parking in PostgreSQL, which any number of workers use side by side. The tables are those of the migrations.
+//! A parking store in PostgreSQL, which any number of workers can share. The migrations create its tables.
 //!
-//! Each change is one transaction that locks its key's row first, so a key is unparked with its last event and never
-//! before.
+//! Each change is one transaction that first locks the key's row, so a key is unparked exactly when its last event is
+//! removed.
 
 use tokio_postgres::Row;
 
@@ -20,15 +20,15 @@ const TABLES: [&str; 4] = [
     "parking_audit",
 ];
 
-/// Parking in a database.
+/// A parking store in a PostgreSQL database.
 pub struct PostgresParking {
     database: Database,
-    /// What this worker is known by to the others.
+    /// A random id that identifies this worker as the holder of a retry lease.
     worker: String,
 }
 
 impl PostgresParking {
-    /// Makes a pool. Nothing is called yet.
+    /// Creates the store without connecting to the database.
     pub fn new(settings: DatabaseSettings) -> Self {
         Self {
             database: Database::new(settings),
@@ -36,7 +36,7 @@ impl PostgresParking {
         }
     }
 
-    /// Asks whether schema and rights are there.
+    /// Checks the schema version and the role's privileges.
     pub async fn check(&self) -> Result<(), ParkingError> {
         Ok(self.database.check(&TABLES).await?)
     }
@@ -70,13 +70,14 @@ fn key(row: &Row) -> Result<Key, ParkingError> {
 }
 
 impl Session<'_> {
-    /// Locks a key. Returns `false` if it is not parked.
+    /// Locks a key's row. Returns `false` if the key is not parked.
     async fn lock(&self, group: &str) -> Result<bool, ParkingError> {
         let lock = "SELECT FROM {schema}.parked_keys WHERE key = $1 FOR UPDATE";
         Ok(self.any(lock, &[&group]).await?)
     }
 
-    /// Returns an event's place, and whether the event is stored there.
+    /// Returns the position for an event, skipping positions occupied by other events, and whether the event is already
+    /// stored there.
     async fn place(&self, event: &Event) -> Result<(String, bool), ParkingError> {
         let at = "SELECT effect FROM {schema}.parked_events WHERE key = $1 AND sequence = $2";
         let mut sequence = event.sequence.clone();
@@ -90,13 +91,14 @@ impl Session<'_> {
         }
     }
 
-    /// Stores an event and counts it in its key, which is locked. Returns `false` if it is stored already.
+    /// Stores an event and increments its key's event count. The key must be locked. Returns `false` if the event is
+    /// already stored.
     async fn add(&self, mut parked: ParkedEvent) -> Result<bool, ParkingError> {
         let (sequence, false) = self.place(&parked.event).await? else {
             return Ok(false);
         };
         parked.event.sequence = sequence;
-        // The event's note of progress stays: a retry may have changed it since it was read.
+        // Keep the event's progress record, because a retry may have changed it since it was read.
         let add = "
             WITH added AS (INSERT INTO {schema}.parked_events VALUES ($1, $2, $3, $4, $5::json))
             UPDATE {schema}.parked_keys SET events = events + 1 WHERE key = $1";
@@ -117,7 +119,7 @@ impl Session<'_> {
         Ok(true)
     }
 
-    /// Removes an event, and its key where it was the last one. Returns whether the key is unparked.
+    /// Removes an event, and removes its key if no events remain. Returns whether the key is now unparked.
     async fn finish(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         if !self.lock(group).await? {
             return Ok(true);
@@ -161,7 +163,7 @@ impl Session<'_> {
 impl Parking for PostgresParking {
     async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let (session, group) = (self.begin().await?, parked.event.group());
-        // The update changes nothing, and locks a key that is there.
+        // If the key already exists, the no-op update locks its row.
         let key = "
             INSERT INTO {schema}.parked_keys (key, since) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET key = $1";
         session.rows(key, &[&group, &number(now)]).await?;
@@ -258,7 +260,7 @@ impl Parking for PostgresParking {
             let note = "UPDATE {schema}.parked_events SET acknowledged = true WHERE key = $1 AND sequence = $2";
             session.rows(note, &[&group, &sequence]).await?;
         } else {
-            // Finished meanwhile.
+            // The event was removed in the meantime, so its progress record is no longer needed.
             session.forget(event.known_by()).await?;
         }
         Ok(session.commit(()).await?)

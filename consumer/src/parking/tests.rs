@@ -1,4 +1,4 @@
-//! What holds of parking wherever it is, against a file, a table and a database.
+//! Contract tests that run against every parking store: file, DynamoDB and PostgreSQL.
 
 use super::command::{Command, CommandKind, KeyFilter, Report};
 use super::dynamodb::DynamoParking;
@@ -10,14 +10,15 @@ use crate::postgres::DatabaseSettings;
 
 const NOON: u64 = 1_700_000_000_000;
 
-/// A file of one's own.
+/// Creates a file store in a temporary directory.
 fn file() -> (tempfile::TempDir, FileParking) {
     let directory = tempfile::tempdir().unwrap();
     let parking = FileParking::open(directory.path()).unwrap();
     (directory, parking)
 }
 
-/// Makes a database whose defaults are the least helpful ones.
+/// Creates a database whose default isolation level is serializable, to test that the store does not rely on the
+/// default.
 async fn database() -> DatabaseSettings {
     let (sql, settings) = crate::postgres::tests::migrated().await;
     let strict = "SET default_transaction_isolation = 'serializable'";
@@ -26,7 +27,7 @@ async fn database() -> DatabaseSettings {
     settings
 }
 
-/// Makes a test for each place.
+/// Generates a test for each kind of store from each named function.
 macro_rules! everywhere {
     ($($name:ident)*) => {
         mod in_a_file {
@@ -121,7 +122,7 @@ async fn key(parking: &impl Parking, group: &str) -> Option<Key> {
     parking.key(group).await.unwrap()
 }
 
-/// Parks a key with so many events, numbered from 0.
+/// Parks a key with the given number of events, numbered from 0.
 pub(crate) async fn fill(parking: &impl Parking, group: &str, events: u64) {
     let event = |n| sample(group, &format!("{group}{n}"), n);
     parking.park(&failed(event(0)), NOON).await.unwrap();
@@ -153,14 +154,14 @@ async fn a_key_is_unparked_with_its_last_event_and_not_before(parking: &impl Par
     assert!(parking.follow(&two, NOON).await.unwrap());
     assert!(!parking.finish("a", &one.sequence).await.unwrap());
     assert_eq!(first(parking, "a").await.unwrap().unwrap().event, two);
-    // As after an answer that was lost.
+    // Repeat the call, as a worker would after a lost response.
     assert!(!parking.finish("a", &one.sequence).await.unwrap());
     assert!(parking.finish("a", &two.sequence).await.unwrap());
     assert_eq!(key(parking, "a").await, None);
     assert_eq!(amount(parking).await, ParkedTotals::default());
 }
 
-/// As after the queue was made anew.
+/// Sequence numbers repeat after the queue has been recreated.
 async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking) {
     fill(parking, "a", 1).await;
     let (second, third) = (sample("a", "second", 0), sample("a", "third", 0));
@@ -264,7 +265,7 @@ async fn a_key_is_taken_while_it_is_to_be_tried_again(parking: &impl Parking) {
 
 async fn the_largest_events_come_back_as_they_were(parking: &impl Parking) {
     let mut large = sample("a", "a1", 1);
-    // With ends of lines, quotes and more than one byte a letter, over several items.
+    // The body contains newlines, quotes and multi-byte characters, and spans several DynamoDB items.
     large.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8) + "\0";
     parking.park(&failed(large.clone()), NOON).await.unwrap();
     let mut next = sample("a", "a2", 2);

@@ -1,6 +1,7 @@
-//! What an error of PostgreSQL means for an event, by its SQLSTATE (PostgreSQL's manual, appendix A).
+//! Classifies PostgreSQL errors by SQLSTATE (see appendix A of the PostgreSQL manual).
 //!
-//! What no event could pass is an outage, and parks nothing. What is left is the event's own fault.
+//! An error that would affect every event is treated as an outage, so that events wait instead of being parked. Errors
+//! that are not listed here are permanent failures of the event.
 
 use std::error::Error as _;
 use std::fmt::Write as _;
@@ -9,8 +10,9 @@ use tokio_postgres::Error;
 
 use crate::outcome::{Failure, chain};
 
-/// The classes that tell of the server, the role or the deployed code: connection, login, database, schema, rights and
-/// names, resources, shutdown, I/O, configuration, internal errors.
+/// The SQLSTATE classes that indicate a problem with the server, the role or the deployed code. In order: connection,
+/// authorization, database name, schema name, privileges and undefined names, resources, shutdown, I/O, configuration,
+/// and internal errors.
 const OUTAGES: [&str; 10] = ["08", "28", "3D", "3F", "42", "53", "57", "58", "F0", "XX"];
 
 impl From<Error> for Failure {
@@ -19,11 +21,12 @@ impl From<Error> for Failure {
         match error.code().map(tokio_postgres::error::SqlState::code) {
             // Serialization failure, deadlock, lock not available.
             Some("40001" | "40P01" | "55P03") => Self::Conflict(reason),
-            // The guards' own.
+            // Raised by Hookgate's SQL guard functions.
             Some("HG001") => Self::OutOfOrder(reason),
-            // Cancelled, as by `statement_timeout`; idle in a transaction for too long.
+            // The statement was cancelled, for example by `statement_timeout`, or the transaction was idle for too
+            // long.
             Some("57014" | "25P03") => Self::transient(reason),
-            // Read-only.
+            // The transaction is read-only, for example on a standby.
             Some("25006") => Self::unavailable(reason),
             Some(code) if OUTAGES.iter().any(|class| code.starts_with(class)) => {
                 Self::unavailable(reason)
@@ -41,7 +44,7 @@ fn is_of_the_connection(error: &Error) -> bool {
             .is_some_and(<dyn std::error::Error>::is::<std::io::Error>)
 }
 
-/// Writes an error with its SQLSTATE, the line of the function that raised it, and what to do.
+/// Formats an error with its SQLSTATE, the function and line that raised it, and a hint.
 pub(super) fn describe(error: &Error) -> String {
     let Some(said) = error.as_db_error() else {
         let mut text = chain(error);
@@ -68,7 +71,7 @@ pub(super) fn describe(error: &Error) -> String {
 const PASSWORD: &str = "check the URL's user, and `password` or PGPASSWORD";
 const READ_ONLY: &str = "name the primary in the URL, or all hosts that may become it";
 
-/// Hints for errors without a SQLSTATE, by the driver's words.
+/// Hints for errors that have no SQLSTATE, each paired with a substring of the driver's message.
 const CONNECTION_HINTS: [(&str, &str); 5] = [
     (
         "does not support TLS",

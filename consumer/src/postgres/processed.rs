@@ -1,6 +1,7 @@
-//! A destination's rows of `processed_events`, and the time for which they are kept.
+//! Manages the retention of rows in `processed_events`, the table that records which events a destination has
+//! processed.
 //!
-//! A row that is pruned while its event can still come again lets that event have a second effect.
+//! If a row is deleted while its event can still be redelivered, the event may be processed twice.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use tokio_postgres::types::Type;
 use super::{Database, STATEMENT, within};
 use crate::outcome::Failure;
 
-/// The rows that one transaction prunes.
+/// The maximum number of rows deleted per transaction.
 const BATCH: i64 = 5_000;
 
 const PRUNE: &str = "
@@ -20,16 +21,17 @@ const PRUNE: &str = "
         ORDER BY processed_at LIMIT $3 FOR UPDATE SKIP LOCKED
     ))";
 
-/// The time for which an event may come again after its effect: the sum of the places where a copy may wait.
+/// How long after processing an event can be redelivered. The total is the sum of the times that a duplicate can wait
+/// in each place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Horizon {
-    /// The queue's retention. Default 14 days, the longest of SQS.
+    /// The queue's retention period. Defaults to 14 days, the maximum that SQS allows.
     pub queue_retention: Duration,
-    /// The dead-letter queue's retention. Default 14 days.
+    /// The dead-letter queue's retention period. Defaults to 14 days.
     pub dead_letter_retention: Duration,
-    /// The longest time that a key stays parked. Default 30 days.
+    /// The longest time that a key stays parked. Defaults to 30 days.
     pub parking_age: Duration,
-    /// The longest time for which a provider retries. Default 23 days, that of Amazon SNS.
+    /// The longest time for which a provider retries a webhook. Defaults to 23 days, the retry period of Amazon SNS.
     pub retry_window: Duration,
 }
 
@@ -46,7 +48,7 @@ impl Default for Horizon {
 }
 
 impl Horizon {
-    /// The horizon of which nothing is known.
+    /// A horizon in which every duration is zero, for use when nothing has been observed.
     pub(crate) const ZERO: Self = Self {
         queue_retention: Duration::ZERO,
         dead_letter_retention: Duration::ZERO,
@@ -68,7 +70,7 @@ impl Horizon {
         parts.fold(Duration::ZERO, Duration::saturating_add)
     }
 
-    /// Returns the longer of each part.
+    /// Returns the field-by-field maximum of two horizons.
     pub(crate) fn max(&self, other: &Self) -> Self {
         Self {
             queue_retention: self.queue_retention.max(other.queue_retention),
@@ -78,7 +80,7 @@ impl Horizon {
         }
     }
 
-    /// Returns the reason, with the numbers, why rows cannot be pruned at this age.
+    /// Returns an error message that lists the durations if `ttl` is not longer than their sum.
     pub(crate) fn objection(&self, ttl: Duration) -> Option<String> {
         let [queue, dead, parking, provider] = self.parts().map(in_days);
         (ttl <= self.sum()).then(|| {
@@ -93,7 +95,7 @@ impl Horizon {
     }
 }
 
-/// Writes a duration with days as its largest unit, so that the reader can add up.
+/// Formats a duration with days as the largest unit, so that readers can check the sum.
 fn in_days(time: Duration) -> String {
     let (days, rest) = (
         time.as_secs() / 86_400,
@@ -107,7 +109,7 @@ fn in_days(time: Duration) -> String {
     }
 }
 
-/// One destination's rows of `processed_events`.
+/// A handle to one destination's rows in `processed_events`.
 #[derive(Clone)]
 pub struct Processed {
     pub(crate) database: Database,
@@ -115,13 +117,14 @@ pub struct Processed {
 }
 
 impl Processed {
-    /// Returns the reason why the TTL is too short, given what is `seen` of queues and parking.
+    /// Returns an error message if the TTL is too short. `seen` contains the observed queue retention periods and
+    /// parking age.
     pub(crate) fn objection(&self, seen: &Horizon) -> Option<String> {
         let settings = self.database.settings();
         settings.horizon.max(seen).objection(settings.processed_ttl)
     }
 
-    /// Deletes the rows that are older than the TTL and than the horizon. Returns their number.
+    /// Deletes the rows that are older than both the TTL and the horizon. Returns the number of deleted rows.
     pub(crate) async fn prune(&self, seen: &Horizon) -> Result<u64, Failure> {
         let settings = self.database.settings();
         let age = settings.processed_ttl.max(settings.horizon.max(seen).sum());

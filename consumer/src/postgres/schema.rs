@@ -1,7 +1,7 @@
-//! The tables' versions: the shipped migrations, and whether a database is fit for this worker.
+//! Applies the schema migrations and checks that a database's schema is compatible with this worker.
 //!
-//! A migration says which workers can go on with its schema, so that two releases run side by side. One that has been
-//! released never changes.
+//! Each migration declares the oldest worker version that can still use the resulting schema, so that two releases can
+//! run concurrently. A released migration never changes.
 
 use std::fmt;
 
@@ -12,25 +12,26 @@ use tokio_postgres::types::Type;
 use super::{Connector, DatabaseSettings, schema_name};
 use crate::outcome::Failure;
 
-/// Each version's statements, and the oldest version whose workers can still use the result.
+/// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
 pub(super) const MIGRATIONS: [(&str, i32); 2] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
 ];
 
-/// The latest version that this worker knows.
+/// The latest schema version that this worker knows.
 const VERSION: i32 = 2;
 
-/// The version that a user of the schema needs. After an upgrade, all that worked goes on without a migration.
+/// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
+/// migration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum RequiredVersion {
-    /// `processed_events`, inbox and parking.
+    /// The version for `processed_events`, the inbox and the parking store.
     Inbox = 1,
-    /// Outbox and guards.
+    /// The version for the outbox and the SQL guard functions.
     Outbox = 2,
 }
 
-/// The first half of the advisory lock that keeps migrations apart: `hook` in ASCII.
+/// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
 const LOCK: i32 = 0x686f_6f6b;
 
 const VERSIONS: &str = "
@@ -43,12 +44,12 @@ const CREATE_VERSIONS: &str = "
         applied_at timestamptz NOT NULL DEFAULT now()
     )";
 
-/// The result of a migration.
+/// The schema versions before and after a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Migrated {
-    /// The version before it; 0 for no tables.
+    /// The version before the migration, or 0 if the tables did not exist.
     pub from: i32,
-    /// The version after it.
+    /// The version after the migration.
     pub to: i32,
 }
 
@@ -66,8 +67,8 @@ pub(super) fn named(statement: &str, schema: &str) -> String {
 }
 
 impl DatabaseSettings {
-    /// Makes the schema and its tables, or brings them to this release's version, in one transaction. It may run any
-    /// number of times, also at once.
+    /// Creates the schema and its tables, or upgrades them to this release's version, in one transaction. It is safe to
+    /// call this method repeatedly and concurrently.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
         let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
@@ -78,7 +79,7 @@ impl DatabaseSettings {
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({LOCK}, 0)"
         );
         transaction.batch_execute(&lock).await?;
-        // IF NOT EXISTS would need the right to create what is there already.
+        // IF NOT EXISTS would require the CREATE privilege even if the objects already exist.
         let found = "
             SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = $1),
                 EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'schema_versions')";
@@ -115,7 +116,7 @@ impl DatabaseSettings {
     }
 }
 
-/// Returns the schema's version, 0 for none. Fails if it has left this worker behind.
+/// Returns the schema's version, or 0 if the tables do not exist. Fails if the schema requires a newer worker.
 async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
     let row = match client.query_typed_one(&named(VERSIONS, schema), &[]).await {
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(0),
@@ -131,7 +132,7 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
     Ok(version)
 }
 
-/// Fails unless this worker can use the schema as it is.
+/// Fails unless this worker can use the schema without a migration.
 pub(super) async fn expect(
     client: &Client,
     schema: &str,
@@ -147,7 +148,7 @@ pub(super) async fn expect(
     }
 }
 
-/// Fails unless the role may read and change these tables.
+/// Fails unless the role can read and modify the given tables.
 pub(super) async fn expect_rights(
     client: &Client,
     schema: &str,

@@ -1,4 +1,5 @@
-//! The statements of parking, outbox and merge on one connection, each with a time limit. A session that is dropped rolls back.
+//! Runs statements for the parking store, the outbox and merges on one connection, each with a timeout. Dropping a
+//! session rolls back its transaction.
 
 use std::time::Duration;
 
@@ -8,13 +9,14 @@ use tokio_postgres::types::{ToSql, Type};
 use super::{Connection, Database, STATEMENT, within};
 use crate::outcome::Failure;
 
-/// Whatever the database's defaults are: row locks decide, a frozen worker loses its locks, a commit is on the disk.
+/// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
+/// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
 const BEGIN: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '10s';
     SELECT {schema}.commit_durably()";
 
-/// A value that knows its type, which a statement that is not prepared must be told.
+/// A statement parameter that knows its PostgreSQL type. Unprepared statements need the type of each parameter.
 pub(crate) trait Parameter: ToSql + Sync {
     fn kind(&self) -> Type;
 }
@@ -37,7 +39,7 @@ pub(crate) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Takes a connection for reading.
+    /// Acquires a connection for reading, without starting a transaction.
     pub async fn open(database: &'a Database) -> Result<Self, Failure> {
         let connection = database.connection().await?;
         Ok(Self {
@@ -46,7 +48,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Takes a connection, and begins a transaction.
+    /// Acquires a connection and starts a transaction.
     pub async fn begin(database: &'a Database) -> Result<Self, Failure> {
         let session = Self::open(database).await?;
         within(
@@ -75,12 +77,12 @@ impl<'a> Session<'a> {
         within(limit, Box::pin(self.connection.query_typed(&sql, &with))).await
     }
 
-    /// Returns whether a statement has a row.
+    /// Runs a statement and returns whether it produced any rows.
     pub async fn any(&self, sql: &str, with: &[&dyn Parameter]) -> Result<bool, Failure> {
         Ok(!self.rows(sql, with).await?.is_empty())
     }
 
-    /// Ends a session that began no transaction, and passes its result on.
+    /// Puts the connection back in the pool and returns `result`. The session must not have an open transaction.
     pub fn close<T>(self, result: T) -> Result<T, Failure> {
         self.connection.end(Ok(result))
     }

@@ -1,6 +1,8 @@
-//! Where a database is, read from a URL as `psql` takes it, and the names that are put into statements.
+//! Parses PostgreSQL connection URLs in the format that `psql` accepts, and validates the names that are inserted into
+//! SQL.
 //!
-//! No message repeats the URL, which may hold a password. TLS always verifies the server.
+//! Error messages never include the URL, which may contain a password. TLS connections always verify the server's
+//! certificate.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,52 +20,54 @@ use super::processed::Horizon;
 use crate::destination::address::is_local_host;
 use crate::outcome::chain;
 
-/// The directories in which servers have their socket: Debian's and Red Hat's, and PostgreSQL's own default.
+/// The default Unix socket directories: the one that Debian and Red Hat use, and PostgreSQL's built-in default.
 const SOCKETS: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 
-/// The longest name of PostgreSQL, in bytes. It cuts longer ones.
+/// The maximum length of a PostgreSQL identifier in bytes. PostgreSQL truncates longer names.
 const MAX_NAME: usize = 63;
 
-/// A database's settings. `Debug` withholds the password.
+/// The settings for a PostgreSQL database. Create them with [`Self::from_url`]. The `Debug` output omits the password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DatabaseSettings {
-    /// The schema of Hookgate's tables. Default `hookgate`.
+    /// The schema that contains Hookgate's tables. Defaults to `hookgate`.
     pub schema: String,
-    /// The most connections of one destination, or of the parking. Default 10.
+    /// The maximum size of the connection pool. Each destination and the parking store have separate pools. Defaults to
+    /// 10.
     pub max_connections: usize,
-    /// The time that connecting to one host may take. Default 5 seconds.
+    /// The timeout for connecting to one host. Defaults to 5 seconds.
     pub connect_timeout: Duration,
-    /// The age at which rows of `processed_events` are pruned. Default 90 days; longer than the `horizon`.
+    /// The age at which rows of `processed_events` are deleted. It must be longer than the total of `horizon`. Defaults
+    /// to 90 days.
     pub processed_ttl: Duration,
-    /// The time for which an event may come again.
+    /// How long after processing an event can be redelivered.
     pub horizon: Horizon,
     /// One configuration for each host, in the URL's order.
     pub(super) hosts: Vec<Config>,
-    /// The authorities that are trusted; empty for the system's.
+    /// The trusted certificate authorities. If empty, the system's authorities are used.
     roots: Vec<CertificateDer<'static>>,
 }
 
-/// The reason why a URL is of no use.
+/// The error returned when a database URL is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum UrlError {
-    /// It has another scheme.
+    /// The scheme is neither `postgres` nor `postgresql`.
     #[error(
         "it is no URL that begins with postgres://\nhint: write it as postgres://USER@HOST:5432/DATABASE"
     )]
     Scheme,
-    /// It has a second `@`, so a part of the password would be taken for the host.
+    /// The URL contains more than one `@`, so part of the password would be mistaken for the host.
     #[error("it has more than one `@`\nhint: write `@` in a user's name or a password as %40")]
     At,
-    /// The driver refuses it.
+    /// The PostgreSQL driver rejected the URL. Contains the driver's message.
     #[error("{0}\nhint: write it as postgres://USER@HOST:5432/DATABASE?sslmode=verify-full")]
     Invalid(String),
-    /// The file of `sslrootcert` is of no use.
+    /// The `sslrootcert` file is unreadable or contains no valid certificates.
     #[error("`sslrootcert` names {}: {reason}\nhint: name a file of certificates in PEM", path.display())]
     Roots {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The cause.
+        /// A description of the problem.
         reason: String,
     },
 }
@@ -76,13 +80,13 @@ impl DatabaseSettings {
     /// The default of [`Self::processed_ttl`].
     pub(crate) const PROCESSED_TTL: Duration = Duration::from_hours(90 * 24);
 
-    /// Reads `postgres://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?PARAMETERS`. Without `sslmode`, hosts other than
-    /// this machine need TLS.
+    /// Parses a URL of the form `postgres://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?PARAMETERS`. If the URL has no
+    /// `sslmode`, TLS is required for all hosts except the local host.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         Self::below(url, Path::new(""))
     }
 
-    /// Reads a URL whose `sslrootcert` starts at this directory.
+    /// Parses a URL, resolving a relative `sslrootcert` path against `directory`.
     pub(crate) fn below(url: &str, directory: &Path) -> Result<Self, UrlError> {
         let rest = after_scheme(url).ok_or(UrlError::Scheme)?;
         let (user, rest) = rest.split_at(rest.find('@').map_or(0, |at| at + 1));
@@ -130,7 +134,7 @@ impl DatabaseSettings {
         })
     }
 
-    /// Sets the password, in the place of the URL's.
+    /// Sets the password, replacing any password in the URL.
     pub fn set_password(&mut self, password: &[u8]) {
         for host in &mut self.hosts {
             host.password(password);
@@ -152,7 +156,7 @@ impl DatabaseSettings {
     }
 }
 
-/// Returns whether a URL is a database's.
+/// Returns whether a URL has a PostgreSQL scheme.
 pub(crate) fn is_url(url: &str) -> bool {
     after_scheme(url).is_some()
 }
@@ -205,7 +209,7 @@ fn certificates(path: PathBuf) -> Result<Vec<CertificateDer<'static>>, UrlError>
     Err(UrlError::Roots { path, reason })
 }
 
-/// Returns a host as messages name it.
+/// Formats a host as `host:port` for error messages.
 pub(super) fn place(config: &Config) -> String {
     let host = match config.get_hosts().first() {
         Some(Host::Tcp(name)) => name.clone(),
@@ -226,7 +230,7 @@ pub(crate) fn is_plain(name: &str) -> bool {
         && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// Returns a schema's name as SQL reads it: in lower case.
+/// Validates a schema name and converts it to lowercase, as SQL does for unquoted names.
 pub(crate) fn schema_name(written: &str) -> Result<String, &'static str> {
     let name = written.trim();
     is_plain(name).then(|| name.to_ascii_lowercase()).ok_or(
@@ -234,8 +238,8 @@ pub(crate) fn schema_name(written: &str) -> Result<String, &'static str> {
     )
 }
 
-/// Returns a function's name in quotes and with its schema. Without a schema, SQL would take `count` or `body` for
-/// something that exists and has no effect.
+/// Validates a function name and returns it quoted and schema-qualified. Without a schema, a name such as `count` or
+/// `body` would resolve to an aggregate or a column, and the call would succeed without doing anything.
 pub(crate) fn function_name(written: &str) -> Result<String, &'static str> {
     let written = written.trim().trim_end_matches("()");
     let (schema, name) = written.split_once('.').unwrap_or(("public", written));

@@ -1,4 +1,4 @@
-//! URLs, connections, migrations and pruning, against real servers.
+//! Tests URL parsing, connections, migrations and pruning against real PostgreSQL servers.
 
 use hookgate_backends::postgres::{Postgres, Sql};
 use tokio_postgres::config::SslMode;
@@ -6,7 +6,7 @@ use tokio_postgres::config::SslMode;
 use super::processed::{Horizon, Processed};
 use super::*;
 
-/// Returns a migrated database of this server, and its settings.
+/// Creates and migrates a database on `server`. Returns a connection to it and its settings.
 pub(crate) async fn migrated_at(server: &Postgres) -> (Sql, DatabaseSettings) {
     let sql = server.database().await.unwrap();
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
@@ -18,7 +18,7 @@ pub(crate) async fn migrated() -> (Sql, DatabaseSettings) {
     migrated_at(Postgres::shared()).await
 }
 
-/// Waits until a query has this answer.
+/// Polls until a query returns `answer`.
 pub(crate) async fn until(sql: &Sql, query: &str, answer: &str) {
     let wait = async {
         while sql.ask(query).await != answer {
@@ -28,7 +28,7 @@ pub(crate) async fn until(sql: &Sql, query: &str, answer: &str) {
     timeout(Duration::from_secs(30), wait).await.expect(query);
 }
 
-/// Returns why there is no connection to this URL.
+/// Returns the error message from a failed attempt to connect to `url`.
 async fn refusal(url: &str) -> String {
     let database = Database::new(DatabaseSettings::from_url(url).unwrap());
     match database.connection().await.map(drop) {

@@ -1,4 +1,4 @@
-//! The table `outbox`, and a row as the event that is published.
+//! Queries and updates the `outbox` table, and converts its rows to events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::postgres::session::{Parameter, Session};
 use crate::postgres::{Database, DatabaseSettings, RequiredVersion};
 use crate::telemetry::Backlog;
 
-/// Leases the first rows of the keys after `$2`. It steps through the index from key to key, so the rows that wait behind
-/// a first one cost nothing. A lease begins after that search.
+/// Leases the first row of each key that sorts after `$2`. The query skips through the index from key to key, so it
+/// never reads the later rows of a key. The lease time is counted from the end of that search.
 const TAKE: &str = r#"
     WITH RECURSIVE firsts AS (
         (SELECT key, position, due_at FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
@@ -37,7 +37,7 @@ const BACKLOGS: &str = "
     SELECT destination, count(*), count(*) FILTER (WHERE due_at IS NULL), extract(epoch FROM now() - min(created_at))::bigint
     FROM {schema}.outbox GROUP BY destination";
 
-/// A row that is leased.
+/// An outbox row on which this relay holds a lease.
 pub(super) struct LeasedRow {
     pub position: i64,
     lease: i64,
@@ -79,7 +79,7 @@ impl LeasedRow {
         })
     }
 
-    /// Returns it as an event of the source `/SCHEMA/outbox`, which is the same at every attempt.
+    /// Converts the row to an event with the source `/SCHEMA/outbox`. The event is identical for every attempt.
     pub fn event<'a>(&'a self, schema: &'a str) -> Received<'a> {
         let hash = digest(&SHA256, self.effect.as_bytes());
         let delivery = hash.as_ref().first_chunk().copied().unwrap_or_default();
@@ -118,7 +118,7 @@ impl LeasedRow {
     }
 }
 
-/// The outbox of one schema.
+/// The `outbox` table of one schema.
 pub(crate) struct Outbox(Database);
 
 impl Outbox {
@@ -130,12 +130,12 @@ impl Outbox {
         &self.0.settings().schema
     }
 
-    /// Asks whether schema and rights are there.
+    /// Checks the schema version and the role's privileges.
     pub async fn check(&self) -> Result<(), Failure> {
         self.0.check(&["outbox", "processed_events"]).await
     }
 
-    /// Returns the rows of `processed_events` that count each event's rows for a destination.
+    /// Returns a handle to the rows of `processed_events` that count each event's outbox rows for a destination.
     pub(super) fn counts(&self, destination: &str) -> Processed {
         Processed {
             database: self.0.clone(),
@@ -143,7 +143,7 @@ impl Outbox {
         }
     }
 
-    /// Runs a statement in a transaction of its own, so that the role's isolation level does not apply.
+    /// Runs a statement in an explicit transaction, so that the role's default isolation level does not apply.
     async fn run(
         &self,
         sql: &str,
@@ -154,7 +154,7 @@ impl Outbox {
         session.commit(rows).await
     }
 
-    /// Leases up to `most` rows that are due and first in a key after `after`.
+    /// Leases up to `most` rows that are due and are the first row of a key that sorts after `after`.
     pub(super) async fn take(
         &self,
         destination: &str,
@@ -174,7 +174,7 @@ impl Outbox {
         self.run(delete, &[&row.position]).await.map(drop)
     }
 
-    /// Ends a lease, unless another has followed it.
+    /// Releases the lease on a row, unless the row has been leased again since.
     pub(super) async fn release(&self, row: &LeasedRow) -> Result<(), Failure> {
         let release =
             "UPDATE {schema}.outbox SET due_at = now() WHERE position = $1 AND leases = $2";
@@ -183,7 +183,8 @@ impl Outbox {
             .map(drop)
     }
 
-    /// Ends a lease with an error, unless another has followed it. Without a wait, the row is parked.
+    /// Records an error and releases the lease, unless the row has been leased again since. The row is due again after
+    /// `wait`, or is parked if `wait` is `None`.
     pub(super) async fn fail(
         &self,
         row: &LeasedRow,
@@ -201,7 +202,7 @@ impl Outbox {
             .map(drop)
     }
 
-    /// Counts each destination's rows.
+    /// Returns the row counts and the age of the oldest row for each destination.
     pub(super) async fn backlogs(&self) -> Result<BTreeMap<String, Backlog>, Failure> {
         let rows = self.run(BACKLOGS, &[]).await?;
         let backlog = |row: &tokio_postgres::Row| {

@@ -1,7 +1,8 @@
-//! Events that a destination takes in the provider's order alone.
+//! Handles events for destinations that enforce the provider's sequence numbers.
 //!
-//! The predecessor of an early event stands after it in the queue, so waiting for it is of no use. The key is parked at
-//! once, and its events are kept by their sequence. One that goes to the front has the key retried.
+//! If an event arrives too early, its predecessor is later in the queue, so waiting cannot help. The key is parked
+//! immediately instead, and its parked events are sorted by the provider's sequence number. When a new event sorts
+//! first, the key is retried automatically.
 
 use super::Work;
 use crate::clock::wall_ms;
@@ -12,7 +13,8 @@ use crate::parking::{self, Parking, ParkingError};
 use crate::{guard, route};
 
 impl<D: Deliver, P: Parking> Work<D, P> {
-    /// Returns an event's place among the parked ones of its key, if one of its destinations guards the sequence.
+    /// Returns the event's sort position among its key's parked events, if one of its destinations enforces the
+    /// provider's sequence.
     pub(crate) fn guarded_place(&self, event: &Event) -> Option<String> {
         let guards = |name: &str| {
             let destination = self.destinations.get(name);
@@ -30,7 +32,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
             .then(|| guard::place(sequence))
     }
 
-    /// Has the key of a guarded event retried, if the key's first event has not been tried and `is_new`.
+    /// Marks the key of a sequence-guarded event for retry, if the key's first event has not failed and satisfies
+    /// `is_new`.
     pub(super) async fn resume(
         &self,
         guarded: &Event,

@@ -1,16 +1,16 @@
-//! A payload in the form that reads best: JSON indented, other text as it is, bytes in hexadecimal.
+//! Formats a payload for display: JSON is indented, other text is unchanged, and binary data becomes a hex dump.
 
 use std::fmt::Write as _;
 
 use serde::de::IgnoredAny;
 
-/// The deepest indentation. Without a bound the output would grow with the square of the nesting.
+/// The maximum indentation depth. Without a limit, the output would grow quadratically with the nesting depth.
 const DEEPEST: usize = 16;
 
-/// The bytes that are shown of what is no text.
+/// The number of bytes shown of a payload that is not UTF-8.
 const BYTES: usize = 256;
 
-/// Returns the form's name, and the text. Control characters are still in it.
+/// Returns a description of the payload's format, and the formatted text. Control characters are not escaped.
 pub(super) fn readable(body: &[u8]) -> (&'static str, String) {
     match str::from_utf8(body) {
         Ok(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => {
@@ -25,8 +25,8 @@ pub(super) fn readable(body: &[u8]) -> (&'static str, String) {
     }
 }
 
-/// Changes only the white space of valid JSON. A parser would round numbers and merge repeated names, either of which
-/// may be why the event failed.
+/// Indents valid JSON by changing only whitespace. Parsing and serializing would round numbers and merge duplicate
+/// keys, which could hide the reason why the event failed.
 fn indented(json: &str) -> String {
     let (mut out, mut depth) = (String::new(), 0);
     let (mut in_string, mut is_escaped, mut previous) = (false, false, ' ');

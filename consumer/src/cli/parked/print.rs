@@ -1,4 +1,5 @@
-//! Keys, events and audit records for people. Text from senders, destinations and operators is made harmless.
+//! Prints parked keys, events and audit records in human-readable form. Control characters in text from senders,
+//! destinations and operators are escaped.
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, UNIX_EPOCH};
@@ -23,16 +24,16 @@ const TITLES: [&str; 8] = [
     "ERROR",
 ];
 
-/// The width beyond which one long cell does not widen its column.
+/// The maximum width to which a column is padded, so that one long cell does not widen every row.
 const COLUMN: usize = 48;
 
-/// The characters of an error in a table. `show` has all.
+/// The maximum number of characters of an error in a table. `show` prints the full error.
 const ERROR: usize = 200;
 
-/// The last second that RFC 3339 can write.
+/// The latest Unix time that RFC 3339 can represent.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// Prints through a buffer. A reader that has seen enough, as `head`, is no failure.
+/// Prints through a buffer. A broken pipe, for example from `head`, is not an error.
 pub(super) fn to(
     out: &mut dyn Write,
     print: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -92,7 +93,7 @@ pub(super) fn report(command: &Command, report: &Report, out: &mut dyn Write) ->
     writeln!(out)
 }
 
-/// Prints a line for each key. Only a terminal gets titles, since scripts take each line for a key.
+/// Prints one line per key. Column headings are printed only to a terminal, because scripts treat every line as a key.
 pub(super) fn table(keys: &[Row], out: &mut dyn Write) -> io::Result<()> {
     let cells = |row: &Row| {
         let error = row.error.as_deref().unwrap_or("-");
@@ -149,7 +150,8 @@ fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Prints a name and its values, one a line. All are indented, so that none can pose as a field.
+/// Prints a field name and its values, one per line. Every value is indented so that it cannot be mistaken for another
+/// field.
 fn field(
     out: &mut dyn Write,
     mut name: &str,

@@ -1,5 +1,5 @@
-//! `hookgate-worker replay`: marks keys for a retry and watches them leave. The workers deliver, so a replay goes on when
-//! this command is interrupted.
+//! `hookgate-worker replay`: marks keys for retry and waits until they are unparked. The running workers deliver the
+//! events, so the replay continues if this command is interrupted.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,10 +16,10 @@ use crate::cli::{CommandError, failed, runtime};
 use crate::parking::KeyState;
 use crate::parking::command::{Command, CommandKind, KeyFilter, Report, Row};
 
-/// The pause between two looks at keys that are under way.
+/// The interval for polling the keys that are being replayed.
 const POLL: Duration = Duration::from_millis(250);
 
-/// The time without progress after which possible causes are named.
+/// The time without progress after which the command suggests possible causes.
 const STALLED: Duration = Duration::from_secs(15);
 
 const HELP: &str = "\
@@ -44,12 +44,12 @@ pub(in crate::cli) struct ReplayCommand {
     paced: RetryArgs,
 }
 
-/// The result, as `--json` prints it.
+/// The result of a replay, in the form that `--json` prints.
 #[derive(Serialize)]
 struct ReplayReport {
     #[serde(flatten)]
     report: Report,
-    /// The keys that are parked again.
+    /// The keys that failed again and are still parked.
     failed: Vec<Row>,
 }
 
@@ -90,7 +90,7 @@ impl ReplayCommand {
     }
 }
 
-/// Waits until none of the keys is under way. Returns those that are parked again.
+/// Waits until the replay of every key has finished. Returns the keys that failed again.
 async fn watch(
     store: &ParkingAccess,
     which: &KeyFilter,
@@ -123,7 +123,7 @@ async fn watch(
                 ),
             )
         })?;
-        // Workers take keys by name, so the first page with one under way is where things move.
+        // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.next.clone();
         match settle(&mut left, page, &mut failed) {
             true => list.after = next,
@@ -144,7 +144,8 @@ async fn watch(
     Ok(failed)
 }
 
-/// Takes the keys out of `left` that a page shows to have ended. Returns whether none of the page is under way.
+/// Removes the keys whose replay has finished, according to `page`, from `left`. Returns whether all replayed keys on
+/// the page have finished.
 fn settle(left: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
     let later = page.next.map(|last| left.split_off(&format!("{last}\0")));
     let covered = std::mem::replace(left, later.unwrap_or_default());

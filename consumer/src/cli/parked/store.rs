@@ -1,4 +1,5 @@
-//! The way of a command to the parking: the table, the database, a stopped worker's file, or the running worker that has the file.
+//! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, or the
+//! admin listener of the running worker that has the file open.
 
 use std::io::Write;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::parking::postgres::PostgresParking;
 use crate::parking::{Parking as _, ParkingError};
 use crate::worker::ParkingSettings;
 
-/// The time between two lines of progress.
+/// The interval between progress lines.
 pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 
 pub(super) enum ParkingAccess {
@@ -77,7 +78,7 @@ impl ParkingAccess {
         }
     }
 
-    /// Runs a command page by page, up to its limit, and tells of its progress.
+    /// Runs a command page by page, up to its limit, and prints progress to `err`.
     pub async fn run(
         &self,
         command: &Command,
@@ -115,7 +116,7 @@ impl ParkingAccess {
     }
 }
 
-/// Keeps a trace from standing before the error that tells of a damaged file.
+/// Suppresses redb's panic output, so that it does not precede the error message about a damaged file.
 fn hide_panics_of_redb() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -128,7 +129,7 @@ fn hide_panics_of_redb() {
     }));
 }
 
-/// Waits for some work, and calls `tell` at each tick meanwhile.
+/// Awaits `work` and calls `tell` on every tick until it completes.
 async fn telling<T>(
     work: impl Future<Output = T>,
     ticks: &mut Interval,
@@ -143,7 +144,7 @@ async fn telling<T>(
     }
 }
 
-/// Has the running worker do it.
+/// Posts a command to the running worker and parses the JSON response.
 async fn post<T: DeserializeOwned>(
     worker: &AdminEndpoint,
     path: &str,

@@ -1,4 +1,4 @@
-//! The meaning of a destination's answer. The status decides; the body is only for the record.
+//! Classifies a destination's HTTP response by its status code. The body is used only in the error message.
 
 use std::time::{Duration, SystemTime};
 
@@ -10,16 +10,17 @@ use tokio::time::timeout;
 
 use crate::outcome::Failure;
 
-/// The bytes that are kept of a body.
+/// The maximum number of bytes of the body that are included in an error message.
 const KEPT: usize = 4 << 10;
 
-/// The bytes that are read of it: a connection is used again only after the body's end.
+/// The maximum number of bytes of the body that are read. A connection can be reused only if the body was read
+/// completely.
 const READ: usize = 64 << 10;
 
-/// The time that a body may take after its head.
+/// The timeout for reading the body after the headers have arrived.
 const BODY: Duration = Duration::from_millis(500);
 
-/// Returns what an answer means.
+/// Converts a response to the result of the attempt.
 pub(super) async fn judge(answer: Response<Incoming>, now: SystemTime) -> Result<(), Failure> {
     let (head, body) = answer.into_parts();
     let (status, said) = (head.status, read(body).await);
@@ -36,7 +37,7 @@ pub(super) async fn judge(answer: Response<Incoming>, now: SystemTime) -> Result
         408 | 425 | 500..=599 => Failure::Transient { reason, after },
         410 => Failure::Gone(reason),
         300..=399 => {
-            // The query may hold a token.
+            // Omit the query string, which may contain a token.
             let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
             let to = printable(to.unwrap_or("nowhere").as_bytes());
             Failure::Permanent(format!(
@@ -47,7 +48,7 @@ pub(super) async fn judge(answer: Response<Incoming>, now: SystemTime) -> Result
     })
 }
 
-/// Reads a body to its end, or as far as the limits go.
+/// Reads a body until it ends or reaches the size or time limit.
 async fn read(mut body: Incoming) -> Vec<u8> {
     let mut said = Vec::new();
     let reading = async {
@@ -72,7 +73,8 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// Reads `Retry-After`: seconds, or a date by the destination's own clock where it tells that.
+/// Parses `Retry-After`, which is a number of seconds or a date. A date is compared with the response's `Date` header
+/// if there is one, and otherwise with `now`.
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     if let Ok(seconds) = text(headers, RETRY_AFTER)?.parse() {
         return Some(Duration::from_secs(seconds));

@@ -15,7 +15,7 @@ use crate::event::{Event, sample};
 
 type Seen = Arc<Mutex<Vec<(http::HeaderMap, Bytes)>>>;
 
-/// Returns a server that answers every request with 200, and what it has seen.
+/// Starts a server that responds to every request with 200. Returns its URL and the recorded requests.
 async fn server() -> (Uri, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook?token=t", listener.local_addr().unwrap());
@@ -50,7 +50,8 @@ fn settings(url: Uri) -> HttpSettings {
     }
 }
 
-/// Answers one connection. To each request it writes the head, then so many times the piece, a millisecond apart.
+/// Returns a destination whose server accepts one connection. The server responds to each request with `head`, followed
+/// by `piece` repeated `times` times at intervals of one millisecond.
 async fn scripted(head: &str, piece: &str, times: usize) -> Http {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());

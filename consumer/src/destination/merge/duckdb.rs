@@ -1,4 +1,5 @@
-//! A batch into a file of DuckDB 1.4 or later, by one run of its program. The file is free for others between batches.
+//! Writes a batch to a DuckDB file by running the DuckDB executable (1.4 or later) once. Other programs can open the
+//! file between batches.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -9,10 +10,10 @@ use tokio::process::Command;
 use super::Statements;
 use crate::outcome::Failure;
 
-/// The beginnings of the errors that one line's values cause. Any other would hit every batch.
+/// Prefixes of the errors that are caused by the values in one row. Any other error would affect every batch.
 const REFUSALS: [&str; 3] = ["Conversion Error", "Constraint Error", "Out of Range Error"];
 
-/// Hints for errors, by DuckDB's words.
+/// Pairs of a substring of a DuckDB error and the hint to show for it.
 const HINTS: [(&str, &str); 3] = [
     (
         "Could not set lock",
@@ -25,10 +26,10 @@ const HINTS: [(&str, &str); 3] = [
     ("near \"MERGE\"", "install DuckDB 1.4 or later"),
 ];
 
-/// A program, and the file that it writes.
+/// The DuckDB executable and the database file that it writes.
 pub(crate) struct DuckDb {
     pub program: PathBuf,
-    /// It is absolute, so it is taken neither for an option nor for a URL.
+    /// An absolute path, so that DuckDB cannot mistake it for an option or a URL.
     pub file: PathBuf,
 }
 
@@ -42,7 +43,7 @@ impl DuckDb {
             .await
     }
 
-    /// Merges nothing, and rolls back. A file that is not there is not made.
+    /// Merges an empty batch and rolls back. Does not create the file if it is missing.
     pub(super) async fn check(&self, statements: &Statements) -> Result<(), Failure> {
         let is_new = !self.file.exists() && self.file.parent().is_some_and(Path::is_dir);
         let file = if is_new {
@@ -62,7 +63,8 @@ impl DuckDb {
                 self.program.display()
             ))
         };
-        // It reads no ~/.duckdbrc, downloads nothing, sees no secret, and is not stopped by a terminal's Ctrl-C.
+        // The child process does not read ~/.duckdbrc, download extensions, inherit secrets or receive the terminal's
+        // Ctrl-C.
         let mut child = Command::new(&self.program)
             .args(["-batch", "-bail", "-init", "/dev/null"])
             .arg(file)

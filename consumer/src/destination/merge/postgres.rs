@@ -1,4 +1,4 @@
-//! A batch into a table of PostgreSQL 15 or later, in one transaction.
+//! Writes a batch to a table in PostgreSQL 15 or later, in one transaction.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use crate::outcome::Failure;
 use crate::postgres::Database;
 use crate::postgres::session::Session;
 
-/// Two workers that merge one new effect at once would both insert it. So they take turns: by the name with the schema that
-/// the table is in or will be made in, and by the name as it is spelled, which earlier releases go by.
+/// Serializes merges into one table, because two workers that merge the same new event concurrently would both insert
+/// it. Takes two advisory locks: one on the schema-qualified table name, and one on the name as configured, which is
+/// the lock that earlier releases use.
 const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000,
     pg_advisory_xact_lock(hashtextextended(coalesce(
         (SELECT nspname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)),
@@ -17,7 +18,7 @@ const LOCK: &str = "SELECT current_setting('server_version_num')::int >= 150000,
     ) || '.' || substring(lower($1) FROM '[^.]+$'), 0)),
     pg_advisory_xact_lock(hashtextextended(lower($1), 0))";
 
-/// Merges lines in a transaction that is left open.
+/// Merges the lines and returns the session with its transaction still open.
 async fn merge<'a>(
     database: &'a Database,
     statements: &Statements,
@@ -32,7 +33,7 @@ async fn merge<'a>(
             ));
         }
     }
-    // IF NOT EXISTS would need the right to create what is there already.
+    // IF NOT EXISTS would require the CREATE privilege even if the table already exists.
     if session
         .any("SELECT WHERE to_regclass($1) IS NULL", &[table])
         .await?
@@ -57,7 +58,7 @@ pub(super) async fn write(
         .await
 }
 
-/// Merges nothing, and rolls back.
+/// Merges an empty batch and rolls back.
 pub(super) async fn check(database: &Database, statements: &Statements) -> Result<(), Failure> {
     merge(database, statements, &[], crate::postgres::STATEMENT)
         .await

@@ -1,5 +1,6 @@
-//! A batch as a file of JSON lines in an object store, by one PUT in the protocol of S3, which Google Cloud Storage speaks
-//! too. The warehouse merges the files later. No event is to blame for what a store refuses.
+//! Writes a batch to an object store as a JSON Lines file, which the warehouse merges later. It uses one S3 PUT
+//! request, which Google Cloud Storage also supports. Errors from the store count as an outage, never as the failure of
+//! an event.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,13 +21,13 @@ use crate::aws::{AccessKey, ClientSettings};
 use crate::destination::http::{HttpClient, http_client, now};
 use crate::outcome::{Failure, chain};
 
-/// The time for a connection, and for finding credentials.
+/// The timeout for connecting and for loading credentials.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// The time before their end at which credentials are renewed.
+/// How long before their expiry credentials are renewed.
 const RENEWAL: Duration = Duration::from_mins(5);
 
-/// A bucket and a directory in it, of characters that need no escape in a URL or in SQL.
+/// A bucket and an optional directory. The names contain only characters that need no escaping in a URL or in SQL.
 #[derive(Debug, Clone)]
 pub(crate) struct Location {
     pub is_google: bool,
@@ -70,16 +71,16 @@ impl fmt::Display for Location {
     }
 }
 
-/// The store, and who writes there.
+/// The location and credentials of the object store.
 pub(crate) struct StageSettings {
     pub location: Location,
     pub region: Option<String>,
     pub endpoint: Option<String>,
-    /// `None` takes the environment's credentials.
+    /// The access key. `None` uses the default AWS credential chain.
     pub key: Option<AccessKey>,
 }
 
-/// A directory of an object store.
+/// A client that writes staged files to one directory of an object store.
 pub(crate) struct Stage {
     settings: StageSettings,
     environment: OnceCell<SdkConfig>,
@@ -99,12 +100,12 @@ impl Stage {
             settings,
             environment: OnceCell::new(),
             credentials: Mutex::default(),
-            // The store may be behind an endpoint of the private network.
+            // Allow private addresses, because the store may be reached through a private network endpoint.
             client: http_client(CONNECT, true),
         }
     }
 
-    /// Returns the region and credentials that last.
+    /// Returns the region and credentials, renewing the credentials if they expire soon.
     async fn access(&self) -> Result<(&str, Credentials), Failure> {
         let calls = ClientSettings {
             region: self.settings.region.as_deref(),
@@ -141,7 +142,8 @@ impl Stage {
         Ok((region.as_ref(), known.insert(credentials).clone()))
     }
 
-    /// Asks for region and credentials. The bucket is not asked: the right to write is all that the worker has.
+    /// Checks that a region and credentials are available. Does not contact the bucket, because the worker may have
+    /// only write permission.
     pub(super) async fn check(&self) -> Result<(), Failure> {
         self.access().await.map(drop)
     }
@@ -164,7 +166,7 @@ impl Stage {
         if status.is_success() {
             return Ok(());
         }
-        // Only the code is told: the rest may repeat the request, with its token.
+        // Report only the error code. The rest of the response may echo the request, including its session token.
         let said = said
             .map(http_body_util::Collected::to_bytes)
             .unwrap_or_default();
@@ -179,7 +181,8 @@ impl Stage {
         Err(refused(format!("{status} {code}\nhint: {hint}")))
     }
 
-    /// Makes the PUT of a file that is named by time and content, so that it replaces no other.
+    /// Builds the signed PUT request. The file name contains the time and a hash of the content, so that no other file
+    /// is overwritten.
     fn request(
         &self,
         body: Bytes,

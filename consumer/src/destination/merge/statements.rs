@@ -1,14 +1,16 @@
-//! The table and its MERGE in each warehouse's SQL. All four have one shape, so what PostgreSQL and DuckDB show of it holds
-//! for those that are not run.
+//! Generates the CREATE TABLE and MERGE statements in each warehouse's SQL dialect. All four dialects use the same
+//! structure, so the tests on PostgreSQL and DuckDB also cover the logic for Snowflake and BigQuery, which tests do not
+//! run.
 //!
-//! The same lines may be merged any number of times: of an effect that is there, only `last_seen_at` moves, and forward.
+//! Merging is idempotent. For an event that is already in the table, only `last_seen_at` changes, and it never
+//! decreases.
 
 use std::fmt;
 
 use super::Location;
 use crate::postgres::is_plain;
 
-/// A warehouse. Those that read staged files have the files' location.
+/// A warehouse's SQL dialect. Warehouses that read staged files include the location of the files.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Dialect<'a> {
     Postgres,
@@ -25,7 +27,7 @@ enum ColumnType {
     Bytes,
 }
 
-/// The fields of a line. All but the last are columns of the table.
+/// The fields of a JSON line. All except the last are also columns of the table.
 const FIELDS: [(&str, ColumnType); 12] = [
     ("effect", ColumnType::Text),
     ("key", ColumnType::Text),
@@ -57,7 +59,7 @@ impl Dialect<'_> {
         names[kind as usize]
     }
 
-    /// Returns the value of a field of the line `r`.
+    /// Returns the SQL expression that reads a field from the source row `r`.
     fn value(self, (name, kind): (&str, ColumnType)) -> String {
         let text = match self {
             Self::Snowflake(_) => format!("r.$1:{name}::STRING"),
@@ -77,10 +79,11 @@ impl Dialect<'_> {
         }
     }
 
-    /// Returns what a line does to the row of its effect.
+    /// Returns the rest of the WHEN MATCHED clause, which handles an event that is already in the table.
     fn repeat(self) -> &'static str {
         match self {
-            // A commit that wrote nothing would not wait for a synchronous standby, which may lack the row yet.
+            // Always update. A commit without writes would not wait for a synchronous standby, which may not have the
+            // row yet.
             Self::Postgres => {
                 "THEN UPDATE SET last_seen_at = greatest(s.last_seen_at, t.last_seen_at)"
             }
@@ -90,7 +93,7 @@ impl Dialect<'_> {
         }
     }
 
-    /// Returns the lines as a source of rows, and the statement that makes it, if it needs one.
+    /// Returns the FROM item that reads the JSON lines and, for staged files, the statement that creates the stage.
     fn lines(self, table: &str) -> (String, Option<String>) {
         let text = self.type_of(ColumnType::Text);
         let fields = FIELDS.map(|(name, _)| format!("{name} {text}")).join(", ");
@@ -129,10 +132,10 @@ impl Dialect<'_> {
     }
 }
 
-/// The statements for one table.
+/// The SQL statements for one table.
 pub(crate) struct Statements {
     pub table: String,
-    /// Makes what is not there yet.
+    /// Creates the table and any stage, if they do not exist.
     pub create: String,
     pub merge: String,
 }
@@ -202,7 +205,7 @@ impl fmt::Display for Statements {
     }
 }
 
-/// Returns a table's name, if it can stand in a statement without quotes.
+/// Validates that a table name can be used in SQL without quotes, and returns the trimmed name.
 pub(crate) fn table_name(written: &str) -> Result<&str, &'static str> {
     let name = written.trim();
     (name.split('.').count() <= 3 && name.split('.').all(is_plain)).then_some(name).ok_or(

@@ -1,4 +1,5 @@
-//! PostgreSQL and DuckDB for real, and the statements of the others against their files. `UPDATE=1` writes those anew.
+//! Tests against real PostgreSQL and DuckDB. The statements for other warehouses are compared with golden files, which
+//! `UPDATE=1` regenerates.
 
 use std::path::Path;
 
@@ -10,7 +11,7 @@ use super::*;
 use crate::event::{Event, sample};
 use crate::postgres::tests::{migrated, until};
 
-/// A warehouse of a test's own.
+/// A temporary warehouse for one test.
 enum Warehouse {
     Postgres(Sql, Database),
     DuckDb(tempfile::TempDir),
@@ -133,7 +134,7 @@ async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesa
             .unwrap();
     };
     sql.ask("CREATE SCHEMA other").await;
-    // The first makes the table. The last lock is that of an earlier release.
+    // The first iteration creates the table. The last iteration holds the lock that earlier releases use.
     for (table, lock) in [
         ("Events", "public.events"),
         ("Events", "public.events"),

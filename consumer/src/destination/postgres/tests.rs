@@ -8,7 +8,7 @@ use crate::postgres::tests::{migrated, migrated_at, until};
 
 const ROWS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
 
-/// Returns the settings of a destination that fills the inbox.
+/// Returns the settings of a destination that inserts into the inbox table.
 fn inbox(database: DatabaseSettings) -> PostgresSettings {
     PostgresSettings {
         name: "shop".into(),
@@ -22,7 +22,7 @@ fn inbox(database: DatabaseSettings) -> PostgresSettings {
     }
 }
 
-/// Returns the settings of one that also calls a function with these statements.
+/// Creates a function whose body is `statements`, and returns the settings of an inbox destination that also calls it.
 async fn calling(sql: &Sql, database: DatabaseSettings, statements: &str) -> PostgresSettings {
     sql.ask(&format!(
         "CREATE OR REPLACE FUNCTION effect(event hookgate.webhook_events) RETURNS void LANGUAGE plpgsql
@@ -156,7 +156,7 @@ async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_
         ..inbox(database.clone())
     });
     assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
-    // The cancelled wait has left it committed on the primary alone.
+    // The wait for the standby was cancelled, so the row is committed only on the primary.
     until(&sql, ROWS, "1|1").await;
     assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
     let _standby = server.standby().unwrap();

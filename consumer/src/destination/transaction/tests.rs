@@ -6,7 +6,7 @@ use crate::postgres::tests::{migrated, until};
 
 const STATE: &str = "SELECT balance, (SELECT count(*) FROM hookgate.processed_events) FROM wallet";
 
-/// Credits 100, and then does what the event's id says.
+/// Credits 100, then succeeds or fails in the way that the event's id selects.
 async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
     let credit = "UPDATE wallet SET balance = balance + $1";
     transaction.execute(credit, &[&100]).await?;
@@ -101,7 +101,7 @@ async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
         ended = &mut hanging => panic!("{ended:?}"),
         () = until(&sql, has_written, "1") => {}
     }
-    // Nothing polls it any more, so its own time limit does not end it.
+    // The frozen attempt is no longer polled, so its client-side timeout cannot release the lock.
     attempt(&other, "e1").await.unwrap();
     assert_eq!(sql.ask(STATE).await, "100|1");
 }

@@ -1,4 +1,4 @@
-//! Retries of parked keys and dead letters, on a clock that the tests own.
+//! Tests retries of parked keys and the handling of dead letters, using a paused clock.
 
 use super::troubles::seconds;
 use super::*;
@@ -12,7 +12,7 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
         (CommandKind::Drop, &[], 0),
         (CommandKind::Stop, &[], 2),
     ] {
-        // Shorter and longer than the time between two renewals.
+        // One delay is shorter than the lease renewal interval, and the other is longer.
         for wait in [2, 600] {
             let rig = TestEngine::new();
             fill(&*rig.parking, "a", 2).await;
@@ -99,7 +99,7 @@ async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue
         for n in [2, 3, 6] {
             rig.parking.park(&failed(event(n, 100)), 1).await.unwrap();
         }
-        // One of them is parked already.
+        // Event 3 is already parked.
         for n in [0, 1, 3, 4, 5, 7] {
             rig.dead.send(event(n, from));
         }

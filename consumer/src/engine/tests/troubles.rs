@@ -1,4 +1,4 @@
-//! Slow and silent queues, lost receipts, outages and stops, on a clock that the tests own.
+//! Tests slow and unresponsive queues, expired receipt handles, outages and shutdown, using a paused clock.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn throttled(times: usize) -> Vec<BrokerError> {
 }
 
 impl MemoryParking {
-    /// Lets the visibility of all messages run out.
+    /// Expires the visibility timeout of all in-flight messages.
     fn expire(&self) {
         let expired = std::mem::take(&mut self.state().in_flight);
         for event in expired.into_values() {
@@ -21,7 +21,7 @@ impl MemoryParking {
 }
 
 impl TestEngine {
-    /// Makes one with so many keys of so many events each.
+    /// Creates an engine whose queue contains `keys` keys with `each` events per key.
     fn filled(keys: u64, each: u64) -> Self {
         let rig = Self::new();
         for n in 0..keys * each {
@@ -32,7 +32,7 @@ impl TestEngine {
         rig
     }
 
-    /// Runs while the story goes on, then stops. Returns how long stopping took.
+    /// Runs the engine until `story` completes, then stops the engine. Returns how long the shutdown took.
     pub(super) async fn during(
         &self,
         story: impl AsyncFnOnce(&Work<Effects, FileParking>),

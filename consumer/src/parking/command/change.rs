@@ -1,49 +1,50 @@
-//! A change that an operator makes, and its audit record.
+//! A change to parked keys, and its audit record.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Command, CommandKind};
 use crate::parking::KeyState;
 
-/// The record of a change. A command on many keys or events leaves several.
+/// The audit record of a change. A command that affects many keys or events writes several records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audit {
-    /// The time, in ms since 1970.
+    /// The time of the change, in milliseconds since the Unix epoch.
     pub at: u64,
-    /// The operator, by their own word.
+    /// The name that the operator gave. It is not verified.
     pub who: String,
-    /// The command.
+    /// The operation that was performed.
     pub what: CommandKind,
     /// The keys that were changed.
     pub keys: Vec<String>,
-    /// The ids of the events that were removed without their effect.
+    /// The ids of the events that were removed without being delivered.
     #[serde(default)]
     pub removed: Vec<String>,
-    /// Events a second; 0 for no limit.
+    /// The retry's maximum number of events per second, or 0 for no limit.
     #[serde(default)]
     pub rate: u32,
-    /// The operator's reason.
+    /// The reason that the operator gave.
     #[serde(default)]
     pub reason: String,
 }
 
-/// A change of one key.
+/// The part of a [`Change`] that applies to one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The key.
+    /// The ordering key.
     pub group: String,
-    /// The sequences of the events to remove. They are named, since a retry may have gone on meanwhile.
+    /// The sequence numbers of the events to remove. They are listed explicitly because a concurrent retry may have
+    /// changed which event is first.
     pub remove: Vec<String>,
-    /// The key's state afterwards, where events are left.
+    /// The key's new state, if it still has events.
     pub state: KeyState,
 }
 
-/// A change of keys, small enough for one transaction and one audit record.
+/// A change to parked keys that is small enough for one transaction and one audit record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The record.
+    /// The audit record to write.
     pub audit: Audit,
-    /// The steps, in order.
+    /// The changes to individual keys, in the order in which they are applied.
     pub steps: Vec<Step>,
 }
 
@@ -64,7 +65,7 @@ impl Change {
         }
     }
 
-    /// Makes the change by which the worker itself has a key retried.
+    /// Creates the change with which the worker itself marks a key for retry.
     pub(crate) fn retry(group: &str, reason: String, now: u64) -> Self {
         let command = Command {
             what: CommandKind::Retry,
@@ -77,7 +78,7 @@ impl Change {
         change
     }
 
-    /// Adds a step that removes these events, each given by sequence and id.
+    /// Adds a step that removes `events`, given as pairs of sequence number and id, and sets the key's state.
     pub(super) fn add(&mut self, group: &str, events: Vec<(String, String)>, state: KeyState) {
         let (remove, ids): (_, Vec<_>) = events.into_iter().unzip();
         self.audit.keys.push(group.to_owned());
@@ -89,7 +90,7 @@ impl Change {
         });
     }
 
-    /// Returns whether its rate holds for all keys together.
+    /// Returns whether the rate limit is shared by all keys, which is the case for a replay.
     pub fn shares_rate(&self) -> bool {
         self.audit.what == CommandKind::Replay
     }

@@ -1,4 +1,4 @@
-//! The filters by which an operator names parked keys.
+//! The filter with which an operator selects parked keys.
 
 use std::time::UNIX_EPOCH;
 
@@ -9,27 +9,27 @@ use crate::clock::wall_ms;
 use crate::event::Event;
 use crate::route::fits;
 
-/// The keys that are meant: those that fit all that is given.
+/// Selects parked keys. A key must match all of the criteria that are set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 pub struct KeyFilter {
-    /// Only this key, as `parked list` shows it
+    /// Select only this key, written as `parked list` prints it
     #[arg(long)]
     pub key: Option<String>,
-    /// Only keys of this source; `*` is any text
+    /// Select only keys of this source; `*` matches any text
     #[arg(long, value_name = "TENANT/SOURCE")]
     pub source: Option<String>,
-    /// Only keys whose first event is of this type; `*` is any text
+    /// Select only keys whose first event has this type; `*` matches any text
     #[arg(long = "type", value_name = "TYPE")]
     pub kind: Option<String>,
-    /// Only keys that were parked then or later: 2026-01-31T12:00:00Z, 2026-01-31, or 7d for so long ago
+    /// Select only keys parked at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
     #[arg(long, value_name = "TIME", value_parser = milliseconds)]
     pub since: Option<u64>,
-    /// Only keys that were parked before then
+    /// Select only keys parked before this time
     #[arg(long, value_name = "TIME", value_parser = milliseconds)]
     pub until: Option<u64>,
 }
 
-/// Reads a time as ms since 1970. Without a zone it is UTC.
+/// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
 fn milliseconds(text: &str) -> Result<u64, &'static str> {
     let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     if let Ok(ago) = humantime::parse_duration(text.trim()) {
@@ -68,7 +68,7 @@ impl KeyFilter {
         self.since.is_none_or(|since| at >= since) && self.until.is_none_or(|until| at < until)
     }
 
-    /// Returns whether it means all keys.
+    /// Returns whether no criteria are set, so that all keys match.
     pub fn is_all(&self) -> bool {
         *self == Self::default()
     }

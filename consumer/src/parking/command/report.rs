@@ -1,25 +1,25 @@
-//! The answer to a command, as `--json` prints it.
+//! The result of a command on parked keys, in the form that `--json` prints.
 
 use serde::{Deserialize, Serialize};
 
 use crate::parking::{Key, KeyState, ParkedEvent};
 
-/// The keys that a command found, as they were before it.
+/// The keys that a command selected, in their state before the command ran.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// The keys, by name.
+    /// The selected keys, sorted by name.
     pub keys: Vec<Row>,
-    /// Set where something was changed.
+    /// Whether the command changed the parking store.
     pub changed: bool,
-    /// The last key that was looked at, where more stand after it.
+    /// The last key that was examined, if more keys follow. Pass it as `after` to get the next page.
     pub next: Option<String>,
-    /// The keys that `skip` left alone.
+    /// The keys that `skip` did not change, because their first event had not failed or did not have the given id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spared: Vec<Row>,
 }
 
 impl Report {
-    /// Adds the next page.
+    /// Appends the next page to this report.
     pub fn extend(&mut self, page: Self) {
         self.keys.extend(page.keys);
         self.spared.extend(page.spared);
@@ -27,39 +27,39 @@ impl Report {
         self.next = page.next;
     }
 
-    /// Returns the number of events in its keys.
+    /// Returns the total number of events in the selected keys.
     pub fn events(&self) -> u64 {
         self.keys.iter().map(|row| row.events).sum()
     }
 }
 
-/// A key and its first event.
+/// A summary of a parked key and its first event.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Row {
     /// The key's name.
     pub key: String,
     /// The key's state.
     pub state: KeyState,
-    /// The time at which it was parked, in ms since 1970.
+    /// The time at which the key was parked, in milliseconds since the Unix epoch.
     pub since: u64,
-    /// The number of its events.
+    /// The number of parked events of the key.
     pub events: u64,
-    /// The source, as `/tenant/source`.
+    /// The first event's source, as `/tenant/source`.
     pub source: String,
     /// The first event's type.
     #[serde(rename = "type")]
     pub kind: String,
     /// The first event's id.
     pub first: String,
-    /// The first event's place in the key.
+    /// The first event's sequence number, which determines its position in the key.
     pub sequence: String,
-    /// The first event's error; `None` if it has not failed.
+    /// The first event's error, or `None` if that event has not failed.
     pub error: Option<String>,
-    /// The destination at which it failed.
+    /// The destination at which the first event failed.
     pub destination: Option<String>,
-    /// Its attempts.
+    /// The number of attempts made for the first event.
     pub attempts: Option<u32>,
-    /// The events that `show` was asked for.
+    /// The key's events. Only `show` fills this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub all: Vec<ParkedEvent>,
 }

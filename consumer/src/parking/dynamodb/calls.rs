@@ -1,4 +1,5 @@
-//! The calls to DynamoDB, and the parts of transactions. Reads are consistent; a write that meets another is made again.
+//! Sends DynamoDB requests and builds transaction items. Reads are strongly consistent, and conflicting writes are
+//! retried.
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ impl DynamoParking {
         Ok(answer.map_err(|error| self.failed(&error))?.item)
     }
 
-    /// Begins a query of a whole partition.
+    /// Returns a query builder for all items of a partition.
     pub(super) fn partition(&self, pk: &str) -> QueryFluentBuilder {
         let query = self
             .client
@@ -63,7 +64,7 @@ impl DynamoParking {
             .expression_attribute_values(":pk", text(pk))
     }
 
-    /// Returns at most so many items of a query.
+    /// Runs a query, following pagination, and returns up to `limit` items.
     pub(super) async fn items(
         &self,
         query: QueryFluentBuilder,
@@ -86,7 +87,8 @@ impl DynamoParking {
         Ok(items)
     }
 
-    /// Makes what stores an event, which must be new.
+    /// Builds the transaction items that store an event. Their condition fails if the event's position is already
+    /// occupied.
     pub(super) fn puts(
         &self,
         parked: &ParkedEvent,
@@ -116,7 +118,8 @@ impl DynamoParking {
         self.item(delete, TransactWriteItemBuilder::delete)
     }
 
-    /// Writes all of it or nothing: `None`, or which items' conditions refused.
+    /// Runs a transaction. Returns `None` if it committed. If a condition failed, returns one flag per item that says
+    /// whether that item's condition failed.
     pub(super) async fn write(
         &self,
         items: Vec<TransactWriteItem>,
@@ -158,7 +161,7 @@ impl DynamoParking {
         Err(self.broken("its transactions met others each time"))
     }
 
-    /// Changes a key and returns it, or `None` if the condition refuses.
+    /// Updates a key's record and returns the new record, or `None` if the condition fails.
     pub(super) async fn update_key(
         &self,
         group: &str,
@@ -204,7 +207,7 @@ impl DynamoParking {
         answer.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Makes an update of a key's record, or of an event's first item.
+    /// Builds a transaction item that updates a key's record or an event's first item.
     pub(super) fn update(
         &self,
         at: Item,

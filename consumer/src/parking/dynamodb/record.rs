@@ -1,4 +1,4 @@
-//! The table's items: keys, what is in them, and how an event is cut into them.
+//! Defines the primary keys and attributes of the table's items, and splits large events across several items.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError};
 
 pub(super) type Item = HashMap<String, AttributeValue>;
 
-/// What an item holds of an event: well under the 400 KB that an item may have (DynamoDB's quotas).
+/// The maximum number of event bytes per item, which is well below DynamoDB's item size limit of 400 KB.
 const PART: usize = 300 << 10;
 
-/// How long it is remembered what is done of an event whose message may come again: longer than any queue keeps one,
-/// and its dead-letter queue after it (14 days each).
+/// How long a progress record is kept for an event that may be redelivered. This exceeds the maximum retention of a
+/// queue and its dead-letter queue combined (14 days each).
 const REMEMBERED: Duration = Duration::from_hours(30 * 24);
 
-/// What changes of a parked event.
+/// The mutable part of a parked event.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EventState {
     pub(super) parked_at: u64,
@@ -55,7 +55,7 @@ pub(super) fn at(pk: &str, sk: &str) -> Item {
     [("pk".to_owned(), text(pk)), ("sk".to_owned(), text(sk))].into()
 }
 
-/// Writes an event as its message without the body, a line's end, and the body.
+/// Serializes an event as JSON without the body, followed by a newline and the body.
 pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
     let head = Event {
         body: String::new(),
@@ -78,7 +78,7 @@ pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
     })
 }
 
-/// Reads an attribute, or says which one is missing.
+/// Reads an attribute. The error names the attribute if it is missing or has the wrong type.
 pub(super) fn read<'a, T>(
     item: &'a Item,
     name: &str,
@@ -121,7 +121,7 @@ pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
     })
 }
 
-/// Returns the names behind the words that DynamoDB keeps for itself, of those that expressions use.
+/// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
 pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
     let reserved = ["#state", "#until", "#worker", "#rate"];
     let used = reserved
@@ -140,7 +140,7 @@ pub(super) fn done_item(known_by: &str, done: &[String]) -> Result<Item, Parking
 }
 
 impl EventState {
-    /// Returns what of an event changes, as its first item has it.
+    /// Serializes the mutable part of an event for the `state` attribute of its first item.
     pub(super) fn of(parked: &ParkedEvent) -> Result<AttributeValue, ParkingError> {
         let state = Self {
             parked_at: parked.parked_at,
@@ -151,7 +151,7 @@ impl EventState {
     }
 }
 
-/// Cuts an event into items, of which the first one has all that changes.
+/// Splits an event into items. All mutable attributes are in the first item.
 pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
     let (group, sequence) = (parked.event.group(), parked.event.sequence.as_str());
     let packed = packed(&parked.event)?;

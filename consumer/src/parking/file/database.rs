@@ -1,4 +1,5 @@
-//! The open file. After an I/O error redb refuses every call until the file is opened anew, so the next call does that.
+//! Manages the open database file. After an I/O error, redb rejects every call until the file is reopened, so a later
+//! call reopens it.
 
 use std::fs;
 use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
@@ -15,10 +16,10 @@ use crate::parking::ParkingError;
 
 const FILE: &str = "parking.redb";
 
-/// The memory for pages. redb's default is 1 GiB.
+/// The size of the page cache in bytes. The default in redb is 1 GiB.
 const CACHE: usize = 16 << 20;
 
-/// The least time between two openings, each of which reads the whole file.
+/// The minimum interval between attempts to reopen the file. Each attempt reads the whole file.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
 
 macro_rules! from_redb {
@@ -44,15 +45,15 @@ enum DatabaseHandle {
     Closed,
 }
 
-/// One opening of the file.
+/// The database handle and its state since the file was last opened.
 struct OpenFile {
     handle: DatabaseHandle,
     at: Instant,
-    /// The first failure since. Later ones only say that there was one.
+    /// The first error since the file was opened. Later errors from redb only mention that an earlier error occurred.
     failure: OnceLock<String>,
 }
 
-/// The database. Every call but [`Self::read_now`] may block.
+/// The parking database file. Every method except [`Self::read_now`] may block.
 pub(super) struct ParkingFile {
     path: PathBuf,
     inode: Option<u64>,
@@ -90,7 +91,7 @@ impl OpenFile {
 }
 
 impl ParkingFile {
-    /// Opens the file and checks all of it, or makes it.
+    /// Opens the file and checks its integrity, or creates the file if it is missing.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
         let unusable = |reason| ParkingError::Unusable {
             path: directory.to_owned(),
@@ -111,15 +112,15 @@ impl ParkingFile {
             }
             other => ParkingError::Database(other.to_string()),
         })?;
-        // A new file outlives a power cut only with its name.
+        // Sync the directory, because a new file survives a power failure only if its directory entry does.
         let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
         synced
             .and_then(|()| Self::with(path, DatabaseHandle::Writable(database)))
             .map_err(unusable)
     }
 
-    /// Returns an empty database in memory if the file is missing, else `None`. It never has the file's name, so no event
-    /// can be parked in it.
+    /// Returns an empty in-memory database if the file is missing, and otherwise `None`. The in-memory database always
+    /// fails [`Self::expect_named`], so no event can be parked in it.
     pub fn in_place_of_missing(directory: &Path) -> Result<Option<Self>, ParkingError> {
         let path = directory.join(FILE);
         if path.try_exists().unwrap_or(true) {
@@ -133,8 +134,8 @@ impl ParkingFile {
         }))
     }
 
-    /// Opens the file for reading without checking it. Returns `None` if it is missing, in use or needs a repair.
-    /// At a damaged page redb may panic, here and in each read.
+    /// Opens the file read-only, without an integrity check. Returns `None` if the file is missing, is in use or needs
+    /// repair. If a page is corrupt, redb may panic here or in any later read.
     pub fn open_read_only(directory: &Path) -> Option<Self> {
         let path = directory.join(FILE);
         let database = std::panic::catch_unwind(|| builder().open_read_only(&path))
@@ -151,7 +152,8 @@ impl ParkingFile {
         })
     }
 
-    /// Fails if the file has lost its name: what is written to it then ends with this process.
+    /// Fails if the file was removed or replaced. Data written to an unlinked file would be lost when this process
+    /// exits.
     pub fn expect_named(&self) -> Result<(), ParkingError> {
         match self.path.metadata() {
             Ok(file) if Some(file.ino()) == self.inode => Ok(()),
@@ -159,7 +161,7 @@ impl ParkingFile {
         }
     }
 
-    /// Reads without waiting for anybody. Returns `None` if that fails.
+    /// Reads without waiting for a lock. Returns `None` if that is not possible or the read fails.
     pub fn read_now<T>(
         &self,
         read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError>,
@@ -204,7 +206,8 @@ impl ParkingFile {
             self.reopen();
         }
         let opening = current();
-        // A commit that failed may be on the disk all the same, so not even reads are trusted.
+        // A failed commit may still have reached the disk, so reads cannot be trusted either until the file is
+        // reopened.
         if let Some(failure) = opening.failure.get() {
             return Err(ParkingError::Database(failure.clone()));
         }
@@ -221,7 +224,7 @@ impl ParkingFile {
             return;
         }
         opening.handle = DatabaseHandle::Closed;
-        // Never made anew: an empty file would let the events of parked keys overtake.
+        // Never create the file here. With an empty store, new events would overtake the parked events of their keys.
         match builder().open(&self.path) {
             Ok(database) => {
                 *opening = OpenFile::new(DatabaseHandle::Writable(database));

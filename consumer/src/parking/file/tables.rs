@@ -1,4 +1,5 @@
-//! The file's tables, and every change to them. Each runs inside one transaction.
+//! Defines the tables of the parking file and all operations that modify them. Each operation runs inside one
+//! transaction.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +10,13 @@ use crate::event::Event;
 use crate::parking::command::Change;
 use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError};
 
-/// Parked events as JSON, by key and sequence.
+/// Parked events as JSON, indexed by ordering key and sequence number.
 pub(super) const EVENTS: TableDefinition<'_, (&str, &str), &[u8]> = TableDefinition::new("events");
-/// Parked keys as JSON.
+/// The records of parked keys as JSON, indexed by ordering key.
 pub(super) const KEYS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("keys");
-/// The names of destinations that are done, as JSON, by what an event is known by.
+/// The names of the destinations that have received an event, as JSON, indexed by the event's idempotency key.
 pub(super) const PROGRESS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("progress");
-/// Commands that were carried out, as JSON, in order.
+/// Audit records as JSON, numbered in the order in which they were written.
 pub(super) const AUDIT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("audit");
 
 pub(super) fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ParkingError> {
@@ -68,7 +69,8 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    /// Returns an event's place, and what is stored of the event there.
+    /// Returns the position for an event, skipping positions occupied by other events, and the event's stored record if
+    /// there is one.
     fn place(&self, event: &Event) -> Result<(String, Option<ParkedEvent>), ParkingError> {
         let mut sequence = event.sequence.clone();
         loop {
@@ -81,7 +83,7 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Stores an event and counts it in its key, unless it is stored already.
+    /// Stores an event and increments its key's event count, unless the event is already stored.
     fn add(&mut self, mut parked: ParkedEvent, mut key: Key) -> Result<(), ParkingError> {
         let (sequence, None) = self.place(&parked.event)? else {
             return Ok(());
@@ -125,7 +127,7 @@ impl<'a> Tables<'a> {
                 acknowledged: true,
                 ..parked
             }),
-            // Finished meanwhile.
+            // The event was removed in the meantime, so its progress record is no longer needed.
             None => self.forget(event.known_by()),
         }
     }
@@ -155,8 +157,8 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    /// Removes an event, and its key where it was the last one: whether it was. Remembers it as finished while its message
-    /// may come again.
+    /// Removes an event, and removes its key if no events remain. Returns whether the key is now unparked. If the
+    /// event's message may still be redelivered, the event is recorded as finished.
     pub fn finish(&mut self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
         let Some(parked) = self.event(group, sequence)? else {
             return Ok(self.key(group)?.is_none());
@@ -181,7 +183,7 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Counts each key's events, which files of before did not say.
+    /// Recomputes each key's event count, which files from earlier releases do not contain.
     pub fn recount(&mut self) -> Result<(), ParkingError> {
         let mut counts = BTreeMap::<String, u64>::new();
         for entry in self.events.iter()? {

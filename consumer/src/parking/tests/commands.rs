@@ -1,4 +1,4 @@
-//! An operator's commands, against a file, a table and a database.
+//! Tests operator commands against the file, DynamoDB and PostgreSQL stores.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What holds of a file alone.
+//! Tests that apply only to the file store.
 
 use redb::TableDefinition;
 

@@ -1,4 +1,4 @@
-//! What holds where several workers share the parking: in a table, and in a database.
+//! Tests for the stores that several workers can share: DynamoDB and PostgreSQL.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! A table of DynamoDB of one's own.
+//! Provides each test with a table in an in-process DynamoDB emulator.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::{
@@ -34,7 +34,7 @@ impl Table {
         table
     }
 
-    /// Without a table in it.
+    /// Starts the emulator without creating the table.
     pub(super) async fn none() -> Self {
         let database = dynoxide::Database::memory().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -58,7 +58,7 @@ impl Table {
         }
     }
 
-    /// A worker's parking in it.
+    /// Returns a store for this table. Each returned store acts as a separate worker.
     pub(super) fn parking(&self) -> DynamoParking {
         DynamoParking::with(self.client.clone(), NAME.to_owned())
     }

@@ -5,7 +5,7 @@ use crate::postgres::tests::migrated;
 
 const HOUR: Duration = Duration::from_hours(1);
 
-/// Writes a row for each effect, whose first letter is its key.
+/// Inserts a row for each of the comma-separated idempotency keys. The first letter becomes the row's ordering key.
 async fn write(sql: &Sql, effects: &str) {
     sql.ask(&format!(
         "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
