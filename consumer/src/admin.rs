@@ -148,7 +148,10 @@ impl<D: Deliver> CommonRoutes<'_, D> {
                         self.resume(&String::from_utf8_lossy(&body.to_bytes()))
                     }
                     Ok(body) => command(path.to_owned(), body.to_bytes()).await,
-                    Err(_) => text(StatusCode::BAD_REQUEST, "the command did not arrive\n"),
+                    Err(_) => text(
+                        StatusCode::BAD_REQUEST,
+                        "the request body is incomplete or too large\n",
+                    ),
                 }
             }
             _ => not_found(),
@@ -172,7 +175,7 @@ impl<D: Deliver> CommonRoutes<'_, D> {
             (false, true) => return text(StatusCode::OK, "ready\n"),
             _ if !is_authorized => "not ready\n".into(),
             (true, _) => "stopping\n".into(),
-            (false, false) => format!("{} does not answer\n", self.source),
+            (false, false) => format!("{} is not responding\n", self.source),
         };
         text(StatusCode::SERVICE_UNAVAILABLE, reason)
     }

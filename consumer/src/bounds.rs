@@ -10,11 +10,13 @@ pub fn queue_url(url: &str) -> Option<&'static str> {
     let uri = url.parse::<http::Uri>();
     if !uri.is_ok_and(|uri| uri.host().is_some() && uri.scheme().is_some()) {
         return Some(
-            "it is no URL\nhint: write it as \"http://127.0.0.1:9324/000000000000/events.fifo\"",
+            "the value is not a valid URL\n\
+             hint: use a URL such as \"http://127.0.0.1:9324/000000000000/events.fifo\"",
         );
     }
     (url.rsplit('.').next() != Some("fifo")).then_some(
-        "it is no FIFO queue's: order would be lost\nhint: its name must end with `.fifo`",
+        "this is not a FIFO queue, so the order of events would be lost\n\
+         hint: the queue's name must end with `.fifo`",
     )
 }
 
@@ -23,7 +25,7 @@ pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
     [
         (
             "visibility",
-            (!is_within).then_some("it is not within 3 seconds and 12 hours"),
+            (!is_within).then_some("the value must be between 3 seconds and 12 hours"),
         ),
         ("max_in_flight", not_zero(&limits.max_in_flight)),
         ("max_bytes", not_zero(&limits.max_bytes)),
@@ -31,8 +33,8 @@ pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
 }
 
 pub fn timeout(timeout: Duration) -> Option<&'static str> {
-    let long = "no message stays hidden for more than 12 hours\n\
-        hint: let the destination store the event and answer, and do the long work after that";
+    let long = "the value must not exceed 12 hours, the longest time that a message can stay invisible\n\
+        hint: make the destination store the event and respond, and do the slow work afterwards";
     not_zero(&timeout).or((timeout > MOST_HIDDEN).then_some(long))
 }
 
@@ -41,13 +43,12 @@ pub fn timeout(timeout: Duration) -> Option<&'static str> {
 pub const MAX_CONNECTIONS: usize = 10_000;
 
 pub fn connections(connections: usize) -> Option<&'static str> {
-    let many =
-        "it is more than 10000\nhint: a few for each core of the database's server are enough";
+    let many = "the value must not exceed 10000\nhint: a few connections per CPU core of the database server are enough";
     not_zero(&connections).or((connections > MAX_CONNECTIONS).then_some(many))
 }
 
 pub fn not_zero<T: Default + PartialEq>(value: &T) -> Option<&'static str> {
     (*value == T::default()).then_some(
-        "it is zero, which would let nothing through\nhint: leave it out for its default",
+        "the value must be greater than zero\nhint: omit this setting to use the default",
     )
 }

@@ -25,10 +25,10 @@ pub type Receipt = String;
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum BrokerError {
     /// The receipt handle has expired. Another worker may have received the message.
-    #[error("the receipt has expired: {0}")]
+    #[error("the receipt handle has expired: {0}")]
     Lost(String),
     /// Any other failure. Retrying the operation may succeed.
-    #[error("the queue could not be asked: {0}")]
+    #[error("the request to the queue failed: {0}")]
     Unavailable(String),
 }
 

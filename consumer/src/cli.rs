@@ -37,12 +37,13 @@ pub const CONFIG: u8 = 78;
 
 const EXAMPLES: &str = "\
 Examples:
-  hookgate-worker run --to http://localhost:3000/hooks    the queue of ./hookgate.toml to your application
-  hookgate-worker run --to postgres://localhost/shop      the same into a table of PostgreSQL
-  hookgate-worker init                                    writes ./worker.toml
-  hookgate-worker check && hookgate-worker run            as ./worker.toml says
+  hookgate-worker run --to http://localhost:3000/hooks    deliver the queue in ./hookgate.toml to your application
+  hookgate-worker run --to postgres://localhost/shop      deliver the same queue to a PostgreSQL table
+  hookgate-worker init                                    write ./worker.toml
+  hookgate-worker check && hookgate-worker run            check ./worker.toml, then run with it
 
-HOOKGATE_LOG or RUST_LOG sets the log level. Exit codes: 0 well, 1 failed, 2 wrong usage, 78 bad configuration.";
+HOOKGATE_LOG or RUST_LOG sets the log level.
+Exit codes: 0 success, 1 failure, 2 usage error, 78 configuration error.";
 
 /// Delivers events from the queue to their destinations, in order within each ordering key
 #[derive(Parser)]
@@ -287,13 +288,13 @@ fn until_signalled(
         let mut signals = StopSignals::new().map_err(failed)?;
         let twice = async {
             signals.next().await;
-            tracing::info!("stopping: what is at work is finished or given back");
+            tracing::info!("stopping: finishing or releasing in-flight events");
             stop.cancel();
             signals.next().await;
         };
         tokio::select! {
             ended = running => ended.map_err(failed),
-            () = twice => Err(failed("ended by a second signal: what was at work comes again")),
+            () = twice => Err(failed("stopped by a second signal: in-flight events will be redelivered")),
         }
     });
     // A pending DNS lookup must not delay the exit.

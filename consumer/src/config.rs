@@ -89,7 +89,8 @@ pub(crate) fn load_worker(
 
 fn only_worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
     if file.outbox.is_some() {
-        let what = "it makes this file a relay's\nhint: start it by `hookgate-worker relay`; a worker needs its own file";
+        let what = "a file with this section configures a relay, not a worker\n\
+            hint: run `hookgate-worker relay` with this file, and use a separate file for the worker";
         reading.error(KeyPath::new(&["outbox"]), what);
         return None;
     }
@@ -99,7 +100,8 @@ fn only_worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<Configure
 /// Reads a relay's configuration file.
 pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
     Loader::load(path, |file: File, reading| {
-        let missing = "it is missing\nhint: give the relay a file of its own, with [outbox] and its `database`";
+        let missing = "this section is required for a relay\n\
+            hint: give the relay a separate file that has an [outbox] section with `database`";
         let outbox = reading.take(
             &KeyPath::new(&["outbox"]),
             file.outbox.as_ref().ok_or(missing),
@@ -136,7 +138,7 @@ fn worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDest
     if queue.url.is_none() {
         reading.error(
             at.then("url"),
-            "it is missing\nhint: `hookgate queue keys new` prints it as QUEUE_URL",
+            "this key is required\nhint: `hookgate queue keys new` prints the URL as QUEUE_URL",
         );
     }
     let [events, dead_letters] =
@@ -181,7 +183,7 @@ fn backoff(retry: &Retry, reading: &mut Loader<'_>) -> Backoff {
 /// Reads only the parking settings. No secrets are resolved except those of the parking database.
 pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
     let loaded = Loader::load(path, |file: File, reading| {
-        let what = "a relay has no parking\nhint: look at the table `outbox`, for rows whose `due_at` is null";
+        let what = "a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
         reading.refuse(
             KeyPath::new(&["outbox"]),
             file.outbox.as_ref().map(|_| what),
@@ -195,7 +197,8 @@ pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
 pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
     let loaded = Loader::load(path, |file: File, reading| {
         if file.databases.is_empty() {
-            let what = "there are none\nhint: add [databases.NAME] with its `url`, or name one by `--to URL`";
+            let what = "no databases are configured\n\
+                hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
             reading.error(KeyPath::new(&["databases"]), what);
         }
         let databases = file.databases.iter().filter_map(|(name, written)| {
@@ -214,7 +217,8 @@ fn destinations(file: &File, reading: &mut Loader<'_>) -> Destinations<Configure
         let table = KeyPath::new(&["destinations", name]);
         let at = |key: &str| table.then(key);
         destination::warn_of_endless_attempts(written, &file.retry, &table, reading);
-        let what = "only a relay sends to a queue\nhint: write rows of the outbox, or name a `url`";
+        let what = "only a relay sends to a queue\n\
+            hint: insert rows into the outbox for a relay to send, or set `url` instead";
         if written.queue.is_some() {
             reading.error(at("queue"), what);
             return None;
@@ -244,7 +248,8 @@ fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
     // If a database name is misspelled, do not also report the intended database as unused.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
-            let what = "nothing uses it\nhint: name it as `database` of a destination or of the parking, or remove it";
+            let what = "this database is not used\n\
+                hint: refer to it with `database` in a destination or in [parking], or remove it";
             reading.error(KeyPath::new(&["databases", name]), what);
         }
     }
@@ -253,13 +258,14 @@ fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
 fn parking(file: &File, reading: &mut Loader<'_>) -> Option<ParkingSettings> {
     let (written, at) = (&file.parking, |key| KeyPath::new(&["parking", key]));
     if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
-        let what = "`parking.path` or `parking.table` stands beside it\nhint: keep one of them";
+        let what = "this key cannot be combined with `parking.path` or `parking.table`\n\
+            hint: set only one of the three keys";
         reading.error(at("database"), what);
     }
     let Some(table) = &written.table else {
         for (key, value) in [("region", &written.region), ("endpoint", &written.endpoint)] {
             if value.is_some() {
-                reading.error(at(key), "there is no `parking.table` that it could be of");
+                reading.error(at(key), "this key requires `parking.table`");
             }
         }
         if let Some(name) = &written.database {
@@ -270,11 +276,12 @@ fn parking(file: &File, reading: &mut Loader<'_>) -> Option<ParkingSettings> {
         return Some(ParkingSettings::File(reading.directory.join(path)));
     };
     if written.path.is_some() {
-        let what = "`parking.path` stands beside it\nhint: keep one: a file of this worker's, or a table of all";
+        let what = "this key cannot be combined with `parking.path`\n\
+            hint: keep `path` for a single worker, or `table` for a store that several workers share";
         reading.error(at("table"), what);
     }
     if table.is_empty() {
-        reading.error(at("table"), "it is empty: it is a table's name");
+        reading.error(at("table"), "the table name must not be empty");
     }
     Some(ParkingSettings::Table(TableSettings {
         table: table.clone(),
@@ -289,7 +296,8 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
         file.destinations.keys().map(String::as_str),
     );
     if file.routes.is_empty() {
-        let what = "there are none: every event would be parked\nhint: add [[routes]] with to = [\"NAME\"]";
+        let what = "no routes are configured, so every event would be parked\n\
+            hint: add [[routes]] with to = [\"NAME\"]";
         reading.error(at.clone(), what);
     }
     let mut routes = Vec::new();
@@ -298,7 +306,7 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
         let Some(to) = written.to.clone() else {
             reading.error(
                 at,
-                "it is missing\nhint: name destinations, or write `to = []` to drop such events",
+                "this key is required\nhint: list the destinations, or write `to = []` to drop matching events",
             );
             continue;
         };
@@ -327,7 +335,8 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
     let is_whole = !routes.is_empty() && routes.len() == file.routes.len();
     for name in file.destinations.keys() {
         if is_whole && !routes.iter().any(|route| route.to.contains(name)) {
-            let what = "no route leads to it\nhint: name it in a route's `to`, or remove it";
+            let what =
+                "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
             reading.error(KeyPath::new(&["destinations", name]), what);
         }
     }
@@ -350,7 +359,7 @@ fn access_key(
     };
     reading.error(
         at(missing),
-        format!("it is missing, without which `{given}` is of no use"),
+        format!("this key is required when `{given}` is set"),
     );
     None
 }

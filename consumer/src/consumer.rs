@@ -127,7 +127,7 @@ impl Consumer {
         };
         self.check()?;
         if self.first_sequence.is_some() {
-            let wrong = "the sequence is kept in a database\nhint: use `run_in`";
+            let wrong = "this setting requires a database to store the sequence numbers\nhint: use `run_in`";
             return Err(StartError::Setting("first_sequence", wrong));
         }
         self.work(call, shutdown).await
@@ -227,8 +227,9 @@ impl Consumer {
             ),
             (
                 "name",
-                matches!(&*self.name, "" | FINISHED)
-                    .then_some("it is no name\nhint: use a word, such as \"billing\""),
+                matches!(&*self.name, "" | FINISHED).then_some(
+                    "the name must not be empty or `*`\nhint: use a word, such as \"billing\"",
+                ),
             ),
             ("timeout", bounds::timeout(self.timeout)),
             ("attempts", bounds::not_zero(&self.backoff.attempts)),
@@ -259,7 +260,7 @@ mod tests {
         let refused = consumer.run_until(|_| async { Ok(()) }, async {}).await;
         let said = refused.unwrap_err().to_string();
         assert!(
-            said.starts_with("timeout: no message stays hidden for more than 12 hours"),
+            said.starts_with("timeout: the value must not exceed 12 hours"),
             "{said}"
         );
     }
@@ -269,7 +270,7 @@ mod tests {
         let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         assert_eq!(consumer.name, "handler", "stored rows have this name");
         for (name, first_sequence, expected) in [
-            ("*", None, "name: it is no name"),
+            ("*", None, "name: the name must not be empty"),
             ("a", Some(1), "hint: use `run_in`"),
         ] {
             let consumer = Consumer {

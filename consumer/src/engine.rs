@@ -113,7 +113,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             _ = &mut all => return,
             () = too_late => self.cut.cancel(),
         }
-        tracing::warn!("what is at work took too long: its messages come again");
+        tracing::warn!(
+            "the shutdown grace period expired: unfinished messages will be redelivered"
+        );
         // Releasing messages must not delay shutdown if the queue is unresponsive.
         let _ = timeout(REST, all).await;
     }
@@ -226,7 +228,8 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 work.telemetry.receipt_lost();
                 tracing::warn!(
                     id = event.id(),
-                    "a message could not be deleted in time: it comes again, and what is done is remembered"
+                    "a message could not be deleted in time: it will be redelivered, and completed deliveries are \
+                     remembered"
                 );
             }
             return;

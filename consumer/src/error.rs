@@ -22,6 +22,6 @@ pub enum StartError {
     #[error("cannot listen on {0}: {1}\nhint: choose another `admin.listen`")]
     Listen(SocketAddr, io::Error),
     /// The signal handlers could not be installed.
-    #[error("cannot wait for signals: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(io::Error),
 }

@@ -41,13 +41,15 @@ pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
 pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     let written = event.context.sequence.as_deref();
     let wrong = match written.map(|text| text.trim().parse()) {
-        _ if event.subject.is_none() => "it has no ordering key",
+        _ if event.subject.is_none() => "the event has no ordering key",
         Some(Ok(number @ 0..)) => return Ok(number),
-        Some(_) => "its sequence is no whole number from 0 to 2^63 - 1",
-        None => "it has no sequence",
+        Some(_) => "the event's sequence is not an integer from 0 to 2^63 - 1",
+        None => "the event has no sequence number",
     };
     Err(Failure::Permanent(format!(
-        "{wrong}\nhint: `first_sequence` needs a source that numbers each key's events; route the others elsewhere"
+        "{wrong}\n\
+         hint: `first_sequence` needs a source that numbers each key's events; route events from other sources to \
+         another destination"
     )))
 }
 
@@ -89,9 +91,9 @@ pub(crate) mod tests {
         for (event, expected) in [
             (sample("a", "e", 1), "no ordering key"),
             (numbered("e", "1", 1).with("sequence", "x"), "no sequence"),
-            (numbered("e", "1700000000.000200", 1), "no whole number"),
-            (numbered("e", "-1", 1), "no whole number"),
-            (numbered("e", "9223372036854775808", 1), "no whole number"),
+            (numbered("e", "1700000000.000200", 1), "not an integer"),
+            (numbered("e", "-1", 1), "not an integer"),
+            (numbered("e", "9223372036854775808", 1), "not an integer"),
         ] {
             let said = of(event).unwrap_err();
             assert!(

@@ -18,7 +18,7 @@ pub enum Failure {
         after: Option<Duration>,
     },
     /// The event is not the next one expected for its key. It is retried like a transient failure and is never skipped.
-    #[error("it is out of order: {0}")]
+    #[error("the event is out of order: {0}")]
     OutOfOrder(String),
     /// The attempt conflicted with another transaction. The event is retried several times with very short delays, and
     /// then like a transient failure. The circuit breaker counts the attempt as a success.

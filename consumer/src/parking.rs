@@ -71,8 +71,9 @@ pub enum ParkingError {
     Damaged(String),
     /// The database file was removed or replaced while the worker had it open.
     #[error(
-        "{} is no longer the file that this worker opened\nhint: put it back; a worker that is restarted \
-         without it knows nothing of what was parked",
+        "{} is no longer the file that this worker opened\n\
+         hint: put the original file back; a worker that restarts without that file has no record of the parked \
+         events",
         _0.display()
     )]
     Gone(PathBuf),
@@ -88,10 +89,10 @@ pub enum ParkingError {
         reason: String,
     },
     /// The PostgreSQL database is unreachable or rejected a statement.
-    #[error("the parking in PostgreSQL failed: {0}")]
+    #[error("the parking store in PostgreSQL failed: {0}")]
     Postgres(#[from] Failure),
     /// A stored record cannot be deserialized.
-    #[error("a record of what is parked is damaged: {0}")]
+    #[error("a record in the parking store is damaged: {0}")]
     Record(#[from] serde_json::Error),
 }
 

@@ -69,7 +69,7 @@ impl Connector {
         }
         Err(Failure::unavailable(format!(
             "cannot connect to PostgreSQL at {}",
-            refusals.join("\nnor at ")
+            refusals.join("\nor at ")
         )))
     }
 
@@ -77,7 +77,7 @@ impl Connector {
         let within = self.settings.connect_timeout;
         let (client, socket) = timeout(within, host.connect(self.tls.clone()))
             .await
-            .map_err(|_| format!("no answer within {within:?}"))?
+            .map_err(|_| format!("no response within {within:?}"))?
             .map_err(|error| failure::describe(&error))?;
         Ok(PooledClient {
             client,
@@ -126,7 +126,10 @@ impl Database {
     pub fn needing(settings: DatabaseSettings, needs: RequiredVersion) -> Self {
         let size = settings.max_connections;
         let pool = Pool::builder(Connector::new(settings, needs)).max_size(size);
-        Self(pool.build().expect("only a pool with timeouts is refused"))
+        Self(
+            pool.build()
+                .expect("building a pool fails only if timeouts are set"),
+        )
     }
 
     pub fn settings(&self) -> &DatabaseSettings {
@@ -178,13 +181,21 @@ impl Deref for Connection {
     type Target = Client;
 
     fn deref(&self) -> &Client {
-        &self.0.as_ref().expect("it is there until the end").client
+        &self
+            .0
+            .as_ref()
+            .expect("the connection is still held")
+            .client
     }
 }
 
 impl DerefMut for Connection {
     fn deref_mut(&mut self) -> &mut Client {
-        &mut self.0.as_mut().expect("it is there until the end").client
+        &mut self
+            .0
+            .as_mut()
+            .expect("the connection is still held")
+            .client
     }
 }
 
@@ -230,7 +241,7 @@ pub(crate) async fn within<T, E: Into<Failure>>(
     match timeout(limit, work).await {
         Ok(ended) => ended.map_err(Into::into),
         Err(_) => Err(Failure::transient(format!(
-            "the transaction did not end within {limit:?}"
+            "the transaction did not finish within {limit:?}"
         ))),
     }
 }

@@ -86,7 +86,7 @@ impl Relay {
         };
         tokio::select! {
             _ = join_all(relay.lanes.iter().map(|lane| relay.publish(lane))) => {}
-            () = too_late => tracing::warn!("what is at work took too long: its rows are sent again"),
+            () = too_late => tracing::warn!("the shutdown grace period expired: unfinished rows will be sent again"),
         }
         Ok(())
     }

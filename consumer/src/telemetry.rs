@@ -88,49 +88,45 @@ impl Default for Telemetry {
 impl Telemetry {
     fn register(&mut self) {
         let to = &mut self.registry;
-        to.register(
-            "events",
-            "Events by what became of them",
-            self.events.clone(),
-        );
+        to.register("events", "Events by outcome", self.events.clone());
         to.register(
             "attempts",
-            "Calls of destinations by result",
+            "Delivery attempts by destination and result",
             self.attempts.clone(),
         );
         to.register(
             "circuit_open",
-            "1 where a destination is left alone after failures in a row, or paused",
+            "1 while the circuit breaker of a destination is open or the destination is paused",
             self.circuits.clone(),
         );
         to.register(
             "destination_paused",
-            "1 where a destination answered 410 and waits to be resumed",
+            "1 while a destination is paused after a 410 response",
             self.paused.clone(),
         );
         to.register(
             "pull_failures",
-            "Pulls that the queue did not answer",
+            "Failed requests to receive messages",
             self.pull_failures.clone(),
         );
         to.register(
             "parking_failures",
-            "Calls of the parking that failed",
+            "Failed calls to the parking store",
             self.parking_failures.clone(),
         );
         to.register(
             "receipts_lost",
-            "Messages whose receipt ended while they were at work",
+            "Times that a receipt handle expired while its message was in flight",
             self.lost.clone(),
         );
         to.register(
             "in_flight",
-            "Events at work or waiting here",
+            "Events held in memory, in progress or waiting",
             self.in_flight.clone(),
         );
         to.register_with_unit(
             "in_flight",
-            "What they hold of the memory",
+            "Total size of the events held in memory",
             Unit::Bytes,
             self.bytes.clone(),
         );
@@ -156,17 +152,17 @@ impl Telemetry {
         let to = &mut self.registry;
         to.register(
             "outbox_rows",
-            "Rows that wait in the outbox",
+            "Rows waiting in the outbox",
             self.outbox_rows.clone(),
         );
         to.register(
             "outbox_parked",
-            "Rows of the outbox that failed for good",
+            "Outbox rows that failed permanently",
             self.outbox_parked.clone(),
         );
         to.register_with_unit(
             "outbox_oldest",
-            "The age of the oldest row of the outbox",
+            "Age of the oldest row in the outbox",
             Unit::Seconds,
             self.outbox_oldest.clone(),
         );

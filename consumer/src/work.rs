@@ -63,7 +63,7 @@ pub struct Work<D, P> {
 #[derive(Debug, thiserror::Error)]
 pub enum WorkError {
     /// The worker is shutting down or has lost its lease on the event.
-    #[error("the work on it was called off")]
+    #[error("processing of the event was cancelled")]
     Stopping,
     /// The parking store failed.
     #[error(transparent)]
@@ -148,7 +148,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         };
         if let Err(error) = noted {
             self.telemetry.parking_failed();
-            tracing::warn!(%error, "what is done of an event could not be noted");
+            tracing::warn!(%error, "an event's delivery progress could not be recorded");
         }
     }
 
@@ -265,7 +265,8 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         };
         let (tenant, source) = (received.tenant, received.source);
         let Some(names) = route::destinations(&self.routes, tenant, source, received.kind) else {
-            let error = "no route fits it: add one, with `to = []` where it is not wanted";
+            let error =
+                "no route matches this event: add a route, with `to = []` to drop such events";
             return Ok(DeliveryResult::Dead(never(error.into()), done));
         };
         for (n, name) in names.iter().enumerate() {

@@ -53,7 +53,7 @@ pub struct Worker<D> {
     pub dead_letters: Option<QueueSettings>,
     /// The access key for both queues. `None` uses the default AWS credential chain.
     pub key: Option<AccessKey>,
-    /// The limits on in-flight events, the heartbeats' visibility timeout and the shutdown grace period.
+    /// The limits on in-flight events, the visibility timeout and the shutdown grace period.
     pub limits: Limits,
     /// The retry policy for failed attempts.
     pub backoff: Backoff,
@@ -91,7 +91,7 @@ impl<D: Deliver> Worker<D> {
                 let parking = FileParking::open(&directory)?;
                 let listens = |at: SocketAddr| {
                     if let Err(error) = std::fs::write(directory.join(ADMIN_FILE), at.to_string()) {
-                        tracing::warn!(%error, "the admin listener's address cannot be noted");
+                        tracing::warn!(%error, "the admin listener's address cannot be saved");
                     }
                     listens(at);
                 };

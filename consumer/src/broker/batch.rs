@@ -57,7 +57,7 @@ impl<T: Send + 'static> Batcher<T> {
         let _ = self.0.send((entry, caller));
         answer
             .await
-            .unwrap_or_else(|_| Err(BrokerError::Unavailable("no answer".into())))
+            .unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())))
     }
 }
 

@@ -226,7 +226,9 @@ fn answers<'a>(
             return Ok(());
         }
         let refusal = refused.iter().find(|entry| entry.id.parse() == Ok(n));
-        let code = refusal.map_or("no answer", |entry| &entry.code).to_owned();
+        let code = refusal
+            .map_or("no response", |entry| &entry.code)
+            .to_owned();
         let lost = [
             "ReceiptHandleIsInvalid",
             "InvalidParameterValue",
@@ -249,7 +251,7 @@ where
 {
     let code = error.code().unwrap_or_default();
     BrokerError::Unavailable(match error.as_service_error() {
-        Some(_) => format!("{code}: {}", error.message().unwrap_or("no more was said")),
+        Some(_) => format!("{code}: {}", error.message().unwrap_or("no error message")),
         None => chain(error),
     })
 }

@@ -56,10 +56,11 @@ pub(super) async fn ask(
         Ok((head.status, body.to_bytes()))
     };
     let asked = timeout(within, asked).await;
-    let late = |_| Err(io::Error::other(format!("nothing came within {within:?}")));
+    let late = |_| Err(io::Error::other(format!("timed out after {within:?}")));
     asked.unwrap_or_else(late).map_err(|error| {
         failed(format!(
-            "the running worker does not answer at {at}: {error}\nhint: is `admin.listen` the one it was started with?"
+            "cannot reach the worker at {at}: {error}\n\
+             hint: check that the worker is running and was started with this `admin.listen`"
         ))
     })
 }
@@ -74,7 +75,8 @@ fn admin(worker: &AdminEndpoint) -> Result<SocketAddr, CommandError> {
         .unwrap_or(worker.admin);
     if at.port() == 0 {
         return Err(failed(
-            "no worker with an admin listener runs here\nhint: start one; a Rust handler needs `Consumer::admin`",
+            "no worker with an admin listener is running here\n\
+             hint: start a worker; a Rust program must set `Consumer::admin`",
         ));
     }
     Ok(at)

@@ -69,11 +69,11 @@ async fn ask(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
                 if worker.dead_letters.is_none() {
                     let problem = Problem::warning(
                         at.clone(),
-                        "its dead letters are not brought into the parking",
+                        "this queue's dead letters will not be moved to the parking store",
                     );
-                    problems.push(
-                        problem.hint("name their queue as `queue.dead_letters` in worker.toml"),
-                    );
+                    problems.push(problem.hint(
+                        "set `queue.dead_letters` in worker.toml to the dead-letter queue's URL",
+                    ));
                 }
             }
             Ok(_) => {}
@@ -151,8 +151,9 @@ async fn ask_databases(worker: &Worker<ConfiguredDestination>) -> Vec<Problem> {
             .processed()
             .zip(seen)
             .and_then(|(table, seen)| table.objection(&seen));
-        let too_short = too_short
-            .map(|reason| format!("by what the queues say, a `processed_ttl` of {reason}"));
+        let too_short = too_short.map(|reason| {
+            format!("given the queues' actual retention, a `processed_ttl` of {reason}")
+        });
         let refused = postgres
             .check()
             .await
@@ -180,8 +181,9 @@ fn too_few_receives(
     let needed = retention.as_secs().div_ceil(MOST_HIDDEN.as_secs()) + RESTARTS;
     (max_receives < needed).then(|| {
         format!(
-            "a message is dead after {max_receives} receives, which parks its key or lets later events overtake it; one that waits \
-             for its destination is received anew every 12 hours and at each restart\n\
+            "a message becomes a dead letter after {max_receives} receives, which parks its key or lets later \
+             events overtake it; a message that is waiting for its destination is received again every 12 hours and \
+             at each restart\n\
              hint: raise the count to {needed} or more: `queue.embedded.max_receives` of the gateway, or \
              `max_receive_count` of SQS"
         )

@@ -19,7 +19,7 @@ const TEXT: &str = include_str!("init/worker.toml.txt");
 pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError> {
     let mut key = Zeroizing::new([0; 32]);
     let filled = SystemRandom::new().fill(&mut *key);
-    filled.map_err(|_| failed("the system has no random bytes"))?;
+    filled.map_err(|_| failed("the system's random number generator failed"))?;
     let mut secret = Zeroizing::new(String::from("whsec_"));
     BASE64.encode_append(&*key, &mut secret);
     let known = gateway::queue_keys(&config.with_file_name(GATEWAY));
@@ -33,12 +33,12 @@ pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError
     let queue = match is_known {
         true => String::new(),
         false => format!(
-            "no {GATEWAY} beside it names a queue to consume: name yours in [queue], and\n  "
+            "set your queue in [queue] (no {GATEWAY} in the same directory has a queue to consume), and\n  "
         ),
     };
     writeln!(
         out,
-        "\nNext:\n  {queue}name your application in `url` of [destinations.app], then\n  \
+        "\nNext:\n  {queue}set `url` in [destinations.app] to your application's URL, then run\n  \
          hookgate-worker check && hookgate-worker run"
     )
     .map_err(failed)

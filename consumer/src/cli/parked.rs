@@ -121,7 +121,7 @@ pub(super) struct RetryArgs {
 fn note(text: &str) -> Result<String, String> {
     match text.len() <= MAX_NOTE {
         true => Ok(text.to_owned()),
-        false => Err(format!("shorten it to {MAX_NOTE} bytes")),
+        false => Err(format!("the text must not exceed {MAX_NOTE} bytes")),
     }
 }
 
@@ -153,7 +153,7 @@ impl ChangeArgs {
     ) -> Result<Command, CommandError> {
         if self.which.is_all() && id.is_none() && !self.all {
             return Err(failed(
-                "no key is named\nhint: name one with `--key`, or all with `--all`",
+                "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
             ));
         }
         let who = self.who.clone().or_else(|| std::env::var("USER").ok());
@@ -206,8 +206,8 @@ impl ParkedCommand {
         match report.spared.first() {
             None => Ok(()),
             Some(row) => Err(failed(format!(
-                "nothing was skipped in {}: the first event has not failed, or is not the one named\n\
-                 hint: {} begins with {}; to remove that event all the same, name it with `--id`",
+                "nothing was skipped in {}: the first event has not failed, or does not match `--id`\n\
+                 hint: the first event of {} is {}; to remove that event anyway, pass its id with `--id`",
                 print::count(report.spared.len() as u64, "key"),
                 escape::line(&row.key),
                 escape::line(&row.first),

@@ -43,16 +43,19 @@ pub(super) struct ConfigSource {
 impl ConfigSource {
     fn path(&self) -> Result<&Path, CommandError> {
         let (default, hint) = match self.to {
-            Some(_) => (GATEWAY, "run this beside the one that has [queue.listen]"),
+            Some(_) => (
+                GATEWAY,
+                "run this command in the directory of the hookgate.toml that has [queue.listen]",
+            ),
             None => (
                 WORKER,
-                "`hookgate-worker init` writes one; beside a hookgate.toml, `--to URL` needs none",
+                "create one with `hookgate-worker init`, or use `--to URL` in a directory that has a hookgate.toml",
             ),
         };
         let path = self.config.as_deref().unwrap_or(Path::new(default));
         if self.config.is_none() && !path.exists() {
             let what = format!(
-                "error: there is no {default} here\nhint: {hint}; `--config` names another"
+                "error: there is no {default} here\nhint: {hint}; use `--config` to specify another file"
             );
             return Err((CONFIG, what));
         }
@@ -116,7 +119,8 @@ impl ConfigFile {
         }
         let what = format!(
             "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
-             hint: run this in the directory where the worker was started; `--config` names its configuration"
+             hint: run this in the directory where the worker was started, or specify its configuration with \
+             `--config`"
         );
         Err((CONFIG, what))
     }

@@ -18,7 +18,7 @@ pub(super) fn named(
     let Some(written) = file.databases.get(name) else {
         // Do not print the name, because the user may have written a URL with a password here.
         let hint = match file.databases.is_empty() || name.contains(':') {
-            true => "write its URL as `url` in [databases.NAME], and that NAME here".into(),
+            true => "set the URL as `url` in [databases.NAME], and write that NAME here".into(),
             false => nearest(name, "databases", file.databases.keys().map(String::as_str)),
         };
         reading.error(at, format!("there is no such database\nhint: {hint}"));
@@ -62,8 +62,7 @@ pub(super) fn read(
 }
 
 fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<DatabaseSettings> {
-    let missing =
-        "it is missing\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
+    let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
     let text = reading.take(at, written.url.as_deref().ok_or(missing))?;
     if let Some(place) = SecretRef::parse(text.trim()) {
         let url = reading.take(at, place.below(reading.directory).read(&ProcessEnvironment))?;
@@ -71,7 +70,7 @@ fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<Dat
             DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), reading.directory);
         let cause = url
             .oddity()
-            .map_or(String::new(), |odd| format!(" is odd ({odd})"));
+            .map_or(String::new(), |odd| format!(" looks wrong ({odd})"));
         return reading.take(
             at,
             settings.map_err(|error| format!("{place}{cause}: {error}")),
@@ -79,8 +78,8 @@ fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<Dat
     }
     let settings = reading.take(at, DatabaseSettings::below(text, reading.directory))?;
     if settings.has_password() {
-        let what = "it holds a password, which does not belong in this file\n\
-            hint: set `password = \"env:NAME\"`, or have the whole URL as \"env:NAME\"";
+        let what = "the URL contains a password, which must not be stored in this file\n\
+            hint: set `password = \"env:NAME\"`, or give the whole URL as \"env:NAME\"";
         reading.error(at.clone(), what);
     }
     Some(settings)

@@ -16,9 +16,9 @@ use crate::destination::sqs::Queue;
 use crate::destination::{ConfiguredDestination, Destination};
 use crate::postgres::{self, DatabaseSettings};
 
-const HTTP: &str = "HTTP";
-const DATABASE: &str = "a database";
-pub(super) const MERGE: &str = "a merge";
+const HTTP: &str = "HTTP destinations";
+const DATABASE: &str = "database destinations";
+pub(super) const MERGE: &str = "destinations with `merge`";
 
 /// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
 pub(super) fn limits(
@@ -64,23 +64,27 @@ pub(super) fn refuse_others(
         (
             "max_concurrent",
             kind == MERGE && written.max_concurrent != Written::default().max_concurrent,
-            "single attempts",
+            "destinations without `merge`",
         ),
         ("first_sequence", written.first_sequence.is_some(), DATABASE),
     ] {
         let hint = match key {
-            "url" | "function" | "inbox" if kind != HTTP => "make two destinations of them",
+            "url" | "function" | "inbox" if kind != HTTP => "configure two separate destinations",
             "connect_timeout" if written.database.is_some() => {
                 "add `connect_timeout=SECONDS` to the database's URL"
             }
             "max_concurrent" => "set `merge.max_events` instead",
-            _ => "remove it",
+            _ => "remove this key",
         };
         if is_given && of != kind {
-            let kind = if kind == HTTP { "none" } else { kind };
+            let kind = if kind == HTTP {
+                "this destination"
+            } else {
+                kind
+            };
             reading.error(
                 at(key),
-                format!("it is for {of}, and this destination is {kind}\nhint: {hint}"),
+                format!("this key applies only to {of}, not to {kind}\nhint: {hint}"),
             );
         }
     }
@@ -94,7 +98,7 @@ pub(super) fn queue(
     at: impl Fn(&str) -> KeyPath,
     reading: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
-    refuse_others("a queue", written, &at, reading);
+    refuse_others("queue destinations", written, &at, reading);
     let pace = Pace::new(written.max_concurrent, written.max_per_second);
     Destination {
         call: ConfiguredDestination::Queue(Box::new(Queue::new(url, written.timeout, pace))),
@@ -118,8 +122,8 @@ pub(super) fn postgres(
         Some(name) => Some(reading.take(&at("function"), postgres::function_name(name))?),
         None if inbox => None,
         None => {
-            let what =
-                "without inbox and function, events would have no effect\nhint: name a `function`";
+            let what = "events would be discarded, because the inbox is disabled and there is no function\n\
+                 hint: set `function`";
             reading.error(at("inbox"), what);
             return None;
         }
@@ -153,16 +157,19 @@ pub(super) fn http(
         reading.take(&at("secrets"), Secret::new(value.expose()))
     });
     let secrets = secrets.collect();
-    let url = written
-        .url
-        .as_deref()
-        .ok_or("it is missing\nhint: name the URL that events are posted to, or a `database`");
+    let url = written.url.as_deref().ok_or(
+        "this key is required\nhint: set the URL to which events are posted, or set `database`",
+    );
     let url = reading.take(&at("url"), url.and_then(parse_url))?;
     if url
         .authority()
         .is_some_and(|authority| authority.as_str().contains('@'))
     {
-        reading.warn(at("url"), "its user name and password are not sent\nhint: let the destination verify the signature");
+        reading.warn(
+            at("url"),
+            "the user name and password in the URL are not sent\n\
+            hint: make the destination verify the request signature instead",
+        );
     }
     let is_barred = is_local(&url) && !written.allow_private;
     let settings = HttpSettings {
@@ -177,7 +184,7 @@ pub(super) fn http(
     if is_barred {
         reading.warn(
             at("url"),
-            "it names this machine, where no event is sent\nhint: set `allow_private = true`",
+            "the URL refers to the local host, so no events will be sent to it\nhint: set `allow_private = true`",
         );
     }
     Some(Destination {
@@ -188,20 +195,22 @@ pub(super) fn http(
 
 pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
     if postgres::is_url(text) {
-        return Err(
-            "it is a database's\nhint: write it as `url` in [databases.main], and `database = \"main\"` here",
-        );
+        return Err("this is a database URL\n\
+             hint: move it to `url` in [databases.main], and write `database = \"main\"` here");
     }
     let url = text.trim().parse::<Uri>().ok();
     let url = url
         .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some(""));
-    let url = url.ok_or("it is no URL that begins with http:// or https://\nhint: write it as http://localhost:3000/hooks")?;
+    let url = url.ok_or(
+        "the value is not a valid http:// or https:// URL\n\
+        hint: use a URL such as http://localhost:3000/hooks",
+    )?;
     // Without this check, an invalid port would be silently replaced by the scheme's default port.
     let authority = url
         .authority()
         .map_or("", |authority| authority.as_str().trim_end_matches(':'));
     if url.port().is_none() && !authority.ends_with(url.host().unwrap_or_default()) {
-        return Err("its port is no number up to 65535");
+        return Err("the URL's port must be a number up to 65535");
     }
     Ok(url)
 }
@@ -220,7 +229,8 @@ pub(super) fn warn_of_endless_attempts(
         .saturating_mul(retry.attempts)
         .saturating_add(waits);
     if longest > MOST_HIDDEN && written.timeout <= MOST_HIDDEN {
-        let what = "an event's attempts may take more than 12 hours: it is received anew then, and they begin again\n\
+        let what = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
+            attempt count restarts\n\
             hint: lower `timeout`, `retry.attempts` or `retry.most`";
         reading.warn(at.then("timeout"), what);
     }

@@ -34,8 +34,8 @@ const NAME: &str = "app";
 pub(crate) const ADMIN: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
-const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and start the gateway anew:\n\
-    [queue.listen]\naccess_keys.worker = \"file:worker.key\"";
+const ADD_LISTENER: &str = "add these lines, run `hookgate queue keys new`, and restart the \
+    gateway:\n[queue.listen]\naccess_keys.worker = \"file:worker.key\"";
 
 /// The command-line flags that describe the destination.
 pub struct DestinationFlags<'a> {
@@ -200,14 +200,14 @@ pub(crate) fn load_with(
                     queue
                         .sqs
                         .url
-                        .ok_or("it is missing\nhint: name the queue's URL"),
+                        .ok_or("this key is required\nhint: set it to the queue's URL"),
                 )?;
                 reading.refuse(key, bounds::queue_url(&url));
                 let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
                 (at(&url).with(region, aws.endpoint), None, None)
             }
             QueueKind::Memory => {
-                let what = "a queue in memory cannot be consumed\nhint: leave it out for the embedded queue";
+                let what = "an in-memory queue cannot be consumed\nhint: remove this key to use the embedded queue";
                 reading.error(KeyPath::new(&["queue", "kind"]), what);
                 return None;
             }
@@ -234,7 +234,10 @@ fn written(
 ) -> Destination {
     let here = std::env::current_dir().unwrap_or_default();
     let secrets = to.secrets.iter().filter_map(|text| {
-        let place = SecretRef::parse(text).ok_or("it is neither `env:NAME` nor `file:PATH`");
+        let place = SecretRef::parse(text).ok_or(
+            "the value must be a secret reference: `env:NAME`, `file:PATH`, \
+            `secretsmanager:NAME` or `ssm:NAME`",
+        );
         Some(reading.take(secret_flag, place)?.below(&here))
     });
     Destination {
@@ -264,7 +267,7 @@ fn listener(
     if listen.address().port() == 0 {
         reading.error(
             at.then("address"),
-            "with port 0 only the gateway knows where it listens\nhint: name a port, such as 9324",
+            "the worker cannot find a gateway that listens on port 0\nhint: set a fixed port, such as 9324",
         );
     }
     let (at, keys) = (at.then("access_keys"), &listen.access_keys);
@@ -274,8 +277,8 @@ fn listener(
             .read(&ProcessEnvironment)
             .is_ok()
     });
-    let none = "no key's secret can be read\n\
-        hint: `hookgate queue keys new` makes one; that of `env:NAME` must be set for the worker too";
+    let none = "no access key has a readable secret\n\
+        hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
     let (id, place) = reading.take(&at, readable.ok_or(none))?;
     let key = reading.access_key(&at.then(id), id, place)?;
     Some((listen.urls(), key))

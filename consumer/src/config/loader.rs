@@ -102,10 +102,10 @@ impl Loader<'_> {
         };
         let value = self.take(at, value)?;
         if let Some(oddity) = value.oddity() {
-            let hint = "save the secret alone, as UTF-8";
+            let hint = "save only the secret itself, encoded as UTF-8";
             self.warn(
                 at.clone(),
-                format!("{place} is odd: {oddity}\nhint: {hint}"),
+                format!("{place} looks wrong: {oddity}\nhint: {hint}"),
             );
         }
         Some(value)
@@ -126,7 +126,7 @@ impl Loader<'_> {
 
     pub fn access_key(&mut self, at: &KeyPath, id: &str, place: &SecretRef) -> Option<AccessKey> {
         let value = self.secret(at, place)?;
-        let text = std::str::from_utf8(value.expose()).map_err(|_| "it is not text");
+        let text = std::str::from_utf8(value.expose()).map_err(|_| "the secret is not valid UTF-8");
         Some(AccessKey {
             id: id.to_owned(),
             secret: self.take(at, text)?.to_owned().into(),

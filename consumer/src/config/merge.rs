@@ -33,9 +33,9 @@ pub(super) fn read(
     let is_within = (1..=100_000).contains(&merge.max_events);
     reading.refuse(
         at.then("max_events"),
-        (!is_within).then_some("it is not within 1 and 100000"),
+        (!is_within).then_some("the value must be between 1 and 100000"),
     );
-    let long = "it is more than 1 minute, for which each event would hold back its key";
+    let long = "the value must not exceed 1 minute, because each waiting event blocks its key";
     reading.refuse(
         at.then("linger"),
         (merge.linger.as_millis() > 60_000).then_some(long),
@@ -66,7 +66,8 @@ pub(super) fn read(
         }
         (None, None, Some(url)) => stage(url, merge, table, at, reading)?,
         _ => {
-            let what = "it needs exactly one place\nhint: name the destination's `database`, `merge.duckdb` or `merge.stage`";
+            let what = "exactly one merge target is required\n\
+                hint: set one of the destination's `database`, `merge.duckdb` or `merge.stage`";
             reading.error(at.clone(), what);
             return None;
         }
@@ -101,7 +102,7 @@ fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Loader<'_>) {
         if is_given && !is_there {
             reading.error(
                 at.then(key),
-                format!("there is no `merge.{needed}` that it could be of\nhint: remove it"),
+                format!("this key requires `merge.{needed}`\nhint: remove this key"),
             );
         }
     }
@@ -125,7 +126,8 @@ fn stage(
         endpoint.and_then(|url| reading.take(&at.then("endpoint"), destination::parse_url(url)));
     let location = reading.take(&at.then("stage"), Location::read(url))?;
     // The credentials in the environment are for AWS and must not be sent to Google.
-    let keyless = "it is missing\nhint: make an HMAC key of Cloud Storage, and name it as `access_key` and `secret`";
+    let keyless = "this key is required for gs://\n\
+        hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
     reading.refuse(
         at.then("access_key"),
         (location.is_google && merge.access_key.is_none()).then_some(keyless),
@@ -133,16 +135,15 @@ fn stage(
     let warehouse = merge.warehouse.as_deref().unwrap_or_default();
     let dialect = match &*warehouse.trim().to_ascii_lowercase() {
         "snowflake" => Ok(Dialect::Snowflake(&location)),
-        "bigquery" if !location.is_google => {
-            Err("BigQuery reads from Cloud Storage\nhint: name a `stage` that begins with gs://")
-        }
+        "bigquery" if !location.is_google => Err(
+            "BigQuery requires a stage in Cloud Storage\nhint: set `stage` to a URL that starts with gs://",
+        ),
         "bigquery" if !table.contains('.') => {
             Err("BigQuery needs the table's dataset\nhint: set `table` to DATASET.NAME")
         }
         "bigquery" => Ok(Dialect::BigQuery(&location)),
-        _ => Err(
-            "it is neither \"snowflake\" nor \"bigquery\"\nhint: name the one that reads the stage",
-        ),
+        _ => Err("the value must be \"snowflake\" or \"bigquery\"\n\
+             hint: choose the warehouse that loads the staged files"),
     };
     let statements = Statements::new(reading.take(&at.then("warehouse"), dialect)?, table);
     let stage = Stage::new(StageSettings {

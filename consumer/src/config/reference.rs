@@ -23,14 +23,19 @@ const TABLES: [(&str, &str); 10] = [
 const INTRO: &str = "\
 # Configuration of the worker
 
-<!-- Made from the comments in consumer/src/config/file.rs. After changing those:
+<!-- Generated from the doc comments in consumer/src/config/file.rs. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
-`hookgate-worker` reads one TOML file, `worker.toml` unless `--config` names another; `--config env:NAME` reads the same
-text from an environment variable, and paths then start at the working directory. Unknown keys are refused. Durations
-and sizes are text with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`. Paths that are not absolute start at the
-file's directory. A secret never stands in the file, only where it is. `hookgate-worker check` tells what is wrong.
-[Delivering events](../guides/delivering.md) and [PostgreSQL](../guides/postgres.md) say what the worker does with it.
+`hookgate-worker` reads one TOML file: `worker.toml`, or the file given with `--config`. With `--config env:NAME`, it
+reads the configuration from an environment variable instead. Run `hookgate-worker check` to validate the configuration.
+
+- Unknown keys are errors.
+- Durations and sizes are strings with a unit, such as `\"500ms\"`, `\"1m\"` or `\"64MiB\"`.
+- Relative paths are resolved against the file's directory, or against the working directory with `--config env:NAME`.
+- Secrets are never written inline. Use a secret reference: `\"env:NAME\"`, `\"file:PATH\"`, `\"secretsmanager:NAME\"` or
+  `\"ssm:NAME\"`. References to AWS are read once, at startup.
+
+[Delivering events](../guides/delivering.md) and [PostgreSQL](../guides/postgres.md) explain how to use these settings.
 
 ```toml
 [queue]
@@ -73,7 +78,7 @@ fn every_key_is_in_the_reference_with_its_default() {
     for (table, name) in TABLES {
         let keys = &all[name].keys;
         for key in keys {
-            let has_default = ["Default", "Required", "Needed"]
+            let has_default = ["Default", "Required"]
                 .iter()
                 .any(|word| key.documentation.contains(word));
             assert!(has_default, "{table} {key:?}");

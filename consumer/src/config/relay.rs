@@ -25,11 +25,12 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
             parking.path.is_some() || parking.table.is_some() || parking.database.is_some(),
         ),
     ] {
-        let what =
-            "it is a worker's, and a file with [outbox] is a relay's\nhint: give each its own file";
+        let what = "this section is only for workers, but a file with [outbox] configures a relay\n\
+             hint: use separate files for the worker and the relay";
         reading.refuse(KeyPath::new(&[table]), is_given.then_some(what));
     }
-    let none = "there are none\nhint: add [destinations.NAME] for each `destination` of the outbox";
+    let none = "no destinations are configured\n\
+        hint: add [destinations.NAME] for each value in the outbox's `destination` column";
     reading.refuse(
         KeyPath::new(&["destinations"]),
         file.destinations.is_empty().then_some(none),
@@ -37,20 +38,20 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
     let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
     reading.refuse(
         at("poll"),
-        (!is_within).then_some("it is not within 1 ms and 1 minute"),
+        (!is_within).then_some("the value must be between 1 ms and 1 minute"),
     );
 
     let (mut destinations, mut lanes) = (Destinations::new(), Vec::new());
     for (name, written) in &file.destinations {
         let at = |key: &str| KeyPath::new(&["destinations", name, key]);
-        let many = "it is more than 1000\nhint: lower it, and run more relays";
+        let many = "the value must not exceed 1000\nhint: lower the value and run more relays";
         reading.refuse(
             at("max_concurrent"),
             (written.max_concurrent > MAX_AT_ONCE).then_some(many),
         );
         let made = match (&written.database, &written.queue) {
             (Some(_), _) => {
-                let what = "a relay sends to HTTP and SQS\nhint: name a `url` or a `queue`";
+                let what = "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
                 reading.error(at("database"), what);
                 None
             }
@@ -75,7 +76,8 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
     }
     let access = super::admin::access(&file.admin, reading);
     let backoff = backoff(&file.retry, reading);
-    let missing = "it is missing\nhint: name the one of [databases] that has the outbox";
+    let missing = "this key is required\n\
+        hint: set it to the name of the database in [databases] that contains the outbox";
     let named = reading.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
     refuse_unused(file, reading);
     Some(Relay {

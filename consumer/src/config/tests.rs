@@ -95,17 +95,17 @@ fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
         [[routes]]\nto = ['order']\n[[routes]]\nsorce = 'x'\n";
     let found = report(loaded(text, &[]));
     for expected in [
-        ":2: error: queue.url: it is no FIFO queue's",
+        ":2: error: queue.url: this is not a FIFO queue",
         ":3: error: queue.visiblity: unknown key\n  hint: did you mean `visibility`?",
         ":4: error: queue.drain: 25 has no unit\n  hint: write \"25s\"",
-        ":5: error: queue.max_in_flight: it is zero",
-        ":7: error: destinations.orders.url: 10.0.0.1 is no public address",
+        ":5: error: queue.max_in_flight: the value must be greater than zero",
+        ":7: error: destinations.orders.url: 10.0.0.1 is not a public address",
         ":8: error: destinations.orders.secrets: it is text, but must be a list",
-        ":9: error: destinations.orders.timeout: no message stays hidden for more than 12 hours",
-        ":10: error: destinations.mail.url: it is missing",
+        ":9: error: destinations.orders.timeout: the value must not exceed 12 hours",
+        ":10: error: destinations.mail.url: this key is required",
         ":11: error: destinations.mail.secrets: it is neither `env:NAME` nor `file:PATH`",
         ":13: error: routes[0].to: there is no destination `order`\n  hint: did you mean `orders`?",
-        ":14: error: routes[1].to: it is missing",
+        ":14: error: routes[1].to: this key is required",
         ":15: error: routes[1].sorce: unknown key",
         "12 problems",
     ] {
@@ -120,32 +120,32 @@ fn what_cannot_work_as_it_is_meant_is_told() {
         (
             ":1/",
             ":99999/",
-            "error: destinations.orders.url: its port is no number",
+            "error: destinations.orders.url: the URL's port must be a number",
         ),
         (
             "http://127.0.0.1:1/",
             "localhost:1",
-            "error: destinations.orders.url: it is no URL",
+            "error: destinations.orders.url: the value is not a valid http:// or https:// URL",
         ),
         (
             "[\"orders\"]",
             "[]",
-            "error: destinations.orders: no route leads to it",
+            "error: destinations.orders: no route uses this destination",
         ),
         (
             "[queue]",
             "[queue]\nvisibility = '2s'",
-            "error: queue.visibility: it is not within 3 seconds",
+            "error: queue.visibility: the value must be between 3 seconds",
         ),
         (
             "127.0.0.1:1/",
             "a:b@127.0.0.1/",
-            "warning: destinations.orders.url: its user name",
+            "warning: destinations.orders.url: the user name",
         ),
         (
             "127.0.0.1:1/\"\nallow_private = true",
             "LocalHost:1\"",
-            "warning: destinations.orders.url: it names this machine",
+            "warning: destinations.orders.url: the URL refers to the local host",
         ),
         (
             "true",
@@ -212,10 +212,13 @@ fn the_gateways_file_says_where_its_queue_is() {
 fn what_the_gateways_file_lacks_is_named() {
     for (text, expected) in [
         ("[server]", "the section [queue.listen] is missing"),
-        ("[queue.listen]", "`hookgate queue keys new` makes one"),
-        ("queue.listen.address = '127.0.0.1:0'", "name a port"),
+        (
+            "[queue.listen]",
+            "create a key with `hookgate queue keys new`",
+        ),
+        ("queue.listen.address = '127.0.0.1:0'", "set a fixed port"),
         ("queue.kind = 'memory'", "cannot be consumed"),
-        ("queue.kind = 'sqs'", "queue.sqs.url: it is missing"),
+        ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
         (LISTEN, "add `--allow-private`"),
     ] {
         let found = report(beside_gateway(text, "http://10.0.0.1/"));
@@ -269,11 +272,11 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
     for (text, expected) in [
         (
             as_parking(DATABASE.replace("shop@", "shop:hunter2@")),
-            "databases.shop.url: it holds a password",
+            "databases.shop.url: the URL contains a password",
         ),
         (
             DATABASE.replace("postgres://shop@localhost/shop", "file:quoted"),
-            "is odd (it is in quotes",
+            "looks wrong (it is in quotes",
         ),
         (
             DATABASE.replace(user, "database = 'Shop'"),
@@ -281,45 +284,51 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
         ),
         (
             DATABASE.replace(user, &format!("database = '{in_url}'")),
-            "write its URL as `url` in [databases.NAME]",
+            "set the URL as `url` in [databases.NAME]",
         ),
         (
             GOOD.replace("http://127.0.0.1:1/", in_url),
-            "orders.url: it is a database's",
+            "orders.url: this is a database URL",
         ),
         (
             GOOD.replace("allow_private", "function = 'f'\nallow_private"),
-            "orders.function: it is for a database",
+            "orders.function: this key applies only to database destinations",
         ),
         (
             format!("{GOOD}[databases.a]\nurl = 'postgres:///a'"),
-            "databases.a: nothing uses it",
+            "databases.a: this database is not used",
         ),
-        (and(url, "schema = 'a-b'"), "schema: it is no schema's name"),
+        (
+            and(url, "schema = 'a-b'"),
+            "schema: the value is not a valid schema name",
+        ),
         (
             and(url, "max_connections = 0"),
-            "max_connections: it is zero",
+            "max_connections: the value must be greater than zero",
         ),
         (
             and(url, "max_connections = 9000000000000"),
-            "max_connections: it is more than 10000",
+            "max_connections: the value must not exceed 10000",
         ),
         (
             and(url, "password = 'hunter2'"),
             "password: it is neither `env:NAME`",
         ),
-        (and(user, "url = 'http://a/'"), "orders.url: it is for HTTP"),
+        (
+            and(user, "url = 'http://a/'"),
+            "orders.url: this key applies only to HTTP",
+        ),
         (
             and(user, "inbox = false"),
-            "inbox: without inbox and function",
+            "inbox: events would be discarded",
         ),
         (
             and(user, "function = 'f(event)'"),
-            "function: it is no function's name",
+            "function: the value is not a valid function name",
         ),
         (
             as_parking(DATABASE.into()) + "path = 'p'",
-            "parking.database: `parking.path` or",
+            "parking.database: this key cannot be combined with `parking.path` or",
         ),
     ] {
         let found = report(loaded(&text, &[("quoted", &format!("\"{in_url}\""))]));
@@ -359,7 +368,11 @@ fn what_does_not_fit_a_relay_is_told() {
         None
     );
     for (from, to, expected) in [
-        ("database = 'a'", "", "name the one of [databases]"),
+        (
+            "database = 'a'",
+            "",
+            "the name of the database in [databases]",
+        ),
         (
             "database = 'a'",
             "database = 'b'",
@@ -368,25 +381,29 @@ fn what_does_not_fit_a_relay_is_told() {
         (
             "[databases",
             "poll = '0'\n[databases",
-            "not within 1 ms and 1 minute",
+            "must be between 1 ms and 1 minute",
         ),
-        (".fifo", "", "it is no FIFO queue's"),
+        (".fifo", "", "this is not a FIFO queue"),
         (
             "queue",
             "secrets = ['env:A']\nqueue",
-            "it is for HTTP, and this destination is a queue",
+            "this key applies only to HTTP destinations, not to queue destinations",
         ),
         (
             "queue",
             "max_concurrent = 1001\nqueue",
-            "it is more than 1000",
+            "the value must not exceed 1000",
         ),
-        ("queue", "database = 'a' #", "a relay sends to HTTP and SQS"),
+        (
+            "queue",
+            "database = 'a' #",
+            "a relay sends only to HTTP and SQS",
+        ),
         ("[destinations.b]\nqueue", "#", "add [destinations.NAME]"),
         (
             "[destinations.b]",
             "[[routes]]\n[destinations.b]",
-            "give each its own file",
+            "use separate files",
         ),
     ] {
         let said = said(&good.replace(from, to)).expect(expected);
@@ -409,26 +426,35 @@ fn what_does_not_fit_a_merge_is_told() {
     let good = format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
     assert!(said(&good).starts_with("no problems"), "{}", said(&good));
     for (keys, expected) in [
-        ("", "it needs exactly one place"),
+        ("", "exactly one merge target is required"),
         (
             "duckdb = 'a', stage = 's3://a'",
-            "it needs exactly one place",
+            "exactly one merge target is required",
         ),
-        ("duckdb = 'a', table = 'a; b'", "it is no table's name"),
-        ("duckdb = 'a', max_events = 0", "not within 1 and 100000"),
-        ("duckdb = 'a', linger = '61s'", "it is more than 1 minute"),
-        ("duckdb = 'a', region = 'a'", "there is no `merge.stage`"),
-        ("stage = \"s3://a/it's\"", "it is no bucket's URL"),
-        ("stage = 's3://a/../b'", "it is no bucket's URL"),
-        ("stage = 's3://a', endpoint = 'a'", "it is no URL"),
-        ("stage = 's3://a'", "it is neither \"snowflake\" nor"),
+        ("duckdb = 'a', table = 'a; b'", "not a valid table name"),
+        (
+            "duckdb = 'a', max_events = 0",
+            "must be between 1 and 100000",
+        ),
+        ("duckdb = 'a', linger = '61s'", "must not exceed 1 minute"),
+        (
+            "duckdb = 'a', region = 'a'",
+            "this key requires `merge.stage`",
+        ),
+        ("stage = \"s3://a/it's\"", "not a valid bucket URL"),
+        ("stage = 's3://a/../b'", "not a valid bucket URL"),
+        (
+            "stage = 's3://a', endpoint = 'a'",
+            "the value is not a valid http:// or https:// URL",
+        ),
+        ("stage = 's3://a'", "must be \"snowflake\" or"),
         (
             "stage = 's3://a', warehouse = 'bigquery'",
-            "begins with gs://",
+            "starts with gs://",
         ),
         (
             "stage = 'gs://a', warehouse = 'snowflake'",
-            "make an HMAC key",
+            "create a Cloud Storage HMAC key",
         ),
         (&format!("{google}, warehouse = 'bigquery'"), "DATASET.NAME"),
     ] {
@@ -436,7 +462,7 @@ fn what_does_not_fit_a_merge_is_told() {
         assert!(said.contains(expected), "{keys}: {said}");
     }
     for (key, expected) in [
-        ("function = 'a'", "make two destinations"),
+        ("function = 'a'", "configure two separate destinations"),
         ("max_concurrent = 1", "set `merge.max_events`"),
     ] {
         let said = said(&format!("merge.duckdb = 'a'\n{key}"));

@@ -67,7 +67,7 @@ where
 {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         let within = self.within;
-        let late = |_| Failure::transient(format!("the handler did not end within {within:?}"));
+        let late = |_| Failure::transient(format!("the handler did not finish within {within:?}"));
         timeout(within, (self.handle)(event.into()))
             .await
             .map_err(late)?
@@ -96,7 +96,7 @@ mod tests {
         let ended = handler.deliver(&Event::read(&whole).unwrap()).await;
         assert_eq!(
             ended,
-            Err(Failure::transient("the handler did not end within 7s"))
+            Err(Failure::transient("the handler did not finish within 7s"))
         );
     }
 }

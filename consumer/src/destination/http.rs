@@ -50,15 +50,17 @@ pub struct HttpSettings {
 pub enum HttpError {
     /// A secret is shorter than 16 bytes. Contains the secret's length.
     #[error(
-        "its secret has {0} bytes; at least 16 are wanted\nhint: make one by `echo whsec_$(openssl rand -base64 32)`"
+        "the secret has {0} bytes, but at least 16 are required\n\
+         hint: generate a secret with `echo whsec_$(openssl rand -base64 32)`"
     )]
     Short(usize),
     /// A secret starts with `whsec_`, but the rest is not valid base64.
-    #[error("its secret begins with `whsec_`, but is no base64 after it")]
+    #[error("the secret starts with `whsec_`, but the rest is not valid base64")]
     NotBase64,
     /// The URL's host is not a public address, and private addresses are not allowed.
     #[error(
-        "{0} is no public address\nhint: where that is meant, set `allow_private = true`, or add `--allow-private` to `--to`"
+        "{0} is not a public address\n\
+         hint: if this is intended, set `allow_private = true`, or add `--allow-private` to `--to`"
     )]
     Private(String),
 }
@@ -169,7 +171,7 @@ impl Http {
         }
         let body = Full::new(Bytes::copy_from_slice(&event.body));
         let request = request.body(body);
-        request.map_err(|error| Failure::Permanent(format!("no request can be made: {error}")))
+        request.map_err(|error| Failure::Permanent(format!("cannot build the request: {error}")))
     }
 }
 
@@ -188,7 +190,7 @@ impl Deliver for Http {
                 })
             }
             Ok(Err(error)) => Err(Failure::transient(chain(&error))),
-            Err(_) => Err(Failure::transient(format!("no answer within {within:?}"))),
+            Err(_) => Err(Failure::transient(format!("no response within {within:?}"))),
         }
     }
 
@@ -199,7 +201,7 @@ impl Deliver for Http {
 
 #[allow(
     clippy::disallowed_methods,
-    reason = "it is compared with the destination's clock"
+    reason = "the time is compared with the destination's clock"
 )]
 pub(super) fn now() -> SystemTime {
     SystemTime::now()

@@ -105,7 +105,7 @@ impl Deliver for Merge {
         let _ = waiting.send((line(event, wall_ms())?, attempt));
         answer
             .await
-            .unwrap_or_else(|_| Err(Failure::unavailable("its batch was not written")))
+            .unwrap_or_else(|_| Err(Failure::unavailable("the event's batch was not written")))
     }
 
     fn pace(&self) -> Option<&Pace> {

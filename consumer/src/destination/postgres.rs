@@ -95,7 +95,8 @@ impl Postgres {
             Some(true) => return Ok(()),
             Some(false) => format!("the role may not call {signature}\nhint: grant EXECUTE on it"),
             None => format!(
-                "there is no function {signature}\nhint: create it with that one argument, or correct `function`"
+                "there is no function {signature}\n\
+                 hint: create the function with this single argument, or correct `function`"
             ),
         };
         Err(Failure::unavailable(wrong))

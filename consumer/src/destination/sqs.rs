@@ -138,7 +138,7 @@ fn message(event: &Received<'_>) -> Result<Message, Failure> {
     match message.check(MAX_MESSAGE) {
         Ok(()) => Ok(message),
         Err(error) => Err(Failure::Permanent(format!(
-            "{error}\nhint: shorten the row, or take control characters out of its texts"
+            "{error}\nhint: shorten the row, or remove control characters from its text columns"
         ))),
     }
 }

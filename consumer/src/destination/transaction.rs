@@ -111,7 +111,7 @@ where
             match transaction.execute_typed(&self.last, &row).await {
                 Ok(0) => return Err(undone("rolled the transaction back")),
                 Err(error) if error.code() == Some(&SqlState::IN_FAILED_SQL_TRANSACTION) => {
-                    return Err(undone("passed over a statement that failed"));
+                    return Err(undone("ignored a statement that failed"));
                 }
                 found => found?,
             };
@@ -122,8 +122,8 @@ where
 
 fn undone(how: &str) -> Failure {
     Failure::Permanent(format!(
-        "the handler {how} and returned `Ok`: nothing of it is committed\n\
-         hint: return the error, or use a savepoint for what may fail"
+        "the handler {how} and returned `Ok`: none of its writes were committed\n\
+         hint: return the error, or use a savepoint around statements that may fail"
     ))
 }
 

@@ -126,7 +126,7 @@ impl<B: Broker> Lease<B> {
     async fn heartbeat(&self, hidden: Duration, deadline: Instant) -> Result<Instant, BrokerError> {
         let now = Instant::now();
         let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
-        let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no answer".into())));
+        let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())));
         if let Err(BrokerError::Unavailable(error)) = &answer {
             tracing::warn!(error, "a receipt could not be extended yet");
             sleep_until(deadline.min(now + self.rest())).await;
@@ -178,7 +178,8 @@ impl<B: Broker> Lease<B> {
         let deleted = self.state().deleted;
         for receipt in &self.receipts[deleted..] {
             if let Err(error) = self.broker.hide(receipt, Duration::ZERO).await {
-                tracing::debug!(%error, "a message could not be given back: it comes when its time is over");
+                tracing::debug!(%error, "a message could not be released: it will be redelivered after its \
+                    visibility timeout");
                 return;
             }
         }

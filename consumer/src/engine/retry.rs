@@ -64,7 +64,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             loop {
                 if let Err(error) = self.look(&found).await {
                     self.work.telemetry.parking_failed();
-                    tracing::error!(%error, "parked keys cannot be looked at");
+                    tracing::error!(%error, "parked keys cannot be read");
                     sleep(REST).await;
                 }
                 sleep(LOOK).await;
@@ -178,7 +178,7 @@ impl<P: Parking> RetryLease<'_, P> {
             Ok(Some(first)) if first.event.sequence == self.sequence => {}
             Ok(_) => self.over.cancel(),
             Err(error) => {
-                tracing::warn!(%error, key = self.group, "a key could not be kept for its retry yet");
+                tracing::warn!(%error, key = self.group, "the retry lease on a key could not be renewed yet");
             }
         }
         first.is_ok()

@@ -249,7 +249,7 @@ impl Parking for DynamoParking {
                 return Ok(events);
             }
         }
-        Err(self.broken("a part of an event was missing each time that it was read"))
+        Err(self.broken("part of an event was missing on every attempt to read it"))
     }
 
     async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
@@ -318,7 +318,7 @@ impl Parking for DynamoParking {
                 return Ok(events <= 1);
             }
         }
-        Err(self.broken("an event changed each time that it was to leave"))
+        Err(self.broken("an event was modified concurrently on every attempt to remove it"))
     }
 
     async fn acknowledged(&self, event: &Event) -> Result<(), ParkingError> {

@@ -31,7 +31,7 @@ impl FileParking {
     fn with_tables(database: ParkingFile) -> Result<Self, ParkingError> {
         #[allow(
             clippy::redundant_closure_for_method_calls,
-            reason = "the method itself is of one lifetime, not of any"
+            reason = "the method path is not generic over the lifetime"
         )]
         database.write(|tables| tables.recount())?;
         Ok(Self(Arc::new(database)))

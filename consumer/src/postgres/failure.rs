@@ -69,7 +69,8 @@ pub(super) fn describe(error: &Error) -> String {
 }
 
 const PASSWORD: &str = "check the URL's user, and `password` or PGPASSWORD";
-const READ_ONLY: &str = "name the primary in the URL, or all hosts that may become it";
+const READ_ONLY: &str =
+    "use the primary's host in the URL, or list all hosts that can become the primary";
 
 /// Hints for errors that have no SQLSTATE, each paired with a substring of the driver's message.
 const CONNECTION_HINTS: [(&str, &str); 5] = [
@@ -79,13 +80,14 @@ const CONNECTION_HINTS: [(&str, &str); 5] = [
     ),
     (
         "invalid peer certificate",
-        "use the name in the server's certificate, and add its authority to the URL as `sslrootcert=FILE`",
+        "use the host name from the server's certificate, and add its certificate authority to the URL as \
+         `sslrootcert=FILE`",
     ),
     ("password missing", PASSWORD),
     ("does not allow writes", READ_ONLY),
     (
         "error connecting",
-        "check the URL's host and port, and that PostgreSQL runs",
+        "check the URL's host and port, and that PostgreSQL is running",
     ),
 ];
 
@@ -94,9 +96,9 @@ fn hint(code: &str) -> Option<&'static str> {
         "25006" => READ_ONLY,
         "28P01" => PASSWORD,
         "3D000" => "create the database, or correct its name in the URL",
-        "42501" => "grant this right to the role in the URL",
-        "53100" => "make room on the database's disk",
-        "53300" => "lower `max_connections` of the worker, or put a pooler in between",
+        "42501" => "grant this privilege to the role in the URL",
+        "53100" => "free up space on the database's disk",
+        "53300" => "lower the worker's `max_connections`, or use a connection pooler",
         _ => return None,
     })
 }

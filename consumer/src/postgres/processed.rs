@@ -85,9 +85,9 @@ impl Horizon {
         let [queue, dead, parking, provider] = self.parts().map(in_days);
         (ttl <= self.sum()).then(|| {
             format!(
-                "{} is not longer than the {} for which an event may come again: {queue} in the queue + {dead} in its \
-                 dead letters + {parking} parked + {provider} of a provider's retries\n\
-                 hint: raise `processed_ttl`, or lower in `horizon` what is shorter with you",
+                "{} is not longer than the {} for which an event may come again: {queue} in the queue + {dead} in \
+                 its dead letters + {parking} parked + {provider} of a provider's retries\n\
+                 hint: raise `processed_ttl`, or lower the durations in `horizon` that are shorter in your setup",
                 in_days(ttl),
                 in_days(self.sum()),
             )

@@ -56,8 +56,8 @@ pub struct Migrated {
 impl fmt::Display for Migrated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.from == self.to {
-            true => write!(f, "is at version {} already", self.to),
-            false => write!(f, "went from version {} to {}", self.from, self.to),
+            true => write!(f, "is already at version {}", self.to),
+            false => write!(f, "was migrated from version {} to {}", self.from, self.to),
         }
     }
 }
@@ -90,7 +90,7 @@ impl DatabaseSettings {
         if !matches!(encoding, "UTF8" | "SQL_ASCII") {
             return Err(Failure::Permanent(format!(
                 "the database's encoding is {encoding}, which cannot hold every event\n\
-                 hint: use a database made with ENCODING 'UTF8'"
+                 hint: use a database created with ENCODING 'UTF8'"
             )));
         }
         for (column, create) in [(1, "CREATE SCHEMA {schema}"), (2, CREATE_VERSIONS)] {
@@ -125,8 +125,9 @@ async fn version(client: &Client, schema: &str) -> Result<i32, Failure> {
     let (version, works_from): (i32, i32) = (row.try_get(0)?, row.try_get(1)?);
     if works_from > VERSION {
         return Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, which needs a worker of version {works_from} or later; \
-             this one is of version {VERSION}\nhint: run the release that migrated it"
+            "the schema `{schema}` is at version {version}, which needs a worker that supports version {works_from} \
+             or later; this worker supports version {VERSION}\n\
+             hint: run the release that migrated the schema"
         )));
     }
     Ok(version)

@@ -53,17 +53,20 @@ pub struct DatabaseSettings {
 pub enum UrlError {
     /// The scheme is neither `postgres` nor `postgresql`.
     #[error(
-        "it is no URL that begins with postgres://\nhint: write it as postgres://USER@HOST:5432/DATABASE"
+        "the URL must start with postgres://\nhint: use the form postgres://USER@HOST:5432/DATABASE"
     )]
     Scheme,
     /// The URL contains more than one `@`, so part of the password would be mistaken for the host.
-    #[error("it has more than one `@`\nhint: write `@` in a user's name or a password as %40")]
+    #[error(
+        "the URL contains more than one `@`\nhint: write `@` in a user name or a password as %40"
+    )]
     At,
     /// The PostgreSQL driver rejected the URL. Contains the driver's message.
-    #[error("{0}\nhint: write it as postgres://USER@HOST:5432/DATABASE?sslmode=verify-full")]
+    #[error("{0}\nhint: use the form postgres://USER@HOST:5432/DATABASE?sslmode=verify-full")]
     Invalid(String),
     /// The `sslrootcert` file is unreadable or contains no valid certificates.
-    #[error("`sslrootcert` names {}: {reason}\nhint: name a file of certificates in PEM", path.display())]
+    #[error("cannot use the `sslrootcert` file {}: {reason}\n\
+        hint: specify a file that contains certificates in PEM format", path.display())]
     Roots {
         /// The path of the file.
         path: PathBuf,
@@ -201,7 +204,7 @@ fn certificates(path: PathBuf) -> Result<Vec<CertificateDer<'static>>, UrlError>
             let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
             match CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>() {
                 Ok(found) if !found.is_empty() => return Ok(found),
-                _ => "it holds no certificates that can be read".to_owned(),
+                _ => "the file contains no valid certificates".to_owned(),
             }
         }
         Err(error) => io_reason(&error),
@@ -234,7 +237,8 @@ pub(crate) fn is_plain(name: &str) -> bool {
 pub(crate) fn schema_name(written: &str) -> Result<String, &'static str> {
     let name = written.trim();
     is_plain(name).then(|| name.to_ascii_lowercase()).ok_or(
-        "it is no schema's name\nhint: use up to 63 letters, digits and `_`, and no digit first",
+        "the value is not a valid schema name\n\
+         hint: use up to 63 letters, digits and `_`, and do not start with a digit",
     )
 }
 
@@ -248,7 +252,7 @@ pub(crate) fn function_name(written: &str) -> Result<String, &'static str> {
         None => is_plain(part).then(|| format!("\"{}\"", part.to_ascii_lowercase())),
     };
     let (schema, name) = quoted(schema).zip(quoted(name)).ok_or(
-        "it is no function's name\nhint: write it as NAME or SCHEMA.NAME, without arguments",
+        "the value is not a valid function name\nhint: write NAME or SCHEMA.NAME, without arguments",
     )?;
     Ok(format!("{schema}.{name}"))
 }

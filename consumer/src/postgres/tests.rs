@@ -77,7 +77,7 @@ fn only_this_machine_is_reached_without_tls_unless_the_url_says_so() {
 #[test]
 fn a_bad_url_is_told_without_its_password() {
     for (url, expected) in [
-        ("mysql://u:hunter2@h/a", "begins with postgres://"),
+        ("mysql://u:hunter2@h/a", "must start with postgres://"),
         ("postgres://u:a@hunter2@h/a", "as %40"),
         ("postgres://u:hunter2@h:99999/a", "option `port`"),
         ("postgres://u:hunter2/a", "option `port`"),
@@ -87,11 +87,11 @@ fn a_bad_url_is_told_without_its_password() {
         ),
         (
             "postgres://u:hunter2@h/a?sslrootcert=no%20such.pem",
-            "names no such.pem",
+            "file no such.pem",
         ),
         (
             "postgres://u:hunter2@h/a?sslrootcert=Cargo.toml",
-            "holds no certificates",
+            "contains no valid certificates",
         ),
     ] {
         let said = DatabaseSettings::from_url(url).unwrap_err().to_string();
@@ -198,7 +198,7 @@ async fn a_host_that_is_silent_does_not_hide_the_next() {
     let said = refusal(&format!("postgres://{silent}/a?connect_timeout=1")).await;
     assert_eq!(
         said,
-        format!("cannot connect to PostgreSQL at {silent}: no answer within 1s")
+        format!("cannot connect to PostgreSQL at {silent}: no response within 1s")
     );
 }
 
@@ -296,7 +296,7 @@ async fn a_later_schema_is_used_unless_it_has_left_this_worker_behind() {
         .await;
     let said = refusal(&sql.url).await;
     assert!(
-        said.contains("is at version 4, which needs a worker of version 3"),
+        said.contains("is at version 4, which needs a worker that supports version 3"),
         "{said}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), said);

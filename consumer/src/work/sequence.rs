@@ -44,7 +44,7 @@ impl<D: Deliver, P: Parking> Work<D, P> {
         }
         match parking::first(&*self.parking, guarded.group()).await? {
             Some(first) if first.failed.is_none() && is_new(&first.event) => {
-                let reason = format!("the earlier event {} has come", first.event.id());
+                let reason = format!("the earlier event {} has arrived", first.event.id());
                 let change = Change::retry(guarded.group(), reason, wall_ms());
                 self.parking.change(&change).await
             }

@@ -35,7 +35,10 @@ impl Times {
         Ok(())
     }
 
-    #[allow(clippy::print_stdout, reason = "a program for people")]
+    #[allow(
+        clippy::print_stdout,
+        reason = "a command-line program that prints its results"
+    )]
     fn print(self) {
         println!("| µs | median | p99 |\n|---|---|---|");
         for (kind, mut times) in self.0 {
@@ -93,7 +96,7 @@ async fn main() -> anyhow::Result<()> {
     );
     let choose = async |token| {
         let route = replicas.read([token]).await?;
-        anyhow::ensure!(route.server() == "a", "the replica did not take a read");
+        anyhow::ensure!(route.server() == "a", "the replica did not serve a read");
         Ok(route.pool())
     };
     let in_cookie = || {

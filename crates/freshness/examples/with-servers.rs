@@ -14,12 +14,15 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
-#[allow(clippy::print_stderr, reason = "a program for people")]
+#[allow(
+    clippy::print_stderr,
+    reason = "a command-line program that prints its progress"
+)]
 async fn main() -> anyhow::Result<ExitCode> {
     let program = std::env::args()
         .nth(1)
-        .context("no program\nhint: run `make shop`")?;
-    eprintln!("starting a primary, a replica that is 2 s late, and Redis");
+        .context("no program was specified\nhint: run `make shop`")?;
+    eprintln!("starting a primary, a replica that lags by 2 s, and Redis");
     // The standby inherits this setting from the primary.
     let primary = Postgres::start("recovery_min_apply_delay = 2s", &[])?;
     let (replica, redis) = (primary.standby()?, Redis::start(&[])?);
@@ -30,7 +33,7 @@ async fn main() -> anyhow::Result<ExitCode> {
     for name in ["TOKEN_SECRET", "HOOK_SECRET"] {
         let random: [u8; 32] = generate(&SystemRandom::new())
             .ok()
-            .context("no random bytes")?
+            .context("cannot generate random bytes")?
             .expose();
         command.env(
             name,

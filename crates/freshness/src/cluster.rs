@@ -25,28 +25,32 @@ pub(crate) const PRIMARY: &str = "primary";
 pub enum Trouble {
     /// A connection attempt or a query failed or timed out. Contains the cause.
     #[error(
-        "it does not answer: {0}\nhint: see whether it runs, and try its pool's address with psql"
+        "the server is unreachable: {0}\n\
+         hint: check that the server is running, and try connecting to its pool's address with psql"
     )]
     Unreachable(String),
     /// The server is configured as the primary, but it is a replica.
     #[error(
-        "it is a replica\nhint: name the server that takes writes, or all servers with target_session_attrs=read-write"
+        "the server is a replica\n\
+         hint: connect to the server that accepts writes, or list all servers with target_session_attrs=read-write"
     )]
     NotPrimary,
     /// The server is configured as a replica, but it accepts writes.
     #[error(
-        "it takes writes, so it replays nothing\nhint: if a failover promoted it, let the primary's pool lead to it"
+        "the server accepts writes, so it is not a replica\n\
+         hint: if a failover promoted this server, point the primary's pool at it"
     )]
     NotReplica,
     /// The replica belongs to a different cluster than the primary.
     #[error(
-        "it is a replica of another cluster\nhint: name only streaming replicas of the primary"
+        "the server is a replica of another cluster\nhint: configure only streaming replicas of the primary"
     )]
     OtherCluster,
     /// The replica and the primary are on different timelines, because only one of them has followed a failover.
     #[error(
-        "it is on timeline {replica}, and the primary on {primary}\nhint: let it and the primary's pool follow the promoted server; \
-         with the role pg_read_all_stats, a replica is seen to follow at once"
+        "the replica is on timeline {replica}, but the primary is on timeline {primary}\n\
+         hint: point both the replica and the primary's pool at the promoted server; with the role \
+         pg_read_all_stats, a replica's new timeline is detected immediately"
     )]
     OtherTimeline {
         /// The replica's timeline.
@@ -55,11 +59,12 @@ pub enum Trouble {
         primary: u32,
     },
     /// The replica has not yet replayed everything that the primary had written at startup or at the last failover.
-    #[error("it has not caught up with the primary yet")]
+    #[error("the replica has not caught up with the primary yet")]
     CatchingUp,
     /// The replica lags by more than `max_lag`. Contains that limit.
     #[error(
-        "it lags by more than {0:?}\nhint: look at pg_stat_replication on the primary, and at long queries on the replica"
+        "the replica lags by more than {0:?}\n\
+         hint: check pg_stat_replication on the primary, and check for long-running queries on the replica"
     )]
     Lagging(Duration),
 }

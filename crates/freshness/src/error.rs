@@ -13,7 +13,7 @@ use crate::token::Key;
 /// No replica has the reader's write, and the primary is unreachable or has used up its share of the reads. Respond
 /// with status 503 and a `Retry-After` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no server can take this read now\nhint: come again in {retry_after:?}")]
+#[error("no server can serve this read now\nhint: retry in {retry_after:?}")]
 #[non_exhaustive]
 pub struct ComeAgain {
     /// How long the client should wait before retrying. Always a whole number of seconds.
@@ -26,7 +26,7 @@ pub struct ComeAgain {
 #[non_exhaustive]
 pub enum StartError {
     /// A setting is outside its allowed range.
-    #[error("`{name}` is {value}\nhint: choose from {range}")]
+    #[error("`{name}` is {value}\nhint: choose a value from {range}")]
     Setting {
         /// The name of the field in the settings.
         name: &'static str,
@@ -37,7 +37,7 @@ pub enum StartError {
     },
     /// The secret is shorter than 16 bytes.
     #[error(
-        "the secret has fewer than {} bytes\nhint: make one with `openssl rand -hex 32`",
+        "the secret has fewer than {} bytes\nhint: generate a secret with `openssl rand -hex 32`",
         Key::MIN_SECRET
     )]
     Secret,
@@ -46,7 +46,8 @@ pub enum StartError {
     /// Contains the replica's position in the list, starting at 1. The name is omitted because it might be a URL that
     /// contains a password.
     #[error(
-        "the name of replica {0} is of no use\nhint: give each its own, of letters, digits and `-_.:`, other than `primary`"
+        "the name of replica {0} is invalid or already in use\n\
+         hint: use a unique name that consists of letters, digits and `-_.:`, other than `primary`"
     )]
     Name(usize),
     /// The server configured as the primary is unreachable or is a replica.
@@ -54,7 +55,8 @@ pub enum StartError {
     Primary(Trouble),
     /// The projection's name is already in use or is not a valid metric label value.
     #[error(
-        "the projection's name is of no use\nhint: give each its own, of letters, digits and `-_.:`"
+        "the projection's name is invalid or already in use\n\
+         hint: use a unique name that consists of letters, digits and `-_.:`"
     )]
     ProjectionName,
 }
@@ -65,13 +67,16 @@ pub enum StartError {
 pub enum TokenError {
     /// The connection is inside a transaction with uncommitted writes.
     #[error(
-        "a token from inside a transaction precedes its commit\nhint: take the token after COMMIT"
+        "cannot create a token inside a transaction that has uncommitted writes\n\
+         hint: create the token after COMMIT"
     )]
     Uncommitted,
     /// The connection is to a replica, not to the primary.
-    #[error("a replica gives no token\nhint: take the token on the connection that wrote")]
+    #[error(
+        "cannot create a token on a replica\nhint: create the token on the connection that made the write"
+    )]
     Replica,
     /// The query for the primary's WAL position failed.
-    #[error("cannot ask the primary for its position")]
+    #[error("cannot query the primary's WAL position")]
     Driver(#[source] DriverError),
 }

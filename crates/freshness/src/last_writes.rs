@@ -89,7 +89,7 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
 
     async fn within<T>(&self, call: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         timeout(self.timeout, call).await.unwrap_or_else(|_| {
-            let silent = format!("Redis was silent for {:?}", self.timeout);
+            let silent = format!("Redis did not respond within {:?}", self.timeout);
             Err(io::Error::new(io::ErrorKind::TimedOut, silent).into())
         })
     }

@@ -79,13 +79,14 @@ impl Collector for Metrics {
         for (way, count) in WAYS.into_iter().zip(&self.reads) {
             count.encode(family.encode_family(&[("to", way)])?)?;
         }
-        let help = "Reads with a token that does not say which replicas have its write.";
+        let help =
+            "Reads whose token could not be used to determine which replicas have the write.";
         let mut family =
             encoder.encode_descriptor("hookgate_freshness_doubts", help, None, counter)?;
         for (doubt, count) in DOUBTS.into_iter().zip(&self.doubts) {
             count.encode(family.encode_family(&[("reason", doubt)])?)?;
         }
-        let help = "1 while a server takes reads.";
+        let help = "1 while a server is available for reads.";
         let mut family =
             encoder.encode_descriptor("hookgate_freshness_in_pool", help, None, gauge)?;
         for server in [&view.primary].into_iter().chain(&view.replicas) {

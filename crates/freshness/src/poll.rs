@@ -201,7 +201,7 @@ async fn within<T>(
                 .collect::<Vec<_>>()
                 .join(": ")
         }
-        Err(_) => format!("silent for {limit:?}"),
+        Err(_) => format!("no response within {limit:?}"),
     };
     Err(Trouble::Unreachable(cause))
 }

@@ -110,7 +110,7 @@ fn numbers<const N: usize>(answer: &str) -> Result<Option<[i128; N]>, DriverErro
     }
     let numbers: Option<Vec<_>> = answer.split(' ').map(|word| word.parse().ok()).collect();
     let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
-    let unknown = || format!("it answered {answer:?} in the place of {N} numbers").into();
+    let unknown = || format!("the server returned {answer:?} instead of {N} numbers").into();
     numbers.map(Some).ok_or_else(unknown)
 }
 

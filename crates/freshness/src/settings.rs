@@ -94,12 +94,12 @@ mod tests {
             refusal(|settings| settings.primary_share = f64::NAN),
         ];
         let expected = [
-            "`poll_interval` is 0ns\nhint: choose from 1ms to 10s",
-            "`poll_timeout` is 11s\nhint: choose from 1ms to 10s",
-            "`max_wait` is 200s\nhint: choose from 0ns to 60s",
-            "`max_lag` is 241s\nhint: choose from 1ms to 240s",
-            "`primary_share` is 10.0\nhint: choose from 0.0 to 1.0",
-            "`primary_share` is NaN\nhint: choose from 0.0 to 1.0",
+            "`poll_interval` is 0ns\nhint: choose a value from 1ms to 10s",
+            "`poll_timeout` is 11s\nhint: choose a value from 1ms to 10s",
+            "`max_wait` is 200s\nhint: choose a value from 0ns to 60s",
+            "`max_lag` is 241s\nhint: choose a value from 1ms to 240s",
+            "`primary_share` is 10.0\nhint: choose a value from 0.0 to 1.0",
+            "`primary_share` is NaN\nhint: choose a value from 0.0 to 1.0",
         ];
         assert_eq!(refusals, expected);
     }

@@ -22,7 +22,7 @@ pub enum Encoding {
 
 /// The error returned when a message declares base64 encoding but its body is not valid base64.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the body is not base64, as its message says it is")]
+#[error("the message declares base64 encoding, but its body is not valid base64")]
 pub struct NotBase64;
 
 impl Encoding {

@@ -61,7 +61,7 @@ pub struct Message {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum MessageError {
     /// The message exceeds the queue's size limit.
-    #[error("the message has {size} bytes, attributes included; the queue takes {limit}")]
+    #[error("the message has {size} bytes, including attributes, but the queue's limit is {limit}")]
     TooLarge {
         /// The combined size of the body and the attributes, in bytes.
         size: usize,
@@ -69,7 +69,7 @@ pub enum MessageError {
         limit: usize,
     },
     /// The message is malformed, which indicates a bug in the gateway.
-    #[error("the message's {part} is not what the queue takes")]
+    #[error("the message's {part} is not valid for the queue")]
     Invalid {
         /// The name of the invalid part of the message.
         part: &'static str,

@@ -37,7 +37,7 @@ pub struct Received<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// A required attribute is missing. Contains the attribute's name.
-    #[error("the message has no attribute `{0}`: it is none of the gateway's")]
+    #[error("the message has no attribute `{0}`, so the gateway did not write it")]
     Missing(&'static str),
     /// `ce-source` is not `/tenant/source`.
     #[error("the attribute `ce-source` is `{0}`, not `/tenant/source`")]
@@ -47,7 +47,8 @@ pub enum ReadError {
     Context(#[source] serde_json::Error),
     /// The message was written by a newer gateway, in a format version that this crate does not support.
     #[error(
-        "the attribute `hookgate` has version {0}; this consumer reads versions to {CONTEXT_VERSION}: upgrade it"
+        "the attribute `hookgate` has version {0}, but this consumer supports only versions up to \
+         {CONTEXT_VERSION}: upgrade the consumer"
     )]
     Version(u32),
     /// The body does not match the encoding that the message declares.
@@ -155,7 +156,7 @@ mod tests {
             (
                 "ce-id",
                 None,
-                "the message has no attribute `ce-id`: it is none of the gateway's",
+                "the message has no attribute `ce-id`, so the gateway did not write it",
             ),
             (
                 "ce-source",
@@ -170,7 +171,8 @@ mod tests {
             (
                 "hookgate",
                 Some(r#"{"v":2,"encoding":7}"#),
-                "the attribute `hookgate` has version 2; this consumer reads versions to 1: upgrade it",
+                "the attribute `hookgate` has version 2, but this consumer supports only versions up to 1: upgrade \
+                 the consumer",
             ),
         ] {
             let attributes = good()

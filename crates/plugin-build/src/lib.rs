@@ -41,16 +41,19 @@ pub struct Built {
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
     /// The directory contains no `Cargo.toml`.
-    #[error("building {}: no Cargo.toml there\nhint: name the directory of a plugin's crate; `hookgate plugin new` makes one", .0.display())]
+    #[error("building {}: the directory has no Cargo.toml\n\
+        hint: specify the directory of a plugin crate, or create one with `hookgate plugin new`", .0.display())]
     NoManifest(PathBuf),
     /// Cargo is not installed.
-    #[error("building {}: cargo was not found\nhint: install Rust from https://rustup.rs, or put cargo's directory into PATH", .0.display())]
+    #[error("building {}: cargo was not found\n\
+        hint: install Rust from https://rustup.rs, or add cargo's directory to PATH", .0.display())]
     NoCargo(PathBuf),
     /// Rust is installed without the WebAssembly target.
     #[error("building {}: Rust's target {TARGET} is not installed\nhint: rustup target add {TARGET}", .0.display())]
     NoTarget(PathBuf),
     /// Cargo exited with an error.
-    #[error("building {}: cargo failed\n{}\nhint: mend what cargo reports; `cargo check --target {TARGET}` in that directory repeats it", directory.display(), messages.trim_end())]
+    #[error("building {}: cargo failed\n{}\n\
+        hint: fix the errors above; run `cargo check --target {TARGET}` in that directory to see them again", directory.display(), messages.trim_end())]
     Cargo {
         /// The directory in which cargo ran.
         directory: PathBuf,
@@ -58,10 +61,12 @@ pub enum BuildError {
         messages: String,
     },
     /// No package produces a WebAssembly module.
-    #[error("building {}: no package there is a plugin\nhint: a plugin's Cargo.toml has `crate-type = [\"cdylib\"]` under [lib]", .0.display())]
+    #[error("building {}: no package in the directory is a plugin\n\
+        hint: a plugin's Cargo.toml needs `crate-type = [\"cdylib\"]` under [lib]", .0.display())]
     NoPlugin(PathBuf),
     /// Two packages map to the same plugin name.
-    #[error("building {}: two packages make a plugin named {name}\nhint: rename one; `hookgate-` and `-plugin` do not count", directory.display())]
+    #[error("building {}: two packages produce a plugin named {name}\n\
+        hint: rename one package; the prefix `hookgate-` and the suffix `-plugin` are not part of a plugin's name", directory.display())]
     SameName {
         /// The directory in which cargo ran.
         directory: PathBuf,
@@ -69,10 +74,11 @@ pub enum BuildError {
         name: String,
     },
     /// The module contains no metadata that describes its WIT interface.
-    #[error("making a component of {}: the module describes no interface\nhint: export the plugin's type with `hookgate_sdk::provider!`", .0.display())]
+    #[error("creating a component from {}: the module describes no interface\n\
+        hint: export the plugin's type with `hookgate_sdk::provider!`", .0.display())]
     NotAComponent(PathBuf),
     /// The module does not match the interface that it declares.
-    #[error("making a component of {}: {problem}\nhint: use the hookgate-sdk of this gateway's version", module.display())]
+    #[error("creating a component from {}: {problem}\nhint: use the hookgate-sdk version that matches this gateway", module.display())]
     Component {
         /// The path of the module.
         module: PathBuf,
@@ -80,7 +86,7 @@ pub enum BuildError {
         problem: String,
     },
     /// A file or process operation failed.
-    #[error("{doing} {}: {source}\nhint: check that the path exists and that this user may use it", path.display())]
+    #[error("{doing} {}: {source}\nhint: check that the path exists and that this user has permission to access it", path.display())]
     Io {
         /// The operation that failed, such as `reading`.
         doing: &'static str,

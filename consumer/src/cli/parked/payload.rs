@@ -19,7 +19,7 @@ pub(super) fn readable(body: &[u8]) -> (&'static str, String) {
         Ok(text) => ("text", text.to_owned()),
         Err(_) if body.len() <= BYTES => ("not UTF-8", hexadecimal(body)),
         Err(_) => (
-            "not UTF-8; this is its start, --json has all",
+            "not UTF-8; truncated here, --json prints all of it",
             hexadecimal(&body[..BYTES]),
         ),
     }
@@ -102,6 +102,6 @@ mod tests {
         assert_eq!(readable(b"}{"), ("text", "}{".into()));
         assert_eq!(readable(b"\xffa\x1b").1, format!("{:49}.a.\n", "ff 61 1b"));
         let (form, text) = readable(&[0xff; 999]);
-        assert!(form.contains("--json has all") && text.lines().count() == 16);
+        assert!(form.contains("--json prints all") && text.lines().count() == 16);
     }
 }

@@ -186,7 +186,7 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
             [format!("{}, first {first}, last {last}", failed.attempts)],
         )?;
     } else {
-        field(out, "attempts", ["0, it waits for its turn"])?;
+        field(out, "attempts", ["0, not attempted yet"])?;
     }
     let (whole, pair) = (event.whole(), |name: &str, value: &str| {
         format!("{name}: {value}")
@@ -241,7 +241,7 @@ pub(super) fn audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io:
         field(out, "removed", &record.removed)?;
     }
     let more = if records.len() == limit {
-        "; a higher --limit tells older ones"
+        "; raise --limit to see older records"
     } else {
         ""
     };

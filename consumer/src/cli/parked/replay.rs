@@ -23,9 +23,9 @@ const POLL: Duration = Duration::from_millis(250);
 const STALLED: Duration = Duration::from_secs(15);
 
 const HELP: &str = "\
-A key goes whole, with the events before and after those that fit.
-The replay goes on when this command is interrupted; `parked stop` ends it.
-Exit code 1: events are still parked.
+All events of a selected key are replayed, including events that do not match the filters.
+The replay continues if this command is interrupted; use `parked stop` to stop it.
+The exit code is 1 if events are still parked afterwards.
 
 Examples:
   hookgate-worker replay --key acme.orders.ann
@@ -34,10 +34,12 @@ Examples:
 #[derive(Debug, Args)]
 #[command(
     after_help = HELP,
-    mut_arg("kind", |arg| arg.help("Only keys with an event of this type; `*` is any text")),
-    mut_arg("since", |arg| arg.help("Only keys with an event received then or later: 2026-01-31T12:00:00Z, 2026-01-31, or 7d for so long ago")),
-    mut_arg("until", |arg| arg.help("Only keys with an event received before then")),
-    mut_arg("rate", |arg| arg.help("Events a second of all keys together, for each worker; 0 for no limit")),
+    mut_arg("kind", |arg| arg.help("Select only keys with an event of this type; `*` matches any text")),
+    mut_arg("since", |arg| arg.help("Select only keys with an event received at or after this time: \
+        2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d")),
+    mut_arg("until", |arg| arg.help("Select only keys with an event received before this time")),
+    mut_arg("rate", |arg| arg.help("The maximum number of events per second for all keys together, per worker; 0 \
+        for no limit")),
 )]
 pub(in crate::cli) struct ReplayCommand {
     #[command(flatten)]
@@ -59,7 +61,8 @@ impl ReplayCommand {
         let replayed = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
             if command.changes() && matches!(store, ParkingAccess::File(_)) {
-                return Err(failed("no worker runs here\nhint: start it first, or use `parked retry`, which needs none"));
+                return Err(failed("no worker is running here\n\
+                    hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
             let report = store.run(&command, err).await?;
             let failed = match report.changed {
@@ -83,7 +86,7 @@ impl ReplayCommand {
         match again {
             0 => Ok(()),
             _ => Err(failed(format!(
-                "{} parked again\nhint: `hookgate-worker parked show` tells why",
+                "{} parked again\nhint: `hookgate-worker parked show` prints the errors",
                 count(again, "key")
             ))),
         }
@@ -118,7 +121,7 @@ async fn watch(
             (
                 code,
                 format!(
-                    "{}\nthe replay goes on without this command: see `parked list`",
+                    "{}\nthe replay continues without this command: see `parked list`",
                     what.trim_end()
                 ),
             )
@@ -135,7 +138,7 @@ async fn watch(
                 moved_at = told_at;
             }
             let hint = match moved_at.elapsed() >= STALLED {
-                true => "; does a worker run, and is the destination up?",
+                true => "; check that a worker is running and the destination is up",
                 false => "",
             };
             let _ = writeln!(err, "{told} left{hint}");

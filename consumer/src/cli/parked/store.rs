@@ -98,7 +98,7 @@ impl ParkingAccess {
                     return Err((
                         code,
                         format!(
-                            "{}\n{so_far} changed before that: see `parked audit`",
+                            "{}\n{so_far} changed before this error: see `parked audit`",
                             what.trim_end()
                         ),
                     ));
@@ -154,10 +154,11 @@ async fn post<T: DeserializeOwned>(
     match ask(worker, Method::POST, path, body, LATER).await? {
         (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),
         (StatusCode::NOT_FOUND, _) => Err(failed(
-            "the running worker is older than this command\nhint: restart it with this release, or use the command of its own",
+            "the running worker is older than this command\n\
+             hint: restart the worker with this release, or run the command from the worker's release",
         )),
         (_, body) => Err(failed(format!(
-            "the worker says: {}",
+            "the worker returned an error: {}",
             String::from_utf8_lossy(&body)
         ))),
     }

@@ -39,9 +39,9 @@ pub(super) async fn judge(answer: Response<Incoming>, now: SystemTime) -> Result
         300..=399 => {
             // Omit the query string, which may contain a token.
             let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
-            let to = printable(to.unwrap_or("nowhere").as_bytes());
+            let to = printable(to.unwrap_or("an unspecified location").as_bytes());
             Failure::Permanent(format!(
-                "{status} to {to}: redirects are not followed; name the final URL"
+                "{status} to {to}: redirects are not followed; configure the final URL"
             ))
         }
         _ => Failure::Permanent(reason),

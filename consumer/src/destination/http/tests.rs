@@ -203,7 +203,7 @@ async fn silence_ends_at_the_time_limit() {
     http.settings.timeout = Duration::from_millis(50);
     assert_eq!(
         deliver(&http).await,
-        Err(Failure::transient("no answer within 50ms"))
+        Err(Failure::transient("no response within 50ms"))
     );
 }
 

@@ -57,7 +57,7 @@ impl DuckDb {
 
     async fn run(&self, file: &Path, sql: &str, lines: &[String]) -> Result<(), Failure> {
         let broken = |error: std::io::Error| {
-            let hint = "install DuckDB's command line program, or name it as `merge.program`";
+            let hint = "install DuckDB's command line program, or set `merge.program` to its path";
             Failure::unavailable(format!(
                 "cannot run {}: {error}\nhint: {hint}",
                 self.program.display()
@@ -104,7 +104,7 @@ fn failure(said: &str, status: std::process::ExitStatus) -> Failure {
         .lines()
         .find(|line| line.contains("Error"))
         .or(said.lines().next());
-    let reason = first.map_or(format!("DuckDB ended with {status}"), |line| {
+    let reason = first.map_or(format!("DuckDB exited with {status}"), |line| {
         format!("DuckDB: {line}")
     });
     if first.is_some_and(|line| REFUSALS.iter().any(|refusal| line.starts_with(refusal))) {

@@ -29,7 +29,7 @@ async fn merge<'a>(
     for row in session.rows_within(limit, LOCK, &[table]).await? {
         if !row.try_get::<_, bool>(0)? {
             return Err(Failure::unavailable(
-                "MERGE needs PostgreSQL 15\nhint: upgrade it, or use the inbox",
+                "MERGE needs PostgreSQL 15\nhint: upgrade PostgreSQL, or deliver to the inbox table instead",
             ));
         }
     }

@@ -37,8 +37,9 @@ pub(crate) struct Location {
 
 impl Location {
     pub fn read(written: &str) -> Result<Self, &'static str> {
-        let wrong = "it is no bucket's URL\n\
-            hint: write s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY, of letters, digits, `-`, `_` and `.`";
+        let wrong = "the value is not a valid bucket URL\n\
+            hint: write s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY, using only letters, digits, `-`, `_` and \
+            `.`";
         let (scheme, path) = written
             .trim()
             .trim_end_matches('/')
@@ -177,7 +178,8 @@ impl Stage {
             .take_while(char::is_ascii_alphanumeric)
             .take(64)
             .collect();
-        let hint = "check the bucket's name, `merge.region` and the credentials, and that they may put objects there";
+        let hint = "check the bucket's name, `merge.region` and the credentials, and that the credentials allow \
+            writing objects there";
         Err(refused(format!("{status} {code}\nhint: {hint}")))
     }
 

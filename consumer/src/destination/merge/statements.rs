@@ -208,7 +208,10 @@ impl fmt::Display for Statements {
 /// Validates that a table name can be used in SQL without quotes, and returns the trimmed name.
 pub(crate) fn table_name(written: &str) -> Result<&str, &'static str> {
     let name = written.trim();
-    (name.split('.').count() <= 3 && name.split('.').all(is_plain)).then_some(name).ok_or(
-        "it is no table's name\nhint: write it as NAME or SCHEMA.NAME, each of up to 63 letters, digits and `_`",
-    )
+    (name.split('.').count() <= 3 && name.split('.').all(is_plain))
+        .then_some(name)
+        .ok_or(
+            "the value is not a valid table name\n\
+         hint: write NAME or SCHEMA.NAME, where each part has up to 63 letters, digits and `_`",
+        )
 }

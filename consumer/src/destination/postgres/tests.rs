@@ -135,7 +135,7 @@ async fn a_statement_that_runs_out_of_time_is_cancelled_and_through_a_pooler_by_
             timeout: Duration::from_secs(1),
             ..calling(&sql, database, "PERFORM pg_sleep(600)").await
         });
-        let late = Failure::transient("the transaction did not end within 1s");
+        let late = Failure::transient("the transaction did not finish within 1s");
         assert_eq!(deliver(&to, sample("a", "e1", 1)).await, Err(late));
         let asleep = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
         until(&sql, asleep, "0").await;

@@ -67,13 +67,13 @@ async fn a_handler_that_ends_badly_leaves_nothing_and_spoils_no_connection() {
         ("panics", "Permanent(\"the handler panicked"),
         (
             "hangs",
-            "Transient { reason: \"the transaction did not end within 3s",
+            "Transient { reason: \"the transaction did not finish within 3s",
         ),
         ("fails", "Permanent(\"division by zero (SQLSTATE 22012)"),
         ("mistypes", "Permanent(\"error serializing parameter 0"),
         (
             "swallows",
-            "Permanent(\"the handler passed over a statement that failed",
+            "Permanent(\"the handler ignored a statement that failed",
         ),
         (
             "rolls back",

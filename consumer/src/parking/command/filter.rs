@@ -45,7 +45,7 @@ fn milliseconds(text: &str) -> Result<u64, &'static str> {
             )
         })
         .find_map(|at| std::time::SystemTime::try_from(at).ok())
-        .ok_or("write a time as 2026-01-31T12:00:00Z, a day as 2026-01-31, or an age as 7d")?;
+        .ok_or("write a time as 2026-01-31T12:00:00Z, a date as 2026-01-31, or an age as 7d")?;
     Ok(at.duration_since(UNIX_EPOCH).map_or(0, ms))
 }
 

@@ -32,7 +32,7 @@ impl DynamoParking {
             Some(service) => format!(
                 "{}: {}",
                 service.code().unwrap_or("an error without a code"),
-                service.message().unwrap_or("no more was said")
+                service.message().unwrap_or("no error message")
             ),
             None => chain(error),
         };
@@ -158,7 +158,7 @@ impl DynamoParking {
             }
             give_way(round).await;
         }
-        Err(self.broken("its transactions met others each time"))
+        Err(self.broken("a transaction conflicted with another or was throttled on every attempt"))
     }
 
     /// Updates a key's record and returns the new record, or `None` if the condition fails.
@@ -192,7 +192,7 @@ impl DynamoParking {
                 _ => return Err(self.failed(&error)),
             }
         }
-        Err(self.broken("a key was in a transaction each time"))
+        Err(self.broken("an update of a key conflicted with a transaction on every attempt"))
     }
 
     pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {

@@ -70,8 +70,9 @@ pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
 pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
     let damaged = |what: &str| ParkingError::Record(serde::de::Error::custom(what));
     let end = packed.iter().position(|byte| *byte == b'\n');
-    let (head, body) = packed.split_at(end.ok_or_else(|| damaged("it has no end of a line"))?);
-    let body = str::from_utf8(&body[1..]).map_err(|_| damaged("its body is no text"))?;
+    let (head, body) =
+        packed.split_at(end.ok_or_else(|| damaged("the newline before the body is missing"))?);
+    let body = str::from_utf8(&body[1..]).map_err(|_| damaged("the body is not valid UTF-8"))?;
     Ok(Event {
         body: body.to_owned(),
         ..serde_json::from_slice(head)?
@@ -86,7 +87,7 @@ pub(super) fn read<'a, T>(
 ) -> Result<T, ParkingError> {
     item.get(name).and_then(of).ok_or_else(|| {
         ParkingError::Record(serde::de::Error::custom(format!(
-            "`{name}` is missing or of another type"
+            "`{name}` is missing or has the wrong type"
         )))
     })
 }

@@ -81,7 +81,7 @@ impl OpenFile {
         match &self.handle {
             DatabaseHandle::Writable(database) => Ok(database.begin_read()?),
             DatabaseHandle::ReadOnly(database) => Ok(database.begin_read()?),
-            DatabaseHandle::Closed => Err(ParkingError::Database("it is closed".into())),
+            DatabaseHandle::Closed => Err(ParkingError::Database("the file is closed".into())),
         }
     }
 
@@ -188,7 +188,9 @@ impl ParkingFile {
     ) -> Result<T, ParkingError> {
         self.call(|opening| {
             let DatabaseHandle::Writable(database) = &opening.handle else {
-                return Err(ParkingError::Database("it is not open for writing".into()));
+                return Err(ParkingError::Database(
+                    "the file is not open for writing".into(),
+                ));
             };
             let transaction = database.begin_write()?;
             let result = change(&mut Tables::open(&transaction)?)?;

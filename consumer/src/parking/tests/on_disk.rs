@@ -58,7 +58,7 @@ async fn nothing_is_parked_in_a_file_that_has_lost_its_name() {
     let next = sample("a", "a1", 1);
     let error = parking.follow(&next, NOON).await.unwrap_err().to_string();
     assert!(
-        error.contains("is no longer the file") && error.contains("put it back"),
+        error.contains("is no longer the file") && error.contains("put the original file back"),
         "{error}"
     );
     assert!(

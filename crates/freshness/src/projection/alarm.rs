@@ -67,7 +67,7 @@ impl Alarm {
                 projection,
                 ?lag,
                 ?max_lag,
-                hint = "see whether its projector runs, and whether a key is parked",
+                hint = "check that the projector is running and that no key is parked",
                 "a projection is late"
             ),
             (true, false) => tracing::info!(projection, "a projection has caught up"),

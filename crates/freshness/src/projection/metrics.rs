@@ -48,12 +48,12 @@ impl Metrics {
     /// Adds the `hookgate_projection_*` metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("hookgate_projection");
-        registry.register("reads", "Reads, by how they ended", self.reads.clone());
-        let help = "Calls of the model that failed without failing a read";
+        registry.register("reads", "Reads, by result", self.reads.clone());
+        let help = "Failed calls to the model that did not cause a read to fail";
         registry.register("failures", help, self.failures.clone());
         let help = "The age of the oldest write that the projection is not known to have";
         registry.register("lag_seconds", help, self.lag.clone());
-        registry.register("late", "1 while the lag is past max_lag", self.late.clone());
+        registry.register("late", "1 while the lag exceeds max_lag", self.late.clone());
     }
 
     /// Creates the time series for a projection. Returns `None` if `name` is already in use or is not a valid label
@@ -134,6 +134,6 @@ impl Failures {
     }
 
     pub fn note_silence(&self, limit: Duration) {
-        self.note(format!("silent for {limit:?}"));
+        self.note(format!("no response within {limit:?}"));
     }
 }

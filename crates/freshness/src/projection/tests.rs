@@ -265,7 +265,8 @@ async fn projections_share_their_metrics_by_name_and_take_gauges_and_polls_with_
     for name in ["p", "", "a\"b"] {
         assert_eq!(
             named(name).unwrap_err().to_string(),
-            "the projection's name is of no use\nhint: give each its own, of letters, digits and `-_.:`"
+            "the projection's name is invalid or already in use\n\
+             hint: use a unique name that consists of letters, digits and `-_.:`"
         );
     }
     let _second = named("q").unwrap();
@@ -309,11 +310,11 @@ fn a_setting_out_of_its_range_is_refused_with_the_range() {
         refusal(|settings| settings.merge_share = 10.0),
     ];
     let expected = [
-        "`max_wait` is 501ms\nhint: choose from 0ns to 500ms",
-        "`max_lag` is 7200s\nhint: choose from 1ms to 3600s",
-        "`poll_interval` is 0ns\nhint: choose from 1ms to 60s",
-        "`timeout` is 61s\nhint: choose from 1ms to 60s",
-        "`merge_share` is 10.0\nhint: choose from 0.0 to 1.0",
+        "`max_wait` is 501ms\nhint: choose a value from 0ns to 500ms",
+        "`max_lag` is 7200s\nhint: choose a value from 1ms to 3600s",
+        "`poll_interval` is 0ns\nhint: choose a value from 1ms to 60s",
+        "`timeout` is 61s\nhint: choose a value from 1ms to 60s",
+        "`merge_share` is 10.0\nhint: choose a value from 0.0 to 1.0",
     ];
     assert_eq!(refusals, expected);
 }

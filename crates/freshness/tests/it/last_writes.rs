@@ -52,7 +52,10 @@ async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_prima
         .await
         .unwrap_err()
         .to_string();
-    assert!(refusal.contains("Redis was silent for 100ms"), "{refusal}");
+    assert!(
+        refusal.contains("Redis did not respond within 100ms"),
+        "{refusal}"
+    );
     let unrecalled = last_writes.recall("ann").await.unwrap();
     assert_eq!(
         service.read(7, &[unrecalled]).await,

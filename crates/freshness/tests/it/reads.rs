@@ -28,10 +28,11 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
     let refusal = replicas.token(&mut writer).await.unwrap_err().to_string();
     assert_eq!(
         refusal,
-        "a token from inside a transaction precedes its commit\nhint: take the token after COMMIT"
+        "cannot create a token inside a transaction that has uncommitted writes\n\
+         hint: create the token after COMMIT"
     );
     assert_eq!(
-        logged("a write has no token error=a token from inside a transaction"),
+        logged("a write has no token error=cannot create a token inside a transaction"),
         1
     );
     let early = replicas.token(&mut other).await.unwrap();
@@ -54,7 +55,7 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
     assert!(
         refusal
             .to_string()
-            .starts_with("a replica gives no token\nhint:"),
+            .starts_with("cannot create a token on a replica\nhint:"),
         "{refusal}"
     );
 }

@@ -30,7 +30,7 @@ async fn expect_the_primarys_share(what: &str, service: &Service) {
                     }
                     Err(refusal) => assert_eq!(
                         refusal.to_string(),
-                        "no server can take this read now\nhint: come again in 1s"
+                        "no server can serve this read now\nhint: retry in 1s"
                     ),
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -63,8 +63,11 @@ async fn expect_the_replica_back(service: &Service) {
 async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
     let ((primary, replica), max_lag) = (pair("").await, Duration::from_secs(1));
     let service = Service::of(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
-    let told =
-        || logged("a server takes no reads server=\"a\" reason=it lags by more than 1s\nhint:");
+    let told = || {
+        logged(
+            "a server takes no reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
+        )
+    };
     let before = told();
     pause(&replica).await;
     service.write(7).await;
@@ -123,7 +126,7 @@ async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
     .await;
     let frozen = Frozen::new(&replica).await;
     service.finds(&[None, unreachable()]).await;
-    assert!(logged("server=\"a\" reason=it does not answer: silent for 2s") > 0);
+    assert!(logged("server=\"a\" reason=the server is unreachable: no response within 2s") > 0);
     expect_the_primarys_share("SIGSTOP", &service).await;
     drop(frozen);
     expect_the_replica_back(&service).await;
@@ -202,11 +205,11 @@ async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
         let pools = names.iter().map(|name| (name, pool(&replica)));
         Replicas::start(pool_at(primary), pools, secret, settings(|_| {})).await
     };
-    let name = "the name of replica 2 is of no use\nhint: give each its own";
+    let name = "the name of replica 2 is invalid or already in use\nhint: use a unique name";
     for (refused, words) in [
         (
             start(&replica.url("postgres"), &["a"], SECRET).await,
-            "cannot use the primary: it is a replica\nhint: name the server",
+            "cannot use the primary: the server is a replica\nhint: connect to the server",
         ),
         (
             start(&with_password("hunter3"), &["a"], SECRET).await,
@@ -250,9 +253,9 @@ async fn a_primary_and_a_stranger_that_are_named_as_replicas_take_no_reads() {
         .finds(&[None, Some(Trouble::NotReplica), Some(Trouble::OtherCluster)])
         .await;
     assert_eq!(service.read(7, &[]).await, Ok((0, "primary", None)));
-    assert_eq!(logged("server=\"a\" reason=it takes writes"), 1);
+    assert_eq!(logged("server=\"a\" reason=the server accepts writes"), 1);
     assert_eq!(
-        logged("server=\"b\" reason=it is a replica of another cluster"),
+        logged("server=\"b\" reason=the server is a replica of another cluster"),
         1
     );
 }
@@ -271,7 +274,10 @@ async fn a_replica_that_comes_to_answer_for_the_primary_is_not_read_as_one() {
     drop(primary);
     service.finds(&[Some(Trouble::NotPrimary), None]).await;
     assert!(service.read(7, &[token]).await.is_err());
-    assert_eq!(logged("server=\"primary\" reason=it is a replica"), 1);
+    assert_eq!(
+        logged("server=\"primary\" reason=the server is a replica"),
+        1
+    );
 }
 
 async fn disconnect(replica: &Postgres) {
@@ -341,7 +347,11 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
         .finds(&[None, Some(Trouble::NotReplica), None, Some(behind)])
         .await;
     assert_eq!(logged("another server is the primary now"), 1);
-    assert!(logged("server=\"c\" reason=it is on timeline 1, and the primary on 2\nhint:") > 0);
+    assert!(
+        logged(
+            "server=\"c\" reason=the replica is on timeline 1, but the primary is on timeline 2\nhint:"
+        ) > 0
+    );
 
     assert_eq!(service.read(3, &[new]).await, Ok((1, "b", None)));
     assert_eq!(service.read(3, &[lost, new]).await, Ok((1, "b", None)));
