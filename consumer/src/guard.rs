@@ -1,4 +1,4 @@
-//! Guards for a handler's writes: against an event that is out of order, and against a lost update.
+//! Checks that protect a handler's writes from out-of-order events and lost updates.
 //!
 //! ```no_run
 //! use hookgate_consumer::{Failure, Transaction, guard};
@@ -16,7 +16,8 @@ use hookgate_message::Received;
 
 use crate::outcome::Failure;
 
-/// Fails with [`Failure::OutOfOrder`] unless the version that comes is the one after that which the row has.
+/// Returns [`Failure::OutOfOrder`] unless the event's version (`comes`) is exactly one more than the stored version
+/// (`has`).
 pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
     match has.checked_add(1) == Some(comes) {
         true => Ok(()),
@@ -26,7 +27,7 @@ pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
     }
 }
 
-/// Fails with [`Failure::Conflict`] if an `UPDATE … WHERE version = $n` has found no row.
+/// Returns [`Failure::Conflict`] if `rows`, the number of rows changed by an `UPDATE … WHERE version = $n`, is zero.
 pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
     match rows {
         0 => Err(Failure::Conflict(
@@ -36,21 +37,24 @@ pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
     }
 }
 
-/// Returns the provider's number of an event within its key.
+/// Returns the sequence number that the provider assigned to the event within its ordering key.
 pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     let written = event.context.sequence.as_deref();
     let wrong = match written.map(|text| text.trim().parse()) {
-        _ if event.subject.is_none() => "it has no ordering key",
+        _ if event.subject.is_none() => "the event has no ordering key",
         Some(Ok(number @ 0..)) => return Ok(number),
-        Some(_) => "its sequence is no whole number from 0 to 2^63 - 1",
-        None => "it has no sequence",
+        Some(_) => "the event's sequence is not an integer from 0 to 2^63 - 1",
+        None => "the event has no sequence number",
     };
     Err(Failure::Permanent(format!(
-        "{wrong}\nhint: `first_sequence` needs a source that numbers each key's events; route the others elsewhere"
+        "{wrong}\n\
+         hint: `first_sequence` needs a source that numbers each key's events; route events from other sources to \
+         another destination"
     )))
 }
 
-/// Returns the place of a numbered event in its parked key: by its number, and before all that the queue has placed.
+/// Returns the sort position of a parked event that has a provider's sequence number. Such events sort by that number,
+/// and before all events that are positioned by the queue's sequence number.
 pub(crate) fn place(sequence: i64) -> String {
     format!("-{sequence:020}")
 }
@@ -60,7 +64,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::event::{Event, sample};
 
-    /// Returns an event of the key `a` that its provider has given this sequence.
+    /// Returns an event with the ordering key `a` and the given provider sequence number.
     pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
         let with = format!(r#""sequence":"{sequence}","generation""#);
         let mut event = sample("a", id, in_queue).with("\"generation\"", &with);
@@ -87,9 +91,9 @@ pub(crate) mod tests {
         for (event, expected) in [
             (sample("a", "e", 1), "no ordering key"),
             (numbered("e", "1", 1).with("sequence", "x"), "no sequence"),
-            (numbered("e", "1700000000.000200", 1), "no whole number"),
-            (numbered("e", "-1", 1), "no whole number"),
-            (numbered("e", "9223372036854775808", 1), "no whole number"),
+            (numbered("e", "1700000000.000200", 1), "not an integer"),
+            (numbered("e", "-1", 1), "not an integer"),
+            (numbered("e", "9223372036854775808", 1), "not an integer"),
         ] {
             let said = of(event).unwrap_err();
             assert!(

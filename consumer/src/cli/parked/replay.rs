@@ -1,5 +1,5 @@
-//! `hookgate-worker replay`: marks keys for a retry and watches them leave. The workers deliver, so a replay goes on when
-//! this command is interrupted.
+//! `hookgate-worker replay`: marks keys for retry and waits until they are unparked. The running workers deliver the
+//! events, so the replay continues if this command is interrupted.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,16 +16,16 @@ use crate::cli::{CommandError, failed, runtime};
 use crate::parking::KeyState;
 use crate::parking::command::{Command, CommandKind, KeyFilter, Report, Row};
 
-/// The pause between two looks at keys that are under way.
+/// The interval for polling the keys that are being replayed.
 const POLL: Duration = Duration::from_millis(250);
 
-/// The time without progress after which possible causes are named.
+/// The time without progress after which the command suggests possible causes.
 const STALLED: Duration = Duration::from_secs(15);
 
 const HELP: &str = "\
-A key goes whole, with the events before and after those that fit.
-The replay goes on when this command is interrupted; `parked stop` ends it.
-Exit code 1: events are still parked.
+All events of a selected key are replayed, including events that do not match the filters.
+The replay continues if this command is interrupted; use `parked stop` to stop it.
+The exit code is 1 if events are still parked afterwards.
 
 Examples:
   hookgate-worker replay --key acme.orders.ann
@@ -34,22 +34,24 @@ Examples:
 #[derive(Debug, Args)]
 #[command(
     after_help = HELP,
-    mut_arg("kind", |arg| arg.help("Only keys with an event of this type; `*` is any text")),
-    mut_arg("since", |arg| arg.help("Only keys with an event received then or later: 2026-01-31T12:00:00Z, 2026-01-31, or 7d for so long ago")),
-    mut_arg("until", |arg| arg.help("Only keys with an event received before then")),
-    mut_arg("rate", |arg| arg.help("Events a second of all keys together, for each worker; 0 for no limit")),
+    mut_arg("kind", |arg| arg.help("Select only keys with an event of this type; `*` matches any text")),
+    mut_arg("since", |arg| arg.help("Select only keys with an event received at or after this time: \
+        2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d")),
+    mut_arg("until", |arg| arg.help("Select only keys with an event received before this time")),
+    mut_arg("rate", |arg| arg.help("The maximum number of events per second for all keys together, per worker; 0 \
+        for no limit")),
 )]
 pub(in crate::cli) struct ReplayCommand {
     #[command(flatten)]
     paced: RetryArgs,
 }
 
-/// The result, as `--json` prints it.
+/// The result of a replay, in the form that `--json` prints.
 #[derive(Serialize)]
 struct ReplayReport {
     #[serde(flatten)]
     report: Report,
-    /// The keys that are parked again.
+    /// The keys that failed again and are still parked.
     failed: Vec<Row>,
 }
 
@@ -59,7 +61,8 @@ impl ReplayCommand {
         let replayed = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
             if command.changes() && matches!(store, ParkingAccess::File(_)) {
-                return Err(failed("no worker runs here\nhint: start it first, or use `parked retry`, which needs none"));
+                return Err(failed("no worker is running here\n\
+                    hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
             let report = store.run(&command, err).await?;
             let failed = match report.changed {
@@ -83,14 +86,14 @@ impl ReplayCommand {
         match again {
             0 => Ok(()),
             _ => Err(failed(format!(
-                "{} parked again\nhint: `hookgate-worker parked show` tells why",
+                "{} parked again\nhint: `hookgate-worker parked show` prints the errors",
                 count(again, "key")
             ))),
         }
     }
 }
 
-/// Waits until none of the keys is under way. Returns those that are parked again.
+/// Waits until the replay of every key has finished. Returns the keys that failed again.
 async fn watch(
     store: &ParkingAccess,
     which: &KeyFilter,
@@ -118,12 +121,12 @@ async fn watch(
             (
                 code,
                 format!(
-                    "{}\nthe replay goes on without this command: see `parked list`",
+                    "{}\nthe replay continues without this command: see `parked list`",
                     what.trim_end()
                 ),
             )
         })?;
-        // Workers take keys by name, so the first page with one under way is where things move.
+        // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.next.clone();
         match settle(&mut left, page, &mut failed) {
             true => list.after = next,
@@ -135,7 +138,7 @@ async fn watch(
                 moved_at = told_at;
             }
             let hint = match moved_at.elapsed() >= STALLED {
-                true => "; does a worker run, and is the destination up?",
+                true => "; check that a worker is running and the destination is up",
                 false => "",
             };
             let _ = writeln!(err, "{told} left{hint}");
@@ -144,7 +147,8 @@ async fn watch(
     Ok(failed)
 }
 
-/// Takes the keys out of `left` that a page shows to have ended. Returns whether none of the page is under way.
+/// Removes the keys whose replay has finished, according to `page`, from `left`. Returns whether all replayed keys on
+/// the page have finished.
 fn settle(left: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
     let later = page.next.map(|last| left.split_off(&format!("{last}\0")));
     let covered = std::mem::replace(left, later.unwrap_or_default());

@@ -1,4 +1,5 @@
-//! The calls to DynamoDB, and the parts of transactions. Reads are consistent; a write that meets another is made again.
+//! Sends DynamoDB requests and builds transaction items. Reads are strongly consistent, and conflicting writes are
+//! retried.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ impl DynamoParking {
             Some(service) => format!(
                 "{}: {}",
                 service.code().unwrap_or("an error without a code"),
-                service.message().unwrap_or("no more was said")
+                service.message().unwrap_or("no error message")
             ),
             None => chain(error),
         };
@@ -51,7 +52,7 @@ impl DynamoParking {
         Ok(answer.map_err(|error| self.failed(&error))?.item)
     }
 
-    /// Begins a query of a whole partition.
+    /// Returns a query builder for all items of a partition.
     pub(super) fn partition(&self, pk: &str) -> QueryFluentBuilder {
         let query = self
             .client
@@ -63,7 +64,7 @@ impl DynamoParking {
             .expression_attribute_values(":pk", text(pk))
     }
 
-    /// Returns at most so many items of a query.
+    /// Runs a query, following pagination, and returns up to `limit` items.
     pub(super) async fn items(
         &self,
         query: QueryFluentBuilder,
@@ -86,7 +87,8 @@ impl DynamoParking {
         Ok(items)
     }
 
-    /// Makes what stores an event, which must be new.
+    /// Builds the transaction items that store an event. Their condition fails if the event's position is already
+    /// occupied.
     pub(super) fn puts(
         &self,
         parked: &ParkedEvent,
@@ -116,7 +118,8 @@ impl DynamoParking {
         self.item(delete, TransactWriteItemBuilder::delete)
     }
 
-    /// Writes all of it or nothing: `None`, or which items' conditions refused.
+    /// Runs a transaction. Returns `None` if it committed. If a condition failed, returns one flag per item that says
+    /// whether that item's condition failed.
     pub(super) async fn write(
         &self,
         items: Vec<TransactWriteItem>,
@@ -155,10 +158,10 @@ impl DynamoParking {
             }
             give_way(round).await;
         }
-        Err(self.broken("its transactions met others each time"))
+        Err(self.broken("a transaction conflicted with another or was throttled on every attempt"))
     }
 
-    /// Changes a key and returns it, or `None` if the condition refuses.
+    /// Updates a key's record and returns the new record, or `None` if the condition fails.
     pub(super) async fn update_key(
         &self,
         group: &str,
@@ -189,7 +192,7 @@ impl DynamoParking {
                 _ => return Err(self.failed(&error)),
             }
         }
-        Err(self.broken("a key was in a transaction each time"))
+        Err(self.broken("an update of a key conflicted with a transaction on every attempt"))
     }
 
     pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {
@@ -204,7 +207,7 @@ impl DynamoParking {
         answer.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Makes an update of a key's record, or of an event's first item.
+    /// Builds a transaction item that updates a key's record or an event's first item.
     pub(super) fn update(
         &self,
         at: Item,
