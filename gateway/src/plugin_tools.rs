@@ -1,7 +1,7 @@
-//! The plugin author's kit: scaffold, presets from a captured request, and published signatures run through the real host.
-//! What builds a plugin is the crate `hookgate-plugin-build`.
+//! Tools for plugin authors: creating a plugin crate, deriving a preset from a captured request, recording deliveries,
+//! and running test vectors in the real host. The crate `hookgate-plugin-build` compiles plugins.
 //!
-//! Stands apart from what serves: no delivery comes here, and nothing that serves knows it.
+//! The code that serves deliveries does not depend on this module.
 
 pub mod discover;
 pub mod recordings;
@@ -10,7 +10,8 @@ pub mod vectors;
 
 use hookgate_plugin_host::crypto::KeyForm;
 
-/// The forms that secrets are tried in, with their names; the commonest first.
+/// The key formats that are tried when searching for a matching signature, with their names. The most common come
+/// first.
 const SECRET_FORMS: [(KeyForm, &str); 7] = [
     (KeyForm::Raw, "raw"),
     (KeyForm::Whsec, "whsec"),

@@ -1,8 +1,10 @@
-//! Keys and verification: the only place that names `ring`, and RustCrypto's crates for what `ring` has not.
+//! Keys, hashes and signature verification, built on `ring`, and on RustCrypto crates for the algorithms that `ring`
+//! lacks.
 //!
-//! Keys are decoded strictly and refused by reason, never by value; nothing here prints one. Comparison is
-//! constant-time throughout: `ring`'s own, or equality of HMACs under a random key of this process. What is
-//! public is kept apart from what is secret: no MAC is ever keyed with a public key, which anyone could do.
+//! Keys are decoded strictly. Errors give a reason but never contain the key, and this module never prints a key. All
+//! comparisons take constant time: they use either `ring`'s verification or HMACs under a random per-process key.
+//! Public keys and secrets are separate types, so that a MAC is never keyed with a public key, which would let anyone
+//! forge it.
 
 pub mod certificate;
 mod hash;

@@ -1,7 +1,7 @@
-//! What flows through the gateway: a delivery as received, a plugin's verdict about it, the event it carries.
+//! The core data types: a delivery (one inbound request), a plugin's verdict on it, and the event that it carries.
 //!
-//! Data only: no I/O, no async, no clock. Knows nothing of HTTP servers, plugins' runtimes or backends;
-//! everything else may know this.
+//! This module contains only data. It performs no I/O, reads no clock, and does not depend on HTTP servers, the plugin
+//! runtime or storage backends, so any other module may use it.
 
 pub mod redact;
 pub mod url;
@@ -10,20 +10,20 @@ use bytes::Bytes;
 use http::{HeaderMap, Method};
 use serde::{Deserialize, Serialize};
 
-/// One HTTP request from a provider, read whole. The bytes are the bytes received.
+/// One complete HTTP request from a provider, exactly as it was received.
 #[derive(Debug, Clone)]
 pub struct Delivery {
-    /// The gateway's own id of this delivery, in logs, in the message and in the answer.
+    /// The id that the gateway assigned to this delivery. It appears in logs, in the queue message and in the response.
     pub id: uuid::Uuid,
-    /// When its head arrived, in ms since 1970.
+    /// The time at which the request head arrived, as Unix time in milliseconds.
     pub received_at: u64,
     /// The request's method.
     pub method: Method,
     /// Path and query as received.
     pub target: String,
-    /// What follows the source's name in the path, with its `/`; empty where nothing does.
+    /// The part of the path after the source's name, including the leading `/`. Empty if the path ends with the name.
     pub rest: String,
-    /// All headers, in their order.
+    /// All request headers, in the order received.
     pub headers: HeaderMap,
     /// The body, neither decoded nor decompressed.
     pub body: Bytes,
@@ -36,40 +36,41 @@ impl Delivery {
     }
 }
 
-/// What a plugin makes of a delivery. A "no" is a verdict, never an error.
+/// A plugin's decision about a delivery. A rejection is a verdict, not an error.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
-    /// Authentic.
+    /// The delivery is authentic and carries this event.
     Accept(Event),
-    /// A handshake: answered at once, never deduplicated or queued.
+    /// The delivery is a handshake (a provider's check of the endpoint). The gateway responds immediately, and never
+    /// deduplicates or queues it.
     Respond(Response),
-    /// Refused.
+    /// The delivery is rejected.
     Reject(Rejection),
 }
 
-/// An authenticated event, as the plugin names it. Times are ms since 1970.
+/// An authenticated event, as described by the plugin. Timestamps are Unix time in milliseconds.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Event {
-    /// The provider's id. Whether it stands for the event is the source's rule.
+    /// The provider's id for the event. The source's configuration decides whether it is used to identify the event.
     pub id: Option<String>,
-    /// What events that must stay in order share.
+    /// Events with the same ordering key must stay in order.
     pub ordering_key: Option<String>,
-    /// The provider's name for what happened.
+    /// The provider's name for the type of event.
     pub event_type: Option<String>,
-    /// When it was signed.
+    /// The time at which the delivery was signed.
     pub signed_at: Option<u64>,
-    /// When it happened.
+    /// The time at which the event occurred.
     pub occurred_at: Option<u64>,
-    /// The provider's place of it in an order.
+    /// The provider's sequence number for the event.
     pub sequence: Option<String>,
-    /// The answer the provider demands, where it is not the source's.
+    /// The response that the provider requires, if it differs from the source's default response.
     pub response: Option<Response>,
-    /// What tells apart events with equal bodies and no id.
+    /// Additional values that distinguish events that have identical bodies and no id.
     pub extra: Vec<(String, String)>,
 }
 
 impl EventPart {
-    /// Returns the name that manifests and messages have for it.
+    /// Returns the name of this part in manifests and queue messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Id => "id",
@@ -80,42 +81,43 @@ impl EventPart {
     }
 }
 
-/// What of an event a signature may not cover.
+/// A part of an event that a signature may or may not cover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventPart {
-    /// Its id.
+    /// The event id.
     Id,
-    /// Its type.
+    /// The event type.
     Type,
-    /// Its ordering key.
+    /// The ordering key.
     Ordering,
-    /// Parts of its body.
+    /// Some or all of the body.
     Body,
 }
 
-/// What the host saw of how a delivery was authenticated.
+/// The host's record of how a delivery was authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verification {
-    /// The digest of what stands in the body's place, where the plugin named it and it was verified.
+    /// The digest of the verified content that the plugin declared for use instead of the body, if any.
     pub content: Option<[u8; 32]>,
-    /// Whether what was verified held the body, or a digest of it.
+    /// Whether a verified message included the body or a digest of the body.
     pub holds_body: bool,
-    /// The tokens that the delivery proved itself by: secrets, which travel nowhere.
+    /// The tokens that authenticated the delivery. They are secrets and must not be forwarded.
     pub tokens: Vec<CarriedSecret>,
-    /// The body without its content coding, where it had one that was undone: what events are told apart by.
+    /// The decompressed body, if the request was compressed and could be decompressed. Deduplication compares this
+    /// form.
     pub decoded: Option<Bytes>,
 }
 
 impl Verification {
-    /// Returns whether all of the body was verified. Where fields of it were, only the plugin's manifest knows whether it
-    /// may hold others.
+    /// Returns whether the whole body was verified. If only individual fields were verified, the result depends on
+    /// `unsigned`, because only the plugin's manifest states whether the body can contain other fields.
     pub fn covers_body(&self, unsigned: &[EventPart]) -> bool {
         self.holds_body || (self.content.is_some() && !unsigned.contains(&EventPart::Body))
     }
 }
 
-/// A secret that a delivery carried. Never shown, and gone from memory after it.
+/// A secret that was sent in a delivery. It is never printed, and is zeroed on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CarriedSecret(pub zeroize::Zeroizing<Vec<u8>>);
 
@@ -125,31 +127,31 @@ impl std::fmt::Debug for CarriedSecret {
     }
 }
 
-/// An answer to a provider, small enough to be kept with the claim.
+/// An HTTP response to a provider. It is small enough to be stored in the event's claim (its deduplication record).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
-    /// The status, where one was demanded; else the outcome's own.
+    /// The required status code. If `None`, the gateway uses the default status for the outcome.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub status: Option<u16>,
-    /// Headers beside the gateway's own.
+    /// Headers to send in addition to the gateway's own.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The response body.
     #[serde(with = "body_text")]
     pub body: Bytes,
 }
 
-/// A refusal and its reason, which is for the operator's log only.
+/// The rejection of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
-    /// What the sender is told.
+    /// The category, which is reported to the sender.
     pub kind: RejectKind,
-    /// What the operator is told.
+    /// The detailed reason. It is logged for the operator and never sent to the sender.
     pub reason: String,
 }
 
 impl Rejection {
-    /// Makes a refusal of `kind` because of `reason`.
+    /// Creates a rejection.
     pub fn new(kind: RejectKind, reason: impl Into<String>) -> Self {
         Self {
             kind,
@@ -158,22 +160,22 @@ impl Rejection {
     }
 }
 
-/// Why a delivery is refused.
+/// The category of a rejection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RejectKind {
-    /// No signature of a known form.
+    /// The request has no signature in a known format.
     MissingSignature,
-    /// A signature that does not fit.
+    /// The signature does not match.
     BadSignature,
-    /// Signed too long ago, or in the future.
+    /// The signed timestamp is too old or too far in the future.
     Stale,
-    /// Not what the provider sends.
+    /// The request does not have the format that the provider uses.
     Malformed,
-    /// A method that the provider does not use.
+    /// The provider does not use this HTTP method.
     Method,
-    /// A content type that the provider does not use.
+    /// The provider does not use this content type.
     Media,
-    /// Authentic, but without the id that the source demands.
+    /// The delivery is authentic, but lacks the event id that the source requires.
     NoEventId,
 }
 
@@ -192,7 +194,7 @@ impl RejectKind {
     }
 }
 
-/// Bodies are kept as text where they are text, so that a record can be read by a person.
+/// Serializes a body as a string if it is UTF-8, so that stored records are human-readable, and as base64 otherwise.
 mod body_text {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serializer};

@@ -1,25 +1,25 @@
-//! Bytes as text: the encodings of signatures and digests. Decoding is strict, so that no two texts that a
-//! careless decoder would take for each other count as one signature.
+//! Text encodings of signatures and digests. Decoding is strict, because a lenient decoder would accept different
+//! strings as the same signature.
 
 use data_encoding::{BASE64, BASE64URL, BASE64URL_NOPAD, HEXLOWER, HEXLOWER_PERMISSIVE, HEXUPPER};
 
-/// How bytes are written as text.
+/// A way to encode bytes as text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// As they are.
+    /// Raw bytes, without any encoding.
     Bytes,
-    /// Hexadecimal; either case is decoded.
+    /// Lower-case hexadecimal. Decoding accepts either case.
     Hex,
-    /// Upper-case hexadecimal; either case is decoded.
+    /// Upper-case hexadecimal. Decoding accepts either case.
     HexUpper,
-    /// Standard alphabet, padded.
+    /// Base64 with the standard alphabet and padding.
     Base64,
-    /// URL-safe alphabet, padding neither written nor needed.
+    /// Base64 with the URL-safe alphabet. Encoding omits the padding, and decoding does not require it.
     Base64Url,
 }
 
 impl Encoding {
-    /// Returns the text of these bytes.
+    /// Encodes `bytes` as text.
     pub fn encode(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Bytes => bytes.to_vec(),
@@ -30,7 +30,7 @@ impl Encoding {
         }
     }
 
-    /// Returns the bytes of this text; `None` where it is not one.
+    /// Decodes `text`. Returns `None` if it is not valid in this encoding.
     pub fn decode(self, text: &[u8]) -> Option<Vec<u8>> {
         match self {
             Self::Bytes => Some(text.to_vec()),

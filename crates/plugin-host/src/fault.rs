@@ -4,75 +4,77 @@ use std::time::Duration;
 
 use crate::keys::DocumentKey;
 
-/// Why there is no verdict. Whose fault it is decides the answer: see the gateway.
+/// The reason why a plugin call produced no verdict. The gateway chooses its HTTP response according to whether the
+/// sender, the plugin or a temporary condition is the cause.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PluginFault {
-    /// More computation than a delivery may take.
+    /// The plugin exceeded the computation limit for one delivery.
     #[error("the plugin used up its fuel of {limit} units")]
     OutOfFuel {
         /// The limit in units of fuel.
         limit: u64,
     },
-    /// More memory or table elements than a delivery may take.
+    /// The plugin exceeded the limit on memory or table elements for one delivery.
     #[error("the plugin asked for {asked} {what}, of which it may have {limit}")]
     OutOfMemory {
-        /// Bytes of memory, or table elements.
+        /// The resource: `"bytes of memory"` or `"table elements"`.
         what: &'static str,
-        /// How many it asked for.
+        /// The total amount that the plugin requested.
         asked: usize,
-        /// How many it may have.
+        /// The maximum amount.
         limit: usize,
     },
-    /// An unreachable instruction, an overflown stack, a division by zero and the like.
+    /// The plugin trapped, for example on an `unreachable` instruction, a stack overflow or a division by zero.
     #[error("the plugin trapped: {reason}")]
     Trap {
-        /// The runtime's word for it.
+        /// Wasmtime's description of the trap.
         reason: String,
     },
-    /// An answer that the interface does not allow.
+    /// The plugin returned a value or made a host call that the plugin interface does not allow.
     #[error("the plugin's answer is refused: {what}")]
     Refused {
-        /// What is wrong with it.
+        /// A description of the violation.
         what: String,
     },
-    /// A key by URL is not at hand: once it is fetched, the same call gets further.
+    /// The plugin needs a remote key that is not in the cache. The caller should fetch the key and repeat the call.
     #[error("the plugin needs the key at {0}, which is not at hand")]
     KeyNeeded(DocumentKey),
-    /// A key by URL cannot be had. The same delivery may succeed later.
+    /// A remote key is unavailable. The same delivery may succeed later.
     #[error("a key by URL cannot be had: {reason}")]
     KeyUnavailable {
-        /// Why.
+        /// Why the key is unavailable.
         reason: String,
     },
-    /// A body beyond a stated limit: its sender's fault.
+    /// The request exceeds a documented limit. The sender is at fault.
     #[error("the delivery costs too much: {reason}")]
     TooCostly {
-        /// What of it.
+        /// The limit that was exceeded.
         reason: String,
     },
-    /// A large body that used up the fuel or memory of its size. Anybody can send one, so it is no sign of a plugin
-    /// that fails; it may be genuine too, and succeeds once the limits are raised.
+    /// A large body exhausted the fuel or memory allowed for its size. Any sender can cause this, so it does not
+    /// indicate a faulty plugin. The delivery may also be genuine, in which case it succeeds once the limits are
+    /// raised.
     #[error("the delivery costs more than its size may: {reason}")]
     Exhausted {
-        /// What of it.
+        /// The limit that was exceeded, and the size of the body.
         reason: String,
     },
-    /// Longer than any honest call takes. The machine may be overloaded: the same delivery may succeed later.
+    /// The call exceeded its wall-clock timeout. The machine may be overloaded, so the same delivery may succeed later.
     #[error("the plugin ran longer than {limit:?}")]
     WallClock {
-        /// The limit.
+        /// The timeout.
         limit: Duration,
     },
     /// Every sandbox is in use.
     #[error("all {slots} sandboxes are in use")]
     NoSlot {
-        /// How many there are.
+        /// The total number of sandboxes.
         slots: u32,
     },
 }
 
 impl PluginFault {
-    /// Returns the fault's name in metrics.
+    /// Returns the metric label value for this fault.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::OutOfFuel { .. } => "fuel",
@@ -86,7 +88,7 @@ impl PluginFault {
         }
     }
 
-    /// Returns whether the same delivery may well succeed later.
+    /// Returns whether a retry of the same delivery is likely to succeed.
     pub fn is_temporary(&self) -> bool {
         matches!(
             self,

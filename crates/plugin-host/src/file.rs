@@ -1,21 +1,21 @@
-//! Reads the file of a plugin or a preset, whatever has been put in its place.
+//! Reads plugin and preset files, guarding against special files and oversized files.
 
 use std::io::Read;
 use std::path::Path;
 
 use rustix::fs::{Mode, OFlags};
 
-/// The largest plugin, in bytes: several times what a language's runtime takes.
+/// Maximum size of a plugin file in bytes. This is several times the size of a bundled language runtime.
 const MAX_PLUGIN: u64 = 128 << 20;
-/// The largest preset, in bytes.
+/// Maximum size of a preset file in bytes.
 const MAX_PRESET: u64 = 1 << 20;
 
-/// Returns whether a file's name is that of a component, in any letter case.
+/// Returns whether the path has the extension `.wasm`, ignoring case.
 pub fn is_component(path: &Path) -> bool {
     ends_in(path, "wasm")
 }
 
-/// Returns whether a file's name is that of a preset, in any letter case.
+/// Returns whether the path has the extension `.json`, ignoring case.
 pub fn is_preset(path: &Path) -> bool {
     ends_in(path, "json")
 }
@@ -25,20 +25,20 @@ fn ends_in(path: &Path, kind: &str) -> bool {
     found.is_some_and(|found| found.eq_ignore_ascii_case(kind))
 }
 
-/// Returns a file's bytes. Refuses what is no regular file, which could be waited for without end, and what is larger than
-/// any plugin or preset; links are followed.
+/// Reads a plugin or preset file, following symbolic links. Fails if the file exceeds the size limit, or if it is not a
+/// regular file, because reading a special file could block forever.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let most = match is_component(path) {
         true => MAX_PLUGIN,
         false => MAX_PRESET,
     };
-    // Opening a pipe that nobody writes to would wait, and a device's may do something.
+    // Check before opening: opening a pipe without a writer would block, and opening a device can have side effects.
     if !std::fs::metadata(path)?.is_file() {
         return Err(not_regular());
     }
     let flags = OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = std::fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    // It may be another by now.
+    // Check again, because the file may have been replaced since the first check.
     let found = file.metadata()?;
     if !found.is_file() {
         return Err(not_regular());
@@ -58,17 +58,17 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     }
 }
 
-/// A file of JSON in another encoding, such as the UTF-16 that PowerShell writes.
+/// The error for a JSON file that is not UTF-8, such as the UTF-16 that PowerShell writes.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} is not UTF-8, which JSON is written in; save the file as UTF-8")]
 pub struct NotUtf8 {
     line: usize,
 }
 
-/// Returns the text of a file of JSON, without a byte order mark.
+/// Returns the contents of a JSON file as a string, without a byte order mark.
 pub fn json_text(bytes: &[u8]) -> Result<&str, NotUtf8> {
     let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    // UTF-16 without a mark is valid UTF-8 with zeros, which no JSON has.
+    // UTF-16 without a byte order mark can be valid UTF-8, but it contains NUL bytes, which JSON never does.
     let text = valid.split_once('\0').map_or(valid, |(before, _)| before);
     if text.len() < bytes.len() {
         let line = text.matches('\n').count() + 1;
@@ -133,7 +133,7 @@ mod tests {
         let at = tempfile::tempdir().unwrap();
         for (name, most) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
             let path = at.path().join(name);
-            // Sparse: no disk is filled.
+            // The file is sparse, so it uses no disk space.
             File::create(&path).unwrap().set_len(most + 1).unwrap();
             let refused = read(&path).unwrap_err().to_string();
             assert!(refused.contains("it is larger than"), "{name}: {refused}");

@@ -1,8 +1,8 @@
-//! What an option's value has to look like, as the plugin's manifest says, so that a slip of the pen is found when a
-//! source is loaded and not by its first genuine delivery.
+//! Validates plugin options against the grammars in the plugin's manifest, so that a typo is detected when the source
+//! is loaded and not on its first real delivery.
 //!
-//! Looks at one value by itself: whether several options fit one another only the plugin knows, which is asked with an
-//! example. A value is never repeated in what is wrong with it. An empty value stands for none.
+//! Each value is checked in isolation. Only the plugin can detect options that contradict each other, and it is run on
+//! a sample delivery for that purpose. Error messages never repeat the value. An empty value counts as unset.
 
 use std::fmt;
 
@@ -10,24 +10,24 @@ use http::{HeaderName, Uri};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The form of an option's value.
+/// The syntax of an option's value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grammar {
     /// Any text.
     #[default]
     Text,
-    /// Text of so many bytes, from and to.
+    /// Text with this minimum and maximum length in bytes.
     Length(usize, usize),
     /// `true` or `false`.
     Boolean,
     /// One of these words.
     Enum(Vec<String>),
-    /// A whole number, from and to.
+    /// An integer with this minimum and maximum.
     Integer(u64, u64),
-    /// A header's name.
+    /// An HTTP header name.
     HeaderName,
-    /// A header's name, or one locator of these kinds.
+    /// An HTTP header name, or one locator of these kinds.
     HeaderOr(Vec<LocatorKind>),
     /// One ASCII character.
     Character,
@@ -37,69 +37,69 @@ pub enum Grammar {
     PointerValue,
     /// A URL that begins with `https://`.
     HttpsUrl,
-    /// Where in a delivery a value is.
+    /// A locator, which identifies a value in the request, such as `header:X-Id` or `json:/id`.
     Locator(Locators),
-    /// Conditions with spaces between: `method=NAME`, `body=TEXT`, or `[!]LOCATOR[=VALUE]` of these kinds.
+    /// Space-separated conditions: `method=NAME`, `body=TEXT`, or `[!]LOCATOR[=VALUE]` with a locator of these kinds.
     Condition(Vec<LocatorKind>),
-    /// Text with placeholders in braces; `{{` and `}}` are braces.
+    /// Text with placeholders in braces. `{{` and `}}` are literal braces.
     Template(Template),
-    /// Text with these placeholders, in which all other braces are its own: JSON, mostly.
+    /// A response body, usually JSON, with these placeholders. All other braces are literal.
     Answer(Vec<String>),
-    /// Values with spaces between them.
+    /// Space-separated values.
     List {
-        /// The form of each.
+        /// The grammar of each value.
         of: Box<Self>,
     },
-    /// A form that this gateway does not know: any text.
+    /// A grammar that this version of the gateway does not know. Any text is accepted.
     #[serde(untagged)]
     Unknown(Value),
 }
 
-/// Where values may be.
+/// The locators that an option accepts. A locator identifies a value in the request, as in `json:/id`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locators {
-    /// The kinds of places.
+    /// The allowed kinds of locator.
     pub kinds: Vec<LocatorKind>,
-    /// Whether several places may be named, with `+` between them.
+    /// Whether several locators may be joined with `+`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub several: bool,
-    /// Whether places may be named of which the first counts that holds something, with `|` between them.
+    /// Whether alternatives may be separated with `|`. The first locator that finds a value is used.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub either: bool,
-    /// Words that may stand in a place's stead.
+    /// Keywords that are allowed instead of a locator.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub words: Vec<String>,
 }
 
-/// A text's placeholders.
+/// The placeholders that a template may contain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Template {
-    /// Their names.
+    /// The names of the allowed placeholders.
     pub placeholders: Vec<String>,
-    /// The kinds of locators that are placeholders too.
+    /// The kinds of locator that may also be used as placeholders.
     #[serde(default)]
     pub locators: Vec<LocatorKind>,
 }
 
-/// A kind of place in a delivery.
+/// The part of a request that a locator refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LocatorKind {
-    /// A header, by its name.
+    /// A header, selected by name.
     Header,
-    /// A value in a JSON body, by its pointer.
+    /// A value in a JSON body, selected by JSON pointer.
     Json,
-    /// A value in each element of a list in it, as `/LIST/*/FIELD`.
+    /// One field of every element of an array in a JSON body, written as `/LIST/*/FIELD`.
     JsonEach,
-    /// A parameter of the query, by its name.
+    /// A query parameter, selected by name.
     Query,
-    /// A field of a form, by its name.
+    /// A form field, selected by name.
     Form,
-    /// An element NAME=VALUE of the signature's header, by its name.
+    /// A `NAME=VALUE` element of the signature header, selected by name.
     Signature,
-    /// An element of the signature's header, by its place from 1.
+    /// An element of the signature header, selected by position, starting at 1.
     Element,
-    /// A claim of a token, by its pointer.
+    /// A claim of a JSON Web Token, selected by JSON pointer.
     Claim,
 }
 
@@ -129,12 +129,13 @@ impl LocatorKind {
     }
 }
 
-/// What is wrong with a value.
+/// The reason why an option's value is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrammarError {
-    /// What, without the value.
+    /// A description of the problem. It does not contain the value.
     pub what: String,
-    /// What was written in the place of one of some words, what those are called, and the words.
+    /// Input for a "did you mean" hint: the unknown word, a plural noun for the valid words (such as "values"), and the
+    /// valid words.
     pub near: Option<(String, &'static str, Vec<String>)>,
 }
 
@@ -164,7 +165,7 @@ fn unknown<T>(
 }
 
 impl Grammar {
-    /// Checks a value.
+    /// Checks `value` against this grammar. An empty value is always valid.
     pub fn check(&self, value: &str) -> Result<(), GrammarError> {
         match self {
             _ if value.is_empty() => Ok(()),
@@ -180,13 +181,13 @@ impl Grammar {
                 one_of(value, known, "it is not one of the values that it can have")
             }
             Self::Integer(from, to) => match value.parse::<u64>() {
-                // A sign or a zero before it would be read by nobody else.
+                // Reject a sign or leading zeros, which other parsers of the value might not accept.
                 Ok(number) if value == number.to_string() && (from..=to).contains(&&number) => {
                     Ok(())
                 }
                 _ => wrong(format!("it must be a whole number from {from} to {to}")),
             },
-            // A colon and a blank are those of a header that was copied whole.
+            // A colon followed by a space indicates a pasted header line, not a locator.
             Self::HeaderOr(kinds)
                 if value.trim_end_matches(':').contains(':') && !value.contains(": ") =>
             {
@@ -214,14 +215,14 @@ impl Grammar {
         }
     }
 
-    /// Returns whether a value has a part that fits and that can stand for the whole: one of several alternatives.
+    /// Returns whether `value` contains at least one valid locator among its `|`-separated alternatives.
     pub fn has_sound_alternative(&self, value: &str) -> bool {
         let is_sound = |one: &&str| !one.is_empty() && self.check(one).is_ok();
         matches!(self, Self::Locator(locators) if locators.either)
             && alternatives(value).iter().any(is_sound)
     }
 
-    /// Returns the names of the headers that a value names.
+    /// Returns the names of the headers that `value` refers to.
     pub fn headers(&self, value: &str) -> Vec<String> {
         let of = |text: &str| Some(text.strip_prefix("header:")?.to_owned());
         match self {
@@ -238,7 +239,7 @@ impl Grammar {
     }
 }
 
-/// As whoever inspects a plugin reads it; empty of any text.
+/// Describes the grammar for `hookgate plugin inspect`. The description is empty if any text is valid.
 impl fmt::Display for Grammar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
@@ -344,7 +345,8 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     }
 }
 
-/// Checks that a locator's name holds no slip that a plugin would take for a part of it, and find nothing by.
+/// Checks a locator's name for typos, such as stray spaces or a misspelled second locator. The plugin would treat such
+/// text as part of the name and find nothing.
 fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let parts = name.split(['+', '|']).skip(1);
     for (word, _) in parts.filter_map(|part| part.trim_start().split_once(':')) {
@@ -392,7 +394,8 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     locator(at, kinds)
 }
 
-/// Cuts an option's value at those of these characters after which a part begins: others stand within a name.
+/// Splits `value` at each separator (`is_between`) that is followed by the start of a new part (`begins`). Other
+/// separator characters remain inside their part.
 fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bool) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut from = 0;
@@ -406,23 +409,24 @@ fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bo
     parts
 }
 
-/// Returns whether a text begins as a locator does.
+/// Returns whether `text` starts with a locator kind and a colon.
 fn begins_locator(text: &str) -> bool {
     let kind = text.split_once(':').map(|(kind, _)| kind);
     kind.is_some_and(|kind| LocatorKind::ALL.iter().any(|known| known.name() == kind))
 }
 
-/// Returns the places with `|` between them.
+/// Splits `value` into its `|`-separated locators.
 pub(super) fn alternatives(value: &str) -> Vec<&str> {
     cut(value, |byte| byte == b'|', begins_locator)
 }
 
-/// Returns the places with `+` between them.
+/// Splits `value` into its `+`-separated locators.
 fn joined(value: &str) -> Vec<&str> {
     cut(value, |byte| byte == b'+', begins_locator)
 }
 
-/// Returns the conditions with spaces between them. A word that begins none belongs to the value before it.
+/// Splits `value` into its space-separated conditions. A word that does not start a condition belongs to the preceding
+/// condition.
 pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
     let begins = |text: &str| {
         text.starts_with("method=")
@@ -434,7 +438,7 @@ pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| !part.is_empty())
 }
 
-/// Lists all places that a value names, whether all of them count or the first that holds something.
+/// Returns all locators in `value`, whether they are separated by `|` or by `+`.
 pub(super) fn places(value: &str) -> impl Iterator<Item = &str> {
     alternatives(value).into_iter().flat_map(joined)
 }
@@ -506,7 +510,8 @@ impl Template {
     }
 }
 
-/// Checks what looks like a placeholder: a word in braces, which no JSON holds.
+/// Checks the placeholders of a response template. Any single word in braces is treated as a placeholder, because that
+/// is never JSON syntax.
 fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     if value.len() > 4000 {
         return wrong("it must have 4000 bytes at most");

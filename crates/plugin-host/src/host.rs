@@ -1,7 +1,7 @@
-//! What the host offers to a plugin at work.
+//! The host functions that a running plugin can call, and the state of one plugin call.
 //!
-//! Every function charges the delivery's fuel for the bytes it hashes, scans or copies, before it does. Keys
-//! are named by the plugin and never leave this side.
+//! Every function charges fuel in advance for the bytes that it hashes, scans or copies. A plugin refers to keys by
+//! name, and the keys never leave the host.
 
 mod coding;
 mod convert;
@@ -41,51 +41,54 @@ const LOG_TARGET: &str = "hookgate::plugin::host";
 pub(super) use coding::{DecodeError, decoded, gunzipped};
 pub(super) use verdict::verdict;
 
-/// The interface that a delivery is read by.
+/// The name of the WIT interface through which a plugin reads the delivery.
 const DELIVERY: &str = "hookgate:provider/delivery@1.0.0";
 
-/// What every call of a host function costs, in units of fuel, beside its bytes.
+/// Base fuel cost of every host call, in addition to the cost per byte.
 const CALL: u64 = 200;
-/// What an item of a list costs, in units of fuel, beside its bytes.
+/// Fuel cost of each list item, in addition to the cost per byte.
 const ITEM: usize = 64;
-/// The same of a list that is sorted: the longest takes some 16 comparisons for each.
+/// Fuel cost of each item of a sorted list. Sorting the longest allowed list takes about 16 comparisons per item.
 const SORTED_ITEM: usize = 256;
-/// What setting up a MAC costs, in units of fuel, beside its bytes.
+/// Fuel cost of initializing a MAC, in addition to the cost per byte.
 const SET_UP: usize = 1_000;
-/// What checking a public-key signature costs, in units of fuel, beside its bytes.
+/// Fuel cost of verifying a public-key signature, in addition to the cost per byte.
 const SIGNATURE: usize = 100_000;
-/// What a byte of a compressed body costs, in units of fuel, beside what it stands for, which may be nothing.
+/// Fuel cost per byte of compressed input. It is charged in addition to the decompressed size, which can be zero.
 const CODED: usize = 16;
-/// Lines that one delivery may log, and the bytes of each.
+/// Maximum number of lines that a plugin may log per delivery, and the maximum length of each line in bytes.
 const LOG_LINES: u32 = 8;
 const LOG_BYTES: usize = 512;
 
-/// A delivery in a sandbox.
+/// The host's state during one plugin call.
 pub(super) struct CallState {
     delivery: Arc<Delivery>,
-    /// The body without its content coding, or why it is not read; `None` where it has none.
+    /// The decompressed body or the decompression error. `None` if the body is not compressed.
     decoded: Option<Result<Bytes, DecodeError>>,
     setup: Arc<SourceSetup>,
     pub(super) guard: GrowthLimiter,
     pub(super) matched: Option<(String, usize)>,
-    /// Whether anything was verified.
+    /// Whether any verification has succeeded.
     verified: bool,
-    /// The messages of verifications that fitted.
+    /// The messages that were successfully verified.
     fitted: Vec<Vec<wit::Segment>>,
-    /// Whether one of them held the body, or the plugin had a digest of the body made.
+    /// Whether a verified message included the body. `body_digested` records whether the plugin requested a digest of
+    /// the body.
     holds_body: bool,
     body_digested: bool,
-    /// Work beyond what was charged, in units of fuel: prices are promised to plugins, and cannot rise.
+    /// Work that was not charged, in units of fuel. Fuel costs are part of the contract with plugins and cannot be
+    /// raised.
     pub(super) uncharged: u64,
-    /// What the plugin named as content.
+    /// The digest of the content that the plugin declared for deduplication.
     content: Option<Sha256>,
-    /// The tokens that fitted.
+    /// The tokens that matched a secret.
     tokens: Vec<CarriedSecret>,
-    /// Why the last JSON Web Token did not count: the plugin is told no more than that.
+    /// Why the most recent JSON Web Token was invalid. The plugin only learns that verification failed.
     token_refused: Option<JwtError>,
-    /// The URL to ask before a handshake is answered.
+    /// The URL that the gateway must request before it responds to the handshake.
     pub(super) confirm: Option<String>,
-    /// What was asked of the host, where the call is a rehearsal; deliveries keep no such record.
+    /// The verifications that the plugin requested. They are recorded only in a dry run (`WasmPlugin::rehearse`), not
+    /// for real deliveries.
     pub(super) asked: Option<Vec<VerifyRequest>>,
     logged: u32,
 }
@@ -129,16 +132,17 @@ impl CallState {
         }
     }
 
-    /// Returns what is read of the body, which is what decides how much may be done with it.
+    /// Returns the larger of the compressed and decompressed body sizes. The call's resource limits scale with this
+    /// size.
     pub(super) fn body_length(&self) -> usize {
         self.delivery.body.len().max(self.body().len())
     }
 
-    /// Returns the fuel that undoing the body's content coding took.
+    /// Returns the fuel cost of decompressing the body.
     pub(super) fn decoding_cost(&self) -> usize {
         let read = match &self.decoded {
             Some(Ok(decoded)) => decoded.len(),
-            // Read up to there, and given up.
+            // Decompression ran up to the limit before it was aborted.
             Some(Err(DecodeError::TooLarge { limit })) => *limit,
             Some(Err(DecodeError::Malformed { .. })) => 0,
             Some(Err(DecodeError::Unknown)) | None => return 0,
@@ -146,7 +150,7 @@ impl CallState {
         read + CODED * self.delivery.body.len()
     }
 
-    /// Returns the body as it is read: without its content coding, where that can be undone.
+    /// Returns the body that the plugin reads: decompressed if possible, and otherwise as received.
     fn body(&self) -> &Bytes {
         match &self.decoded {
             Some(Ok(decoded)) => decoded,
@@ -154,7 +158,7 @@ impl CallState {
         }
     }
 
-    /// Returns the body as it is signed.
+    /// Returns the form of the body that the signature covers.
     fn signed_body(&self) -> &Bytes {
         match self.setup.signed_body {
             SignedBody::Wire => &self.delivery.body,
@@ -162,8 +166,8 @@ impl CallState {
         }
     }
 
-    /// Returns why the body cannot be verified, where what is signed is what it was before it was coded; else why it is not
-    /// read, which the log is told and which costs nobody a delivery.
+    /// Returns the decompression error if the signature covers the decompressed body, because the delivery then cannot
+    /// be verified. Otherwise the error is only logged and the delivery proceeds.
     pub(super) fn undecodable(&self) -> Option<&DecodeError> {
         let reason = self.decoded.as_ref()?.as_ref().err()?;
         if self.setup.signed_body == SignedBody::Decoded {
@@ -188,50 +192,50 @@ impl CallState {
     }
 }
 
-/// A verification that a plugin asked for while it was rehearsing.
+/// A verification that a plugin requested during a dry run.
 #[derive(Debug)]
 pub enum VerifyRequest {
-    /// A MAC.
+    /// Verification of a MAC.
     Mac {
         /// The secret's name.
         secret: String,
-        /// How it is computed.
+        /// The MAC algorithm.
         mac: Mac,
-        /// Of what.
+        /// The message that the MAC covers.
         message: Vec<SignedSegment>,
-        /// The signature as the delivery has it.
+        /// The signature as it appears in the delivery.
         text: Vec<u8>,
-        /// How the signature is written.
+        /// The signature's text encoding.
         encoding: Encoding,
-        /// What would have fitted under the first active value; `None` where there is no value.
+        /// The correct MAC under the secret's first active value, or `None` if the secret has no value.
         fitting: Option<Vec<u8>>,
     },
-    /// A token.
+    /// Comparison of a token with a secret.
     Token {
         /// The secret's name.
         secret: String,
-        /// Its first active value; `None` where there is no value.
+        /// The secret's first active value, or `None` if it has no value.
         fitting: Option<Vec<u8>>,
     },
-    /// A signature that only the provider's private key makes, under this public key's name; and the kinds of keys that
-    /// could fit, where they are known.
+    /// Verification of a signature that only the provider's private key can create. Contains the public key's name and,
+    /// if known, the acceptable key algorithms.
     PublicKey(String, Vec<PublicAlgorithm>),
-    /// A token whose claims are signed, under this secret's or public key's name.
+    /// Verification of a JSON Web Token with the named key.
     Jwt(String),
 }
 
-/// A piece of a message that a plugin said was signed.
+/// One part of a message that a plugin asked the host to verify.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SignedSegment {
-    /// These bytes.
+    /// Literal bytes.
     Bytes(Vec<u8>),
-    /// The body.
+    /// The request body.
     Body,
-    /// A secret.
+    /// A secret, as part of a plain digest.
     Secret,
 }
 
-/// Returns the delivery that a plugin sees while it is asked for its manifest.
+/// Returns the empty delivery that a plugin sees while the host reads its manifest.
 pub(super) fn no_delivery() -> Delivery {
     Delivery {
         id: uuid::Uuid::nil(),
@@ -247,8 +251,8 @@ pub(super) fn no_delivery() -> Delivery {
 type CallContext<'a> = StoreContextMut<'a, CallState>;
 type HostResult<T> = wasmtime::Result<(T,)>;
 
-/// Charges for a call and for `bytes`: those of its arguments, which are here already, and those that it is
-/// about to touch.
+/// Charges fuel for one host call and for `bytes`, which counts the call's arguments (already copied) and the data that
+/// the call is about to process.
 fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
     let cost = CALL.saturating_add(bytes as u64);
     let left = context.get_fuel()?;
@@ -259,7 +263,8 @@ fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
     context.set_fuel(left)
 }
 
-/// Charges for reading `text` as pairs, each of which costs so much: many short ones cost more than their bytes.
+/// Charges fuel for parsing `text` as a form or query. Each name-value pair costs `each` extra, because many short
+/// pairs are more work than their size suggests.
 fn charge_pairs(context: &mut CallContext<'_>, text: &[u8], each: usize) -> wasmtime::Result<()> {
     let pairs = text.split(|b| *b == b'&').count();
     charge(context, text.len() + pairs * each)?;
@@ -270,11 +275,11 @@ fn charge_pairs(context: &mut CallContext<'_>, text: &[u8], each: usize) -> wasm
     Ok(())
 }
 
-/// The most pairs of a form or query: each costs a plugin's memory some 100 bytes, however short it is. Twilio's
-/// requests, the largest of the kind, have a few hundred.
+/// Maximum number of name-value pairs in a form or query. Each pair uses about 100 bytes of plugin memory, however
+/// short it is. The largest real forms, Twilio's, have a few hundred pairs.
 const MAX_PAIRS: usize = 50_000;
 
-/// Charges as for each lookup alone: the pass is one, but what they find is copied for each.
+/// Charges fuel as if each lookup were separate. The document is scanned only once, but each lookup's result is copied.
 fn charge_lookups(
     context: &mut CallContext<'_>,
     document: &[u8],
@@ -286,7 +291,7 @@ fn charge_lookups(
     charge(context, bytes)
 }
 
-/// Makes the interface's functions known to `linker`.
+/// Registers all host functions with `linker`.
 pub(super) fn add_to_linker(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     add_request(linker)?;
     add_body(linker)?;
@@ -297,7 +302,7 @@ pub(super) fn add_to_linker(linker: &mut Linker<CallState>) -> wasmtime::Result<
     jws::add_to(&mut verification)
 }
 
-/// Returns what the request line and the headers say, and when.
+/// Registers the functions that read the request line, the headers and the arrival time.
 fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut to = linker.instance(DELIVERY)?;
     to.func_wrap(
@@ -367,7 +372,7 @@ fn add_request(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     })
 }
 
-/// Returns what the body says.
+/// Registers the functions that read the body.
 fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     let mut to = linker.instance(DELIVERY)?;
     to.func_wrap("form", |mut cx: CallContext<'_>, (): ()| -> HostResult<_> {
@@ -390,7 +395,7 @@ fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
                 return Ok((None,));
             }
             let body = cx.data().body().clone();
-            // Once to find the parts, and once to copy them.
+            // Charge for two passes: one to find the parts, and one to copy them.
             charge(&mut cx, 2 * body.len())?;
             let fields = multipart::fields(&cx.data().delivery.headers, &body);
             let pair = |(name, value)| wit::Pair { name, value };
@@ -417,7 +422,7 @@ fn add_body(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     add_json(&mut to)
 }
 
-/// Returns what the body and other documents say as JSON.
+/// Registers the functions that look up JSON values in the body or in a document that the plugin supplies.
 fn add_json(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type In<T> = (Vec<u8>, T);
     to.func_wrap(
@@ -515,7 +520,7 @@ fn sorted(context: &mut CallContext<'_>, text: &[u8]) -> wasmtime::Result<Vec<wi
     Ok(pairs)
 }
 
-/// Returns the decoded pairs of a query or form, in their order.
+/// Returns the decoded pairs of a query or form, in their original order.
 fn pairs(text: &[u8]) -> Vec<wit::Pair> {
     let parts = text.split(|b| *b == b'&').filter(|part| !part.is_empty());
     let pairs = parts.map(url::pair).map(|(name, value)| wit::Pair {
@@ -552,11 +557,11 @@ fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<WitLookupResult> {
 }
 
 fn log(call: &CallState, level: Level, line: &str) {
-    // A delivery that the gateway made itself is nobody's news.
+    // Sample deliveries that the gateway generates have a nil id. Do not log for them.
     if call.delivery.id.is_nil() {
         return;
     }
-    // Whoever has `debug` shown wants all of it.
+    // Debug lines are not rate-limited, because an operator who enables them wants to see them all.
     let right = match level {
         Level::Debug => Some(None),
         Level::Info | Level::Warn => call.setup.line().map(|line| line.left_out),

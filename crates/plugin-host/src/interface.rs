@@ -12,31 +12,35 @@ use crate::delivery::{Delivery, RejectKind, Rejection, Verdict, Verification};
 use crate::keys::RemoteKeys;
 use crate::mismatch::diagnose::Explanation;
 
-/// What a plugin is told of a source.
+/// The configuration of a source (a webhook endpoint) that plugin calls use.
 #[derive(Debug, Default)]
 pub struct SourceSetup {
     /// `/tenant/source`, for log lines.
     pub label: String,
-    /// The source's keys, which stay in the host.
+    /// The source's keys. The host never passes them to the plugin.
     pub keys: Keyring,
-    /// What is odd about values of its secrets, for the log of a refusal: never a part of a value.
+    /// Warnings about suspicious secret values, which are logged when a delivery is rejected. They never contain any
+    /// part of a secret.
     pub odd_secrets: Vec<String>,
-    /// The source's options: text as it is, anything else as JSON.
+    /// The source's plugin options. Strings are stored unchanged, and other values as JSON.
     pub options: BTreeMap<String, String>,
-    /// The URL that the provider is told to call, verbatim.
+    /// The URL that is registered with the provider, exactly as configured.
     pub public_url: Option<String>,
-    /// The keys by URL; `None` where the source fetches none.
+    /// Access to keys that are fetched by URL, or `None` if the source fetches no keys.
     pub remote: Option<RemoteKeys>,
-    /// Of a body with a content coding: what is signed.
+    /// Whether the signature of a compressed body covers the compressed or the decompressed bytes.
     pub signed_body: SignedBody,
-    /// What may be signed as a challenge, where the answer to a handshake may hold a MAC.
+    /// The format of the challenges that the host may sign. If this is `None`, the response to a handshake must not
+    /// contain a MAC.
     pub challenge: Option<ChallengeSpec>,
-    /// The bound on lines about the source's deliveries, which may be any stranger's; `None` where nobody else delivers.
+    /// Rate limit for log lines about this source's deliveries, which any sender can trigger. `None` disables the
+    /// limit, for callers that supply all deliveries themselves.
     pub lines: Option<Box<dyn LogRateLimit>>,
 }
 
 impl SourceSetup {
-    /// Returns whether a line may be logged now, and how many were left out before it.
+    /// Returns a permit if a line may be logged now. The permit contains the number of lines that were suppressed
+    /// before it.
     pub(crate) fn line(&self) -> Option<LogPermit> {
         match &self.lines {
             Some(place) => place.permit(),
@@ -45,23 +49,23 @@ impl SourceSetup {
     }
 }
 
-/// What came of a call.
+/// The result of a plugin call that produced a verdict.
 #[derive(Debug)]
 pub struct CallResult {
-    /// The verdict.
+    /// The plugin's decision about the delivery.
     pub verdict: Verdict,
     /// How the delivery was authenticated.
     pub verified: Verification,
-    /// Which active value of which secret matched last, by its place.
+    /// The name of the secret that matched most recently, and the index of the matching value among its active values.
     pub key: Option<(String, usize)>,
-    /// The URL to ask before a handshake is answered.
+    /// The URL that the gateway must request before it responds to the handshake.
     pub confirm: Option<String>,
-    /// Computation used, in units of fuel, also what was not charged.
+    /// The computation used, in units of fuel. Includes work that was not charged against the fuel limit.
     pub fuel: u64,
 }
 
 impl CallResult {
-    /// Returns a refusal before the plugin was asked.
+    /// Creates the result for a malformed delivery that is rejected without calling the plugin.
     pub(crate) fn malformed(reason: String) -> Self {
         Self {
             verdict: Verdict::Reject(Rejection::new(RejectKind::Malformed, reason)),
@@ -73,63 +77,64 @@ impl CallResult {
     }
 }
 
-/// A provider's plugin, ready to be called from any thread, any number of times at once.
+/// A provider's plugin. It can be called concurrently from any number of threads.
+///
+/// A plugin keeps no state between calls and never waits. A call that needs a key or certificate that is not cached
+/// fails with [`PluginFault::KeyNeeded`], and the caller repeats the call after fetching the key.
 ///
 /// # Cancel safety
 ///
-/// A call is synchronous and cannot be cancelled: its fuel or the wall-clock backstop ends it.
-///
-/// # What this does not do
-///
-/// It keeps nothing from one call to the next, and waits for nothing: a call that lacks a key or a certificate ends with
-/// what it wants, and is made anew once that is there.
+/// A call is synchronous and cannot be cancelled. The fuel limit and the wall-clock timeout ensure that it ends.
 pub trait Plugin: Send + Sync {
-    /// Returns what the plugin says of itself.
+    /// Returns the manifest, in which the plugin describes itself and its provider.
     fn manifest(&self) -> &Manifest;
 
-    /// Decides about a delivery. Blocks for at most a few milliseconds: computation is bounded by fuel.
+    /// Authenticates a delivery and returns the verdict. Blocks for at most a few milliseconds, because fuel limits the
+    /// computation.
     fn handle(
         &self,
         delivery: &Arc<Delivery>,
         setup: &Arc<SourceSetup>,
     ) -> Result<CallResult, PluginFault>;
 
-    /// Looks for the cause of a signature that does not match, whose refusal took so much fuel, for about a
-    /// millisecond at most. For the operator's log: never told to a sender.
+    /// Spends up to about a millisecond searching for the cause of a signature mismatch. The last argument is the fuel
+    /// that the rejected call used. The result is for the operator's log and is never sent to the sender.
     fn explain(&self, _: &Arc<Delivery>, _: &Arc<SourceSetup>, _fuel: u64) -> Explanation {
         Explanation::default()
     }
 
-    /// Tries a source's setup with a delivery that the gateway makes itself.
+    /// Checks a source's configuration by running the plugin on a sample delivery that the gateway generates.
     fn try_out(&self, _: &Arc<SourceSetup>) -> TrialResult {
         TrialResult::Unknown
     }
 }
 
-/// What came of trying a source out.
+/// The result of checking a source's configuration with a sample delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrialResult {
-    /// The sample, signed with the source's secrets, is accepted.
+    /// The plugin accepted the sample, signed with the source's secrets.
     Fits,
-    /// Nothing can be said: only the provider can sign it, or it would be another request for these options.
+    /// The check is inconclusive: only the provider can sign the sample, or the source's options require a different
+    /// request.
     Unknown,
-    /// No delivery will ever be accepted: an option, and what is wrong with it.
+    /// No delivery can ever be accepted. The text names an option and describes the problem.
     Misconfigured(String),
-    /// The sample is refused, although the manifest's own: a reason.
+    /// The plugin rejected the sample from its own manifest, for the given reason.
     Refused(String),
-    /// The sample, with its signature or without, is taken for a handshake: the option that says so.
+    /// The plugin mistakes the sample, with or without its signature, for a handshake. Contains the name of the option
+    /// that causes this.
     Handshake(&'static str),
-    /// The plugin fails on the sample, and would do so again.
+    /// The plugin failed on the sample, and the failure is not temporary.
     Failed(PluginFault),
 }
 
-/// The options of generic plugins that say what is a handshake.
+/// The options of generic plugins that define which requests are handshakes.
 pub const HANDSHAKE_OPTIONS: [&str; 3] = ["challenge_if", "challenge", "probe"];
 
-/// What a plugin's reason begins with that is no delivery's fault: its options do not fit one another.
+/// The prefix with which a plugin marks a rejection that is caused by contradictory options and not by the delivery.
 const CONFIGURATION: &str = "configuration: ";
 
-/// Returns what is wrong with a source's options where that is why a plugin refuses.
+/// Returns the description of the configuration error if the plugin's rejection `reason` blames the source's options.
 pub fn misconfigured(reason: &str) -> Option<&str> {
     reason.strip_prefix(CONFIGURATION)
 }

@@ -1,23 +1,22 @@
-//! JSON pointer lookups that walk the document once, however many they are, and keep nothing of it but the
-//! values found.
+//! Looks up any number of JSON pointers in a single pass over a document, keeping only the values found.
 //!
-//! The document is read to its end: malformed text after a value, or a second key of the same name on its
-//! path, must not go unnoticed, since another reader could see another value. Its structure is held to RFC 8259;
-//! what stands within strings that nobody asks for is not: providers do send raw control characters, half
-//! surrogates and bytes that are no UTF-8, and what was signed with them is authentic. Nothing here recurses, so
-//! neither a deep document nor a deep pointer costs any stack.
+//! The document is always read to its end. Malformed text after a value, or a duplicate key on the path to it, must be
+//! detected, because another parser could see a different value. The structure must conform to RFC 8259, but strings
+//! that are not looked up are not validated: providers do send raw control characters, unpaired surrogates and invalid
+//! UTF-8 in authentic deliveries. The parser is not recursive, so deep documents and pointers cannot overflow the
+//! stack.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
 use memchr::memchr2;
 
-/// What a pointer found. Text has its escapes resolved; numbers and containers are their source text.
+/// The value that a pointer refers to. Strings are unescaped. Numbers, objects and arrays keep their source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JsonValue {
     /// A string.
     Text(String),
-    /// A number as it is written: `100.50` is not `100.5`, and ids are larger than a double's 53 bits.
+    /// A number as source text. This preserves `100.50`, and ids that exceed the 53 bits of a double.
     Number(String),
     /// `true` or `false`.
     Boolean(bool),
@@ -27,24 +26,24 @@ pub enum JsonValue {
     Raw(String),
 }
 
-/// Why a lookup has no answer.
+/// The reason why a lookup failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LookupError {
-    /// The document is not one JSON value, or the value found is no text.
+    /// The document is not exactly one JSON value, or the value found is not valid text.
     Malformed,
-    /// A key on the path stands twice in its object.
+    /// A key on the pointer's path occurs twice in the same object.
     DuplicateKey,
-    /// The pointer is not RFC 6901.
+    /// The pointer is not valid according to RFC 6901.
     BadPointer,
 }
 
-/// What a pointer finds: a value, nothing, or no answer.
+/// The result of one lookup. `Ok(None)` means that the document has no value at the pointer.
 pub type LookupResult = Result<Option<JsonValue>, LookupError>;
 
-/// What some Windows programs write before UTF-8. No part of the JSON (RFC 8259, 8.1 lets readers skip it).
+/// The UTF-8 byte order mark, which some Windows programs write. RFC 8259, 8.1 allows parsers to skip it.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Returns the values in the document that the RFC 6901 pointers name, in one pass.
+/// Looks up RFC 6901 pointers in one pass over the document. Returns one result per pointer.
 pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult> {
     let value = |found: PointerState| match found {
         PointerState::BadPointer => Err(LookupError::BadPointer),
@@ -59,8 +58,8 @@ pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult
         .collect()
 }
 
-/// Returns where in the document the values stand that the pointers name, of those that are there for sure. A token `*` names
-/// every element of an array.
+/// Returns the byte ranges of the values that the pointers refer to, omitting lookups that fail or are ambiguous. The
+/// token `*` matches every element of an array.
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
     let mut all = Vec::new();
     let found = find(document, pointers, Some(&mut all));
@@ -69,8 +68,9 @@ fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
     sure.map(|(_, span)| span).collect()
 }
 
-/// Returns the pieces of a document that are left without the members, or elements, that the pointers name: each goes whole,
-/// with one comma, as if it had never been written. Where a pointer leads nowhere for sure, nothing goes.
+/// Removes the object members or array elements that the pointers refer to, and returns the remaining slices of the
+/// document. Each member is removed together with its key and one comma. A pointer that finds nothing or is ambiguous
+/// removes nothing.
 pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a [u8]> {
     let mut values = if pointers.is_empty() {
         Vec::new()
@@ -86,7 +86,7 @@ pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a 
     };
     let mut cuts: Vec<Range<usize>> = Vec::with_capacity(values.len());
     for value in values {
-        // One may lie within another.
+        // Skip a value that is nested in one that is already being removed.
         if cuts.last().is_some_and(|cut| value.start < cut.end) {
             continue;
         }
@@ -99,7 +99,8 @@ pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a 
             cuts.push(start..first_from(next + 1));
             continue;
         }
-        // The last of its object takes the comma before it, which may be that of a member that went already.
+        // The last member of a container is removed with the preceding comma. If the preceding members are also
+        // removed, merge their cuts first.
         while cuts.last().is_some_and(|cut| cut.end == start) {
             start = cuts.pop().map_or(start, |cut| cut.start);
         }
@@ -116,11 +117,12 @@ pub fn without<'a>(document: &'a [u8], pointers: &[impl AsRef<str>]) -> Vec<&'a 
     pieces
 }
 
-/// Returns where the key begins whose colon stands here.
+/// Returns the offset of the opening quote of the key that precedes the colon at offset `colon`.
 fn key_before(document: &[u8], colon: usize) -> usize {
     let quotes = document[..colon].iter().enumerate().rev();
     let quotes = quotes.filter(|(_, byte)| **byte == b'"').map(|(at, _)| at);
-    // The first is the closing one. Within a key each quote has a backslash, and each backslash another.
+    // Searching backwards, the first quote closes the key. A quote inside the key is preceded by an odd number of
+    // backslashes.
     let is_open = |at: &usize| {
         let escapes = document[..*at]
             .iter()
@@ -131,29 +133,30 @@ fn key_before(document: &[u8], colon: usize) -> usize {
     quotes.skip(1).find(is_open).unwrap_or(colon)
 }
 
-/// The values of several pointers, with the pointer of each.
+/// The byte ranges of found values, each with the index of its pointer.
 type Spans = Vec<(usize, Range<usize>)>;
 
-/// Returns whether it is empty or begins with `/`, and each `~` in it is `~0` or `~1`.
+/// Returns whether `pointer` is a valid JSON pointer: it is empty or starts with `/`, and each `~` is part of `~0` or
+/// `~1`.
 pub fn is_pointer(pointer: &str) -> bool {
     let mut after_tildes = pointer.split('~').skip(1);
     (pointer.is_empty() || pointer.starts_with('/'))
         && after_tildes.all(|part| part.starts_with(['0', '1']))
 }
 
-/// What is known of a pointer's value.
+/// The state of one pointer's lookup.
 #[derive(Debug, Clone)]
 enum PointerState {
     Nothing,
     At(Range<usize>),
     BadPointer,
-    /// A key on the path stands twice in its object.
+    /// A key on the pointer's path occurs twice in the same object.
     Twice,
-    /// The document is not one JSON value.
+    /// The document is not exactly one JSON value.
     Malformed,
 }
 
-/// `all` gets every value of pointers with a token `*`, which is an index there.
+/// Runs the lookups. If `all` is given, the token `*` matches every array element, and `all` collects every match.
 fn find(
     document: &[u8],
     pointers: &[impl AsRef<str>],
@@ -192,10 +195,10 @@ fn find(
     found
 }
 
-/// The pointers that lead to or through a value: which, and what is left of the path of each.
+/// The pointers that lead to or through a value: each pointer's index and its remaining path.
 type PendingPointers<'p> = Vec<(usize, &'p str)>;
 
-/// Returns the first token of a path that is not at its end.
+/// Returns the first reference token of a non-empty path.
 fn token(path: &str) -> &str {
     let path = path.strip_prefix('/').unwrap_or(path);
     path.split('/').next().unwrap_or_default()
@@ -206,7 +209,7 @@ fn after(path: &str) -> &str {
     &path[1 + token(path).len()..]
 }
 
-/// Returns whether a token names a key: `~1` is `/` and `~0` is `~`.
+/// Returns whether a reference token matches an object key, after unescaping `~1` to `/` and `~0` to `~`.
 fn is_key(token: &str, key: &[u8]) -> bool {
     if token.contains('~') {
         token.replace("~1", "/").replace("~0", "~").as_bytes() == key
@@ -215,7 +218,7 @@ fn is_key(token: &str, key: &[u8]) -> bool {
     }
 }
 
-/// Returns whether a token names that element: an index has no leading zero (RFC 6901, 4).
+/// Returns whether a reference token is the array index `index`. Leading zeros are not allowed (RFC 6901, 4).
 fn is_index(token: &str, index: usize) -> bool {
     let is_plain = token == "0" || token.starts_with(|first| matches!(first, '1'..='9'));
     is_plain && token.parse::<usize>() == Ok(index)
@@ -238,28 +241,28 @@ fn value(raw: &[u8]) -> Result<JsonValue, LookupError> {
     })
 }
 
-/// A container that pointers lead into.
+/// An object or array that is being parsed and that at least one pointer leads into.
 struct OpenContainer<'p> {
     is_object: bool,
-    /// Where it began, and the pointers that end at it.
+    /// The container's start offset. `ends` lists the pointers that refer to the container itself.
     start: usize,
     ends: Vec<usize>,
     wanted: PendingPointers<'p>,
-    /// The pointers whose key was there before.
+    /// The pointers whose key has already occurred in this object.
     seen: Vec<usize>,
-    /// How many elements were begun.
+    /// The number of members or elements started so far.
     count: usize,
 }
 
 /// What comes after a value.
 enum NextToken<'p> {
-    /// Another one, and the pointers that lead there.
+    /// Another value, with the pointers that lead to or through it.
     Value(PendingPointers<'p>),
-    /// Nothing: all that was open is closed.
+    /// The end of the document: all containers are closed.
     End,
 }
 
-/// A walk through the document. `None` wherever it is not JSON.
+/// One pass over a document. Its methods return `None` on invalid JSON.
 struct DocumentWalk<'d, 'p, 'f> {
     text: JsonCursor<'d>,
     found: &'f mut [PointerState],
@@ -281,7 +284,7 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
         self.text.is_at_end().then_some(())
     }
 
-    /// Reads a value, or begins a container that pointers lead into.
+    /// Consumes a value, or opens it if it is a container that a pointer leads into.
     fn value(&mut self, wanted: PendingPointers<'p>) -> Option<()> {
         self.text.space();
         let start = self.text.at;
@@ -308,7 +311,7 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
 
     fn record(&mut self, ends: Vec<usize>, start: usize) {
         for pointer in ends {
-            // A second key of its name on the path has the last word.
+            // A duplicate-key error takes precedence over any value that is found.
             if !matches!(self.found[pointer], PointerState::Twice) {
                 self.found[pointer] = PointerState::At(start..self.text.at);
                 if let Some(all) = &mut self.all {
@@ -318,7 +321,8 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
         }
     }
 
-    /// Goes on to the next value of what is open, closing what is at its end; says which pointers lead there.
+    /// Advances to the next value, closing containers that have ended. Returns the pointers that lead to or through
+    /// that value.
     fn next(&mut self) -> Option<NextToken<'p>> {
         while let Some(open) = self.open.last_mut() {
             self.text.space();
@@ -355,7 +359,8 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
 }
 
 impl<'p> OpenContainer<'p> {
-    /// Returns the pointers that lead on by a key. One that was led on by the same key before finds two values.
+    /// Returns the pointers that continue through `key`. A pointer that has already matched the same key is marked as
+    /// ambiguous.
     fn leading_by(&mut self, key: &[u8], found: &mut [PointerState]) -> PendingPointers<'p> {
         let mut leading = Vec::new();
         for (pointer, path) in &self.wanted {
@@ -373,7 +378,7 @@ impl<'p> OpenContainer<'p> {
     }
 }
 
-/// The document's text, and how far it is read.
+/// The document and the current read position.
 struct JsonCursor<'d> {
     bytes: &'d [u8],
     at: usize,
@@ -398,7 +403,7 @@ impl<'d> JsonCursor<'d> {
         }
     }
 
-    /// Returns a key, its escapes resolved, and the colon after it. One that cannot be resolved is no pointer's.
+    /// Consumes a key and its colon, and returns the unescaped key. A key with invalid escapes is returned as written.
     fn key(&mut self) -> Option<Cow<'d, [u8]>> {
         let start = self.at;
         self.string()?;
@@ -413,7 +418,7 @@ impl<'d> JsonCursor<'d> {
         Some(resolved.map_or(inner.into(), |key| key.into_bytes().into()))
     }
 
-    /// Skips a string, whatever is in it.
+    /// Skips a string without validating its contents.
     fn string(&mut self) -> Option<()> {
         self.take(b'"')?;
         loop {
@@ -423,15 +428,15 @@ impl<'d> JsonCursor<'d> {
             if rest[found] == b'"' {
                 return Some(());
             }
-            // What is escaped, a quotation mark perhaps.
+            // Skip the escaped byte, which may be a quote.
             self.peek()?;
             self.at += 1;
         }
     }
 
-    /// Skips a value, however deep it is.
+    /// Skips a value of any nesting depth.
     fn skip_value(&mut self) -> Option<()> {
-        // What is open, as the byte that closes it.
+        // The closing bracket of each open container.
         let mut open: Vec<u8> = Vec::new();
         loop {
             self.space();
@@ -461,7 +466,7 @@ impl<'d> JsonCursor<'d> {
                 b'n' => self.literal(b"null")?,
                 _ => self.number()?,
             }
-            // After a value: the ends of what it was the last of, or what comes next.
+            // After a value, close any containers that end here, then move on to the next value.
             loop {
                 let Some(close) = open.last() else {
                     return Some(());
@@ -699,7 +704,8 @@ mod tests {
     proptest::proptest! {
         #![proptest_config(proptest::test_runner::Config::with_cases(512))]
 
-        /// Checks that what a strict reader takes, this one takes, and both see the same.
+        /// Checks that this parser accepts every document that a strict parser accepts, and that both agree on whether
+        /// the value exists.
         #[test]
         fn a_strict_reader_sees_the_same(text in r#"[\[\]{},: "a0\\1.eE+-]{0,24}|(\{"a":)?(\[(1|"a"|\{"a":0\}|null|true),?){0,4}[\]}]{0,5}"#) {
             let strict = serde_json::from_str::<serde_json::Value>(&text);
@@ -710,7 +716,8 @@ mod tests {
                     let twice = looked == Err(LookupError::DuplicateKey);
                     proptest::prop_assert!(twice || looked.clone().unwrap().is_some() == is_there, "{}: {:?}", text, looked);
                 }
-                // Numbers beyond a double are JSON; within strings anything is let pass.
+                // Numbers that overflow a double are valid JSON, and this parser does not validate escapes in strings
+                // that it skips.
                 Err(error) if error.to_string().contains("out of range") || text.contains('\\') => {}
                 Err(_) => proptest::prop_assert_eq!(looked, Err(LookupError::Malformed), "{}", text),
             }

@@ -1,10 +1,12 @@
-//! Keys and certificates by URL: fetched, checked and kept here, for plugins that name them.
+//! Fetches, validates and caches the public keys and certificates that plugins refer to by URL.
 //!
-//! A plugin is never waited in: one that names a key that is not at hand is ended, the key is fetched, and the
-//! plugin runs anew. Only URLs that the manifest names and the operator approved are asked, by HTTPS. What a
-//! sender may name at will costs one small request at most, its answer, good or bad, is remembered, and a few
-//! are on their way at once. All of that is by source: what one source is flooded with delays, drives out and
-//! costs nothing of another's. Knows no plugin's runtime and no HTTP client: [`DocumentFetcher`] is the seam.
+//! A plugin call never waits for a fetch. If a key is not cached, the call is aborted, the key is fetched, and the
+//! plugin runs again. Requests use HTTPS and go only to URLs that the manifest lists and the operator has approved.
+//!
+//! A sender can put any URL into a delivery. Each URL therefore costs at most one small request, failures are cached as
+//! well as successes, and only a few requests are in flight at a time. The cache and the limits are per source, so
+//! flooding one source cannot delay or evict the keys of another. HTTP requests go through the [`DocumentFetcher`]
+//! trait, and this module does not depend on the plugin runtime.
 
 mod cache;
 mod fetch;
@@ -30,18 +32,18 @@ pub use fetch::{
 pub use host::HostPattern;
 pub use remote::RemoteKeys;
 
-/// What a certificate by URL must be.
+/// Requirements for a certificate that is fetched by URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Deserialize)]
 pub struct CertificateSpec {
-    /// The names that its subject may have; a `*` stands for one label.
+    /// The allowed subject names. A `*` matches one DNS label.
     pub names: Vec<String>,
-    /// Whether it must be signed, by what is at the same URL, up to an authority that the system trusts. Where
-    /// not, that it came from its host by HTTPS is what vouches for it.
+    /// Whether the certificates at the URL must form a chain to a certificate authority that the system trusts. If
+    /// `false`, the certificate is trusted because it was fetched from an approved host over HTTPS.
     #[serde(default)]
     pub chain: bool,
 }
 
-/// A document that is wanted, and as what.
+/// Identifies a document in the cache: its URL, and whether it is a certificate or a key set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DocumentKey {
     url: String,
@@ -60,31 +62,31 @@ impl fmt::Display for DocumentKey {
     }
 }
 
-/// Why there is no key.
+/// The reason why a lookup returned no key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyLookupError {
-    /// It has to be fetched first.
+    /// The document is not cached and must be fetched first.
     Needed(DocumentKey),
-    /// What claims to be signed with it is not authentic: the reason.
+    /// The key is not acceptable for the given reason, so a delivery that claims to be signed with it is not authentic.
     Refused(String),
-    /// Nobody can tell for now: the reason.
+    /// The key is temporarily unavailable for the given reason, so the delivery cannot be verified now.
     Unavailable(String),
 }
 
-/// A document, read.
+/// A fetched and parsed document.
 enum KeyDocument {
     Certificate(Certificate),
     KeySet(KeySet),
 }
 
-/// A key of a document.
+/// A reference to one key in a cached document.
 pub struct KeyRef {
     document: Arc<KeyDocument>,
     id: String,
 }
 
 impl KeyRef {
-    /// Returns the key.
+    /// Returns the key, or `None` if the key set has no key with this id.
     pub fn key(&self) -> Option<&PublicKey> {
         match &*self.document {
             KeyDocument::Certificate(certificate) => Some(&certificate.key),

@@ -1,8 +1,9 @@
-//! Runs provider plugins: WebAssembly components that authenticate a delivery and identify its event.
+//! Runs provider plugins: WebAssembly components that authenticate a delivery (one inbound webhook request) and
+//! identify its event.
 //!
-//! A plugin is a pure function of the delivery and the source's setup. It names keys but never sees them: the host
-//! verifies signatures on its behalf. A rejection is a normal verdict. A [`PluginFault`] means that the plugin or the
-//! host failed.
+//! A plugin is a pure function of the delivery and the [`SourceSetup`] of the source, which is the configured endpoint
+//! that received the delivery. A plugin refers to keys by name but never sees them: the host verifies signatures on its
+//! behalf. A rejection is a normal verdict. A [`PluginFault`] means that the plugin or the host failed.
 //!
 //! | module | contents |
 //! |---|---|
@@ -41,10 +42,11 @@ pub use manifest::{ChallengeSpec, Manifest, SignedBody};
 pub use mismatch::diagnose::Explanation;
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
-/// The most that is read of a coded body outside of a delivery, in bytes.
+/// Maximum size in bytes of a body that [`without_coding`] decompresses.
 const MOST_DECODED: usize = 64 << 20;
 
-/// Undoes a body's content coding; `None` where it has none, or none that can be undone.
+/// Decompresses a body according to its `Content-Encoding` header. Returns `None` if the body is not compressed or
+/// cannot be decompressed.
 pub fn without_coding(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<bytes::Bytes> {
     host::decoded(headers, body, MOST_DECODED)?.ok()
 }

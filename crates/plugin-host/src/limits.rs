@@ -1,4 +1,4 @@
-//! What one delivery may cost, and what a plugin that wanted more is told apart by.
+//! Resource limits for plugin calls, and detection of which limit a failed call exceeded.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,54 +7,56 @@ use wasmtime::{ResourceLimiter, Trap};
 
 use super::PluginFault;
 
-/// What one delivery may cost.
+/// Resource limits for running a plugin on one delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SandboxLimits {
-    /// Computation in units of fuel: about one a WebAssembly instruction, and one a byte that a host function
-    /// hashes, scans or copies. A unit takes about a nanosecond or less.
+    /// Maximum computation, in units of fuel. A WebAssembly instruction costs about one unit, and so does each byte
+    /// that a host function hashes, scans or copies. A unit takes about a nanosecond or less.
     pub fuel: u64,
-    /// Linear memory, in bytes.
+    /// Maximum linear memory, in bytes.
     pub memory: usize,
-    /// Elements of all tables.
+    /// Maximum number of elements in all WebAssembly tables together.
     pub table_elements: usize,
-    /// What the plugin may hand to the host in one call, the verdict included, in bytes.
+    /// Maximum number of bytes that the plugin may pass to the host in one call. This also applies to the verdict.
     pub output: usize,
-    /// The wall clock's backstop. Generous: on a busy machine an honest plugin may wait for its core.
+    /// Wall-clock timeout, as a fallback for the fuel limit. It is generous, because on a busy machine a correct plugin
+    /// may have to wait for a CPU.
     pub wall_clock: Duration,
-    /// The largest body of a delivery, in bytes. Fuel, memory, output and the wall clock grow with a body, so that
-    /// no plugin runs out of them for its size alone; sandboxes are reserved for one of this size.
+    /// Maximum body size, in bytes. The fuel, memory, output and wall-clock limits grow with the body, so that size
+    /// alone does not make a plugin exceed them. Each sandbox reserves enough memory for a body of this size.
     pub max_body: usize,
-    /// How many deliveries may be in sandboxes at once.
+    /// Maximum number of plugin calls that run concurrently.
     pub concurrent_calls: u32,
-    /// Whether plugins that bring a language's runtime are taken.
+    /// Whether to allow plugins that bundle a language runtime, such as JavaScript or Python.
     pub runtimes: bool,
-    /// Where compiled plugins are kept, if anywhere.
+    /// The directory in which compiled plugins are cached, if any.
     pub cache: Option<PathBuf>,
 }
 
-/// The table of functions of a language's runtime: componentize-js 0.23 has 7,711 entries, componentize-py 0.25
-/// fewer.
+/// Table size limit for plugins that bundle a language runtime. The function table of componentize-js 0.23 has 7,711
+/// entries, and that of componentize-py 0.25 has fewer.
 const RUNTIME_TABLE: usize = 16_384;
 
-/// What a byte of the body adds to a delivery's fuel. Measured: of the shipped plugins, those that sort the pairs of a
-/// form take most, some 60 units for each byte of short pairs.
+/// Additional fuel per byte of the body. In measurements, the most expensive built-in plugins were those that sort form
+/// fields: they use about 60 units per byte when the fields are short.
 const FUEL_A_BYTE: u64 = 160;
-/// How often a body may be in a plugin's memory: read, decoded, and put together as it was signed.
+/// The number of copies of the body that the memory and output limits allow for. A plugin may read the body, decode it,
+/// and assemble the signed message from it.
 const COPIES: usize = 6;
-/// How much longer a megabyte may take, on a busy machine too.
+/// Additional wall-clock time per megabyte of the body, enough even for a busy machine.
 const LONGER_A_MEGABYTE: Duration = Duration::from_millis(500);
-/// From this size on a delivery that uses up its limits may be its sender's fault: smaller ones never do, unless
-/// their plugin is at fault.
+/// The body size from which running out of fuel or memory may be the sender's fault. With a smaller body, only a faulty
+/// plugin exceeds the limits.
 const COSTLY_FROM: usize = 64 << 10;
 
 impl SandboxLimits {
-    /// Returns the memory of a sandbox, with room for the largest body.
+    /// Returns the memory that a sandbox needs for the largest allowed body.
     pub(super) fn most_memory(&self) -> usize {
         self.memory
             .saturating_add(self.max_body.saturating_mul(COPIES))
     }
 
-    /// Returns the limits of a delivery with a body of so many bytes.
+    /// Returns the limits for a delivery whose body has `bytes` bytes.
     pub(super) fn of_body(&self, bytes: usize) -> CallLimits {
         let megabytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
         CallLimits {
@@ -73,7 +75,8 @@ impl SandboxLimits {
         }
     }
 
-    /// Makes the limits that hold unless the operator says otherwise.
+    /// Returns the default limits. `runtimes` allows plugins that bundle a language runtime, and raises the table limit
+    /// for them.
     pub fn of(runtimes: bool) -> Self {
         let plain = Self::default();
         Self {
@@ -104,7 +107,7 @@ impl Default for SandboxLimits {
     }
 }
 
-/// What one delivery with its body may cost, as [`SandboxLimits`] say.
+/// The [`SandboxLimits`] for one call, scaled to the size of the delivery's body.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CallLimits {
     pub(super) body: usize,
@@ -114,15 +117,15 @@ pub(super) struct CallLimits {
     pub(super) wall_clock: Duration,
 }
 
-/// Refuses growth beyond the limits, and remembers it: the plugin's trap that follows says nothing of it.
-/// What counts is the sum over all of a component's memories, and over all of its tables.
+/// Denies memory and table growth beyond the limits. It records the denial, because the trap that follows in the plugin
+/// does not identify the cause. Each limit applies to the sum over all of a component's memories or tables.
 pub(super) struct GrowthLimiter {
     memory: Quota,
     table_elements: Quota,
     refused: Option<PluginFault>,
 }
 
-/// How much of something there may be, and is.
+/// The limit and the current usage of one resource.
 struct Quota {
     what: &'static str,
     limit: usize,
@@ -138,7 +141,8 @@ impl Quota {
         }
     }
 
-    /// Takes what a memory or table grows by. What its own maximum forbids is not taken: growth fails then.
+    /// Adds the growth of a memory or table to the usage. Growth beyond the `maximum` that the memory or table declares
+    /// is not counted, because it fails anyway.
     fn take(&mut self, from: usize, to: usize, maximum: Option<usize>) -> Result<(), PluginFault> {
         if maximum.is_some_and(|maximum| to > maximum) {
             return Ok(());
@@ -191,7 +195,8 @@ impl ResourceLimiter for GrowthLimiter {
     }
 }
 
-/// Returns what ended a call: the host's own word, a limit, a trap, or an answer that cannot be read.
+/// Converts the error that ended a call into a fault. The cause is a fault raised by a host function, an exceeded
+/// limit, a trap, or a return value that cannot be decoded.
 pub(super) fn fault(
     error: &wasmtime::Error,
     limits: &CallLimits,

@@ -1,7 +1,7 @@
-//! What a plugin says of itself and its provider, as JSON that may grow.
+//! The manifest: an extensible JSON document in which a plugin describes itself and its provider.
 //!
-//! Configuration is checked against it and policies get their defaults from it. Keys that this gateway does
-//! not know are kept by name, so that a newer plugin's can be warned of.
+//! A source's configuration is validated against the manifest and takes its defaults from it. Unknown keys are kept, so
+//! that the gateway can warn about a plugin that was built for a newer version.
 
 mod facts;
 
@@ -24,49 +24,52 @@ pub use facts::{ChallengeSpec, FactError, MAX_CHALLENGE};
     reason = "each is a promise of the provider's, independent of the others"
 )]
 pub struct Manifest {
-    /// The format's version: 1.
+    /// The version of the manifest format. Must be 1.
     pub v: u32,
-    /// The plugin's name, which is the provider's: the first part of `ce-type`.
+    /// The name of the plugin and its provider. It is the first part of the `ce-type` message attribute.
     pub name: String,
     /// The plugin's version.
     pub version: String,
-    /// The provider's page about its webhooks.
+    /// The URL of the provider's webhook documentation.
     #[serde(default)]
     pub documentation: String,
-    /// The signature schemes it verifies, as the vectors name them.
+    /// The signature schemes that the plugin verifies, under the names that test vectors use.
     #[serde(default)]
     pub schemes: Vec<String>,
-    /// How the scheme is known.
+    /// The evidence that the description of the signature scheme is based on.
     pub evidence: Option<Evidence>,
-    /// The day on which the facts were last held against what they were read from, as `2026-12-31`.
+    /// The date on which this information was last checked against its sources, such as `2026-12-31`.
     pub checked: Option<String>,
-    /// What was found out about the provider that no other key says, each with its source.
+    /// Findings about the provider that no other key covers, each with its source.
     #[serde(default, deserialize_with = "notes")]
     pub notes: Vec<String>,
-    /// The secrets it asks the host to verify with.
+    /// The secrets and public keys that the plugin uses for verification.
     #[serde(default)]
     pub secrets: Vec<SecretSpec>,
-    /// The header that carries the signature. `option:NAME`: the one that the option names.
+    /// The header that carries the signature. `option:NAME` takes the header name from the option `NAME`.
     pub signature_header: Option<String>,
-    /// How long the provider waits for an answer, in ms.
+    /// How long the provider waits for a response, in milliseconds.
     pub timeout_ms: Option<u64>,
-    /// How long after a failed attempt the provider's first retry comes, in ms.
+    /// The delay before the provider's first retry, in milliseconds.
     pub first_retry_ms: Option<u64>,
-    /// How long the provider goes on retrying, in seconds.
+    /// How long the provider keeps retrying, in seconds.
     pub retry_window_s: Option<u64>,
-    /// Whether a source's times that are shorter than that are warned of and not refused: sources are older than the fact.
+    /// Whether a source's durations that are shorter than `retry_window_s` cause a warning instead of an error. This
+    /// keeps sources working that were configured before the window was added to the manifest.
     #[serde(default)]
     pub retry_window_warns: bool,
-    /// How often the provider sends an event by itself; 1 where it never retries, none where unknown.
+    /// The maximum number of automatic attempts per event: 1 if the provider never retries, and `None` if unknown.
     pub max_attempts: Option<u32>,
-    /// The answers it retries on, as `4xx`, `5xx` or a status; `None` where unknown, which counts as all.
+    /// The responses after which the provider retries: `4xx`, `5xx` or individual status codes. `None` means unknown,
+    /// and is treated as all.
     pub retries_on: Option<Vec<String>>,
-    /// The status it expects of an accepted event, where 202 will not do.
+    /// The status code that the provider expects for an accepted event, if it does not accept 202.
     pub accepted_status: Option<u16>,
-    /// Whether it demands that a 401 has no body.
+    /// Whether the provider requires a 401 response to have an empty body.
     #[serde(default)]
     pub empty_401: bool,
-    /// Whether it may fail to sign an attempt, so that a delivery without a signature is refused for now and not for good.
+    /// Whether the provider sometimes fails to sign an attempt. An unsigned delivery is then rejected with a temporary
+    /// error, so that the provider retries.
     #[serde(default)]
     pub retry_unsigned: bool,
     /// Whether every delivery has an id.
@@ -75,86 +78,88 @@ pub struct Manifest {
     /// Whether retries carry the same id.
     #[serde(default)]
     pub id_stable: bool,
-    /// Where the provider says that each event has an id of its own, which retries keep.
+    /// Where the provider documents that each event has a unique id that retries keep.
     pub id_source: Option<String>,
-    /// Whether each attempt has another id, so that it is not the event's.
+    /// Whether each attempt has a different id, so that the id does not identify the event.
     #[serde(default)]
     pub id_per_attempt: bool,
-    /// Whether the signature covers the id; `None` where unknown.
+    /// Whether the signature covers the id, or `None` if unknown.
     pub id_signed: Option<bool>,
-    /// What the signature does not cover, for plugins with code of their own; of generic ones it follows from their
-    /// options.
+    /// The parts of an event that the signature does not cover. Only custom plugins set this. For generic plugins it is
+    /// derived from the options.
     #[serde(default)]
     pub unsigned: BTreeSet<EventPart>,
-    /// Whether retries carry the same bytes, but for what `varying` names.
+    /// Whether retries have an identical body, except for the values listed in `varying`.
     #[serde(default)]
     pub body_stable: bool,
-    /// JSON pointers into the body to what changes from attempt to attempt: no content.
+    /// JSON pointers to values in the body that change between attempts. Deduplication ignores these values.
     #[serde(default)]
     pub varying: Vec<String>,
-    /// Headers that are content.
+    /// Headers that deduplication treats as part of the event's content.
     #[serde(default)]
     pub content_headers: Vec<String>,
-    /// Whether a delivery only says that something changed, so that equal ones are different events.
+    /// Whether a delivery only reports that something changed, so that identical deliveries are separate events.
     #[serde(default)]
     pub thin: bool,
-    /// Whether the signed time is the attempt's or the event's.
+    /// Whether the signed timestamp is the time of the attempt or of the event.
     pub signed_time: Option<SignedTime>,
-    /// How old a signature may be unless the source says otherwise, in seconds: as old as the provider's last retry,
-    /// where retries carry the first attempt's time.
+    /// The default maximum age of a signature, in seconds. If retries keep the timestamp of the first attempt, this
+    /// must cover the provider's last retry.
     pub max_age_s: Option<u64>,
-    /// Of a body with a content coding: what is signed, unless the source says otherwise.
+    /// Whether the signature of a compressed body covers the compressed or the decompressed bytes. A source can
+    /// override this.
     #[serde(default)]
     pub signed_body: SignedBody,
-    /// The hosts that keys and certificates are fetched from, and handshakes confirmed at; a `*` stands for one
-    /// label, as in `sns.*.amazonaws.com`.
+    /// The hosts that the gateway may contact to fetch keys and certificates and to confirm handshakes. A `*` matches
+    /// one label, as in `sns.*.amazonaws.com`.
     #[serde(default)]
     pub key_hosts: Vec<String>,
-    /// What a certificate by URL must be, beside valid when the delivery arrives.
+    /// Requirements for certificates that are fetched by URL, in addition to being valid when the delivery arrives.
     pub certificates: Option<CertificateSpec>,
-    /// How the provider tries who listens, in a few words; `None` where it does not.
+    /// A short description of how the provider verifies the endpoint, or `None` if it has no handshake.
     pub handshake: Option<String>,
-    /// What the provider's challenges are, where the answer to one holds its MAC: the source needs
-    /// `sign_challenges` then.
+    /// The format of the provider's challenges, if the response to a handshake contains the challenge's MAC. The source
+    /// must then set `sign_challenges`.
     pub challenge: Option<ChallengeSpec>,
-    /// Whether its answer to a challenge holds a MAC, in manifests that do not say what a challenge is made of.
+    /// Whether the response to a handshake contains the challenge's MAC. Used by manifests that do not specify
+    /// `challenge`.
     #[serde(default)]
     pub signs_challenges: bool,
-    /// Whether one delivery may hold several of the provider's events: they travel as one message.
+    /// Whether one delivery can contain several events. Such a batch is queued as one message.
     #[serde(default)]
     pub batch: bool,
     /// Whether the scheme signs the URL that the provider called.
     #[serde(default)]
     pub needs_public_url: bool,
-    /// The options it reads.
+    /// The options that the plugin reads.
     #[serde(default)]
     pub options: Vec<OptionSpec>,
-    /// A request to sign, for trying a source out.
+    /// A sample request that the gateway can sign to test a source.
     pub sample: Option<Sample>,
-    /// Keys that this gateway does not know.
+    /// Manifest keys that this version of the gateway does not know.
     #[serde(flatten)]
     pub unknown: BTreeMap<String, serde_json::Value>,
-    /// All that it was read from, for presets to change.
+    /// The original JSON, whose keys a preset can override.
     #[serde(skip)]
     pub(super) json: BTreeMap<String, serde_json::Value>,
 }
 
-/// How a provider's signature scheme is known.
+/// The evidence that the description of a provider's signature scheme is based on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Evidence {
-    /// Signatures that the provider published are verified in the tests.
+    /// The tests verify signatures that the provider has published.
     PublishedSignatures,
     /// The provider's own documentation or code.
     Documentation,
-    /// Others' word: try it with a delivery of the provider before relying on it.
+    /// Third-party reports. Test with a real delivery before relying on the scheme.
     Reported,
-    /// One report that nothing confirms, or reports that differ.
+    /// A single unconfirmed report, or conflicting reports.
     Experimental,
 }
 
 impl Evidence {
-    /// Returns its name in the manifest.
+    /// Returns the name to display for this kind of evidence.
     pub fn name(self) -> &'static str {
         match self {
             Self::PublishedSignatures => "published signatures",
@@ -165,24 +170,24 @@ impl Evidence {
     }
 }
 
-/// Whose time a provider signs.
+/// The meaning of the timestamp that a provider signs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SignedTime {
-    /// The attempt's: every retry is signed anew.
+    /// The time of the attempt. Each retry is signed with a new timestamp.
     Attempt,
-    /// The event's: a retry is as old as the event.
+    /// The time of the event. Retries keep the original timestamp.
     Event,
 }
 
-/// What of a body with a content coding (`Content-Encoding`) is signed.
+/// The form of a compressed body (one with a `Content-Encoding`) that the signature covers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SignedBody {
-    /// Its bytes as they are sent.
+    /// The compressed bytes, as sent.
     #[default]
     Wire,
-    /// What they stand for.
+    /// The decompressed bytes.
     Decoded,
 }
 
@@ -192,35 +197,38 @@ pub enum SignedBody {
 pub enum SecretKind {
     /// The key of a MAC.
     Mac,
-    /// A value that the delivery itself carries.
+    /// A token that each delivery contains verbatim.
     Token,
     /// A public key.
     PublicKey,
 }
 
-/// A secret that a plugin names.
+/// A secret that a plugin declares in its manifest.
 #[derive(Debug, Clone, Deserialize)]
 pub struct SecretSpec {
-    /// Its name in the source's `secrets`.
+    /// The secret's name in the source's `secrets` table.
     pub name: String,
-    /// What it is used for.
+    /// How the plugin uses the secret.
     pub kind: SecretKind,
-    /// How the configured value becomes a key, unless the source says otherwise.
+    /// The default format of the configured value. A source can override it.
     #[serde(default)]
     pub form: KeyForm,
-    /// A form in which the value is a key as well, where the provider signs with either. Not where the source names a form.
+    /// A second format in which the value is also decoded, for providers that sign with either key. Ignored if the
+    /// source specifies a format.
     pub other_form: Option<KeyForm>,
-    /// What a public key must be for; `None` where any will do.
+    /// The required algorithm of a public key, or `None` to allow any.
     pub algorithm: Option<PublicAlgorithm>,
-    /// Whether the source is of no use without it. Where none of several is required, one of them is.
+    /// Whether every source must configure this secret. If a plugin has several secrets and none is required, a source
+    /// needs at least one of them.
     #[serde(default = "yes")]
     pub required: bool,
-    /// What it is, and where the provider shows it.
+    /// A description of the secret, and of where the provider displays it.
     #[serde(default)]
     pub description: String,
 }
 
-/// Reads a text or a list of them. Anything else is passed over: 0.1.0 took any value under this key.
+/// Deserializes a string or a list of strings. Other values are ignored, because version 0.1.0 accepted any value for
+/// this key.
 fn notes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     Ok(match serde_json::Value::deserialize(from)? {
         serde_json::Value::String(one) => vec![one],
@@ -235,90 +243,93 @@ fn yes() -> bool {
 /// An option that a plugin reads.
 #[derive(Debug, Clone, Deserialize)]
 pub struct OptionSpec {
-    /// Its name in the source's `options`.
+    /// The option's name in the source's `options` table.
     pub name: String,
-    /// Whether the source is of no use without it.
+    /// Whether every source must set this option.
     #[serde(default)]
     pub required: bool,
-    /// Whether no delivery passes with a value that does not fit its grammar, although the option may be left out.
+    /// Whether an invalid value makes every delivery fail, even if the option itself is optional.
     #[serde(default)]
     pub essential: bool,
-    /// What holds where it is not given.
+    /// The value that is used if the source does not set the option.
     pub default: Option<String>,
-    /// The secret the names of whose values, in the form `named`, hold where it is not given, with spaces between.
+    /// The name of a secret in the `named` format (`NAME:KEY`). If the option is not set, it defaults to the
+    /// space-separated names of that secret's keys.
     pub names_of: Option<String>,
-    /// What happens without it, after the words "without it": for options that keep others than the provider's own
-    /// customer from being believed.
+    /// The risk of omitting the option, worded to follow "without it". Used for options that stop the provider's other
+    /// customers from sending events to this source.
     pub guards: Option<String>,
-    /// The secrets beside which alone it guards anything: a weaker proof counts in the place of a stronger one where a
-    /// source has both.
+    /// Limits the `guards` warning to sources that have all of these secrets, for cases in which a weaker proof could
+    /// be accepted in place of a stronger one.
     #[serde(default)]
     pub guards_with: Vec<String>,
-    /// Whether it says whose signatures count, so that no secret is needed where it is given.
+    /// Whether the option specifies whose signatures to trust, so that a source that sets it needs no secret.
     #[serde(default)]
     pub replaces_secrets: bool,
-    /// What its value has to look like.
+    /// The syntax of the option's value.
     #[serde(default)]
     pub grammar: Grammar,
-    /// What it is.
+    /// A description of the option for users.
     #[serde(default)]
     pub description: String,
 }
 
-/// A request as the provider would send it, with `{id}`, `{timestamp}` (seconds since 1970;
-/// also `{timestamp:ms}`, `{timestamp:rfc3339}` and `{timestamp:http-date}`), `{signature:hex}` or `{signature:base64}` to
-/// fill in. Generic plugins have `{option:NAME}` and `{signature}`, which is encoded as the plugin asks for.
+/// A template for a request as the provider would send it.
+///
+/// The placeholders are `{id}`, `{timestamp}` (Unix time in seconds), `{timestamp:ms}`, `{timestamp:rfc3339}`,
+/// `{timestamp:http-date}`, `{signature:hex}` and `{signature:base64}`. Generic plugins also use `{option:NAME}`, and
+/// `{signature}`, which has the encoding that the plugin expects.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Sample {
-    /// The method.
+    /// The HTTP method.
     pub method: String,
-    /// What follows the source in the path, and the query.
+    /// The path after the source's name, and the query.
     #[serde(default)]
     pub target: String,
-    /// The headers.
+    /// The request headers.
     #[serde(default)]
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request body.
     #[serde(default)]
     pub body: String,
 }
 
-/// Why a manifest is none.
+/// The reason why a manifest is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
-    /// Not the JSON that the interface describes.
+    /// The manifest is not JSON, or does not have the required structure.
     #[error("its manifest is not valid: {0}")]
     Json(#[from] serde_json::Error),
-    /// Of another format.
+    /// The manifest has an unsupported format version.
     #[error("its manifest has the version {0}; this gateway reads version 1")]
     Version(u32),
-    /// An answer that is no promise.
+    /// `accepted_status` is not a 2xx status code.
     #[error("its manifest's accepted_status is {0}, which is no 2xx")]
     AcceptedStatus(u16),
-    /// A host that is none.
+    /// An entry of `key_hosts` or `certificates.names` is not a valid host pattern.
     #[error("its manifest names {0:?}, which is no host's name")]
     Host(String),
-    /// A day that is none.
+    /// `checked` is not a valid date.
     #[error("its manifest's `checked` is {0:?}, which is no day\nhint: write it as \"2026-12-31\"")]
     Checked(String),
-    /// A fact that makes no sense.
+    /// `varying` or `content_headers` has an invalid entry.
     #[error(transparent)]
     Fact(#[from] FactError),
-    /// A challenge that could be a delivery.
+    /// `challenge` is invalid, or so permissive that a delivery could be signed as a challenge.
     #[error(
         "its manifest's `challenge` is not 1 to {MAX_CHALLENGE} of letters, digits and +/=_-\nhint: write it as \
          {{\"length\": [1, 64], \"characters\": \"A-Za-z0-9\"}}, as narrow as the provider's challenges are"
     )]
     Challenge,
-    /// A name that cannot stand in a configuration or in `ce-type`.
+    /// The name cannot be used in the configuration or in `ce-type`.
     #[error("its manifest's name {0:?} is not lower-case letters, digits and hyphens")]
     Name(String),
 }
 
 impl Manifest {
-    /// Reads a manifest.
+    /// Parses and validates a manifest.
     pub fn parse(json: &str) -> Result<Self, ManifestError> {
-        // A plugin holds its `manifest.json` as the editor saved it.
+        // A plugin embeds its `manifest.json` verbatim, including any byte order mark that an editor added.
         let json = json.trim_start_matches('\u{feff}');
         let mut manifest: Self = serde_json::from_str(json)?;
         manifest.json = serde_json::from_str(json)?;
@@ -356,8 +367,8 @@ impl Manifest {
         self.secrets.iter().find(|secret| secret.name == name)
     }
 
-    /// Returns how deliveries prove themselves, in a few words: what the options say of a generic plugin, which is what
-    /// presets are, else the schemes' names.
+    /// Returns a short description of how deliveries are authenticated. For generic plugins and their presets it is
+    /// derived from the options. For other plugins it lists the names of the schemes.
     pub fn scheme(&self) -> String {
         let option = |name: &str| {
             let mut named = self.options.iter().filter(|option| option.name == name);
@@ -384,7 +395,7 @@ impl Manifest {
         }
     }
 
-    /// Returns how long the provider goes on retrying, in words; `None` where that is not known.
+    /// Describes how long the provider keeps retrying. Returns `None` if that is unknown.
     pub fn retries(&self) -> Option<String> {
         match (self.retry_window_s, self.max_attempts) {
             (_, Some(1)) => Some("never retries".into()),
@@ -396,7 +407,7 @@ impl Manifest {
         }
     }
 
-    /// Returns a keyring that knows every name of the manifest, without a value yet.
+    /// Returns a keyring in which all of the manifest's secrets are declared but have no values.
     pub fn keyring(&self) -> Keyring {
         let mut keys = Keyring::default();
         for secret in &self.secrets {
@@ -408,7 +419,7 @@ impl Manifest {
         keys
     }
 
-    /// Returns whether the provider sends the event again after this answer.
+    /// Returns whether the provider retries after a response with this status code.
     pub fn retries_on(&self, status: u16) -> bool {
         let class = format!("{}xx", status / 100);
         let status = status.to_string();
@@ -416,7 +427,7 @@ impl Manifest {
         self.retries_on.as_ref().is_none_or(named)
     }
 
-    /// Returns whether the provider never sends an event again by itself.
+    /// Returns whether the provider never retries automatically.
     pub fn never_retries(&self) -> bool {
         self.max_attempts == Some(1)
     }

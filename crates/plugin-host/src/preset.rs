@@ -1,8 +1,9 @@
-//! A provider that a generic plugin serves by options alone: a JSON file, shipped or in the plugin directory.
+//! Presets: JSON files that define a provider as a set of options for a generic plugin. A preset is either built in or
+//! placed in the plugin directory.
 //!
-//! It names the plugin (`of`), the options (`options`), and whatever else of the plugin's manifest is another
-//! for this provider: its name, its secrets' descriptions, what is known of its retries. Such a file is data:
-//! it can do nothing that a source's own options could not.
+//! A preset specifies the plugin (`of`) and its options (`options`). It can also override any other key of the plugin's
+//! manifest, such as the name, the descriptions of the secrets, or the retry behavior. A preset is only data, and can
+//! do nothing that a source's own options could not do.
 
 use std::collections::BTreeMap;
 
@@ -12,44 +13,44 @@ use serde_json::Value;
 use super::file::{NotUtf8, json_text};
 use super::manifest::{Manifest, ManifestError};
 
-/// A preset's file.
+/// A parsed preset file.
 #[derive(Debug, Deserialize)]
 pub struct Preset {
-    /// The plugin that it is for.
+    /// The name of the plugin that the preset is based on.
     pub of: String,
     options: BTreeMap<String, String>,
-    /// The options that every source must give.
+    /// The options that every source must set.
     #[serde(default)]
     required: Vec<String>,
-    /// What happens without an option, by its name, where it is this provider that is forged then.
+    /// By option name, the risk of forged events if a source for this provider omits the option.
     #[serde(default)]
     guards: BTreeMap<String, String>,
-    /// Keys of a manifest.
+    /// All other keys, which override those of the plugin's manifest.
     #[serde(flatten)]
     manifest: BTreeMap<String, Value>,
 }
 
-/// Why a file is no preset.
+/// The reason why a preset is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum PresetError {
-    /// Not text.
+    /// The file is not UTF-8.
     #[error(transparent)]
     Encoding(#[from] NotUtf8),
-    /// Not the JSON of a preset.
+    /// The file is not JSON, or does not have the structure of a preset.
     #[error("it is not a preset: {0}\nhint: it needs `v`, `name`, `version`, `of` and `options`")]
     Json(#[from] serde_json::Error),
-    /// What it makes of the manifest is none.
+    /// The manifest that results from applying the preset is invalid.
     #[error(transparent)]
     Manifest(#[from] ManifestError),
-    /// Its plugin is not there.
+    /// The plugin that the preset is based on does not exist.
     #[error("there is no plugin `{0}`, which it is for")]
     NoPlugin(String),
-    /// Its plugin knows no such option.
+    /// The preset uses an option that its plugin does not have.
     #[error("the plugin `{plugin}` has no option `{option}`")]
     NoOption {
-        /// The plugin.
+        /// The plugin's name.
         plugin: String,
-        /// The option.
+        /// The option's name.
         option: String,
     },
 }
@@ -60,13 +61,14 @@ impl Preset {
         Ok(serde_json::from_str(json_text(bytes)?)?)
     }
 
-    /// Returns the provider's name: its plugin's, where it gives none.
+    /// Returns the provider's name, which defaults to the name of the underlying plugin.
     pub fn name(&self) -> &str {
         let own = self.manifest.get("name").and_then(Value::as_str);
         own.unwrap_or(&self.of)
     }
 
-    /// Returns the manifest of the provider: the plugin's, with what the preset says, and its options as defaults.
+    /// Builds the provider's manifest by applying the preset to the plugin's manifest `of`. The preset's options become
+    /// the defaults.
     pub fn manifest(&self, of: &Manifest) -> Result<Manifest, PresetError> {
         let unknown = |option: &&String| !of.options.iter().any(|known| known.name == **option);
         let mut named = self
@@ -81,12 +83,12 @@ impl Preset {
             });
         }
         let mut json = of.json.clone();
-        // When the plugin's facts were held against their source says nothing of this provider's.
+        // The plugin's review date and notes do not apply to this provider.
         json.remove("checked");
         json.remove("notes");
         json.extend(self.manifest.clone());
         let mut manifest = Manifest::parse(&serde_json::to_string(&json)?)?;
-        // As the plugin has them, which may be a preset itself.
+        // Copy the options from the parsed manifest, not from its JSON, because `of` may itself come from a preset.
         manifest.options.clone_from(&of.options);
         for option in &mut manifest.options {
             if let Some(own) = self.options.get(&option.name) {

@@ -1,9 +1,9 @@
-//! A plugin's sample as a request that its source accepts, without a signer for any scheme.
+//! Turns the sample in a plugin's manifest into a signed request that a source accepts, for any signature scheme.
 //!
-//! The plugin runs on the sample with a dummy in the signature's place; the host notes what it was asked to
-//! verify and what would have fitted, which goes into the place, and the plugin must accept the outcome. Knows
-//! no scheme and no HTTP. Secrets stay in the keyring: only what any request of the provider shows comes out, a
-//! signature, or the token itself where that is the scheme.
+//! The plugin first runs on the sample with a placeholder signature. The host records which verification the plugin
+//! requests and computes the correct signature. That signature replaces the placeholder, and the plugin must accept the
+//! result. This module therefore contains no scheme-specific code, and it sends nothing. The request reveals only what
+//! a real request from the provider would: a signature, or the secret itself in a token scheme.
 
 mod trial;
 
@@ -23,77 +23,78 @@ use crate::encoding::Encoding;
 
 pub(super) use self::trial::try_out;
 
-/// What is put into a sample, and where it goes.
+/// The values that are substituted into a sample.
 #[derive(Debug, Clone)]
 pub struct SampleValues {
     /// The path of the source, such as `/in/acme/github`.
     pub path: String,
-    /// What `{id}` stands for.
+    /// The value of `{id}`.
     pub id: String,
-    /// What `{timestamp}` stands for, in ms since 1970; written in seconds.
+    /// The time for `{timestamp}`, as Unix time in milliseconds. The plain placeholder expands to seconds.
     pub now_ms: u64,
-    /// Headers in the place of the sample's of the same name, or beside them. May hold placeholders.
+    /// Additional headers, which replace the sample's headers of the same name. They may contain placeholders.
     pub headers: Vec<(String, String)>,
-    /// A body in the place of the sample's, sent as it is.
+    /// A body that replaces the sample's body. Placeholders in it are not expanded.
     pub body: Option<Bytes>,
 }
 
 /// A request, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SampleRequest {
-    /// The method.
+    /// The HTTP method.
     pub method: Method,
     /// Path and query.
     pub target: String,
-    /// The headers.
+    /// The request headers.
     pub headers: HeaderMap,
-    /// The body.
+    /// The request body.
     pub body: Bytes,
-    /// The tokens that it proves itself by, which are not to be shown.
+    /// The tokens that authenticate the request. They must not be displayed.
     pub tokens: Vec<CarriedSecret>,
 }
 
-/// Why there is no request that the source accepts.
+/// The reason why no acceptable sample request could be built.
 #[derive(Debug, thiserror::Error)]
 pub enum SampleError {
-    /// The manifest has none.
+    /// The plugin's manifest has no sample.
     #[error("the plugin `{0}` has no sample in its manifest")]
     None(String),
-    /// It cannot be sent over HTTP once it is filled in.
+    /// The expanded sample is not valid HTTP.
     #[error("the sample's {what} cannot be sent: {value:?}")]
     NotHttp {
-        /// The method or a header.
+        /// The invalid part: the method, a header name or a header value.
         what: &'static str,
-        /// Its value.
+        /// The invalid text.
         value: String,
     },
-    /// The source's signature stands in the body, and the sample's does not.
+    /// The source expects the signature in the body, but the sample does not put it there.
     #[error(
         "the sample has no place for a signature at `{0}`\nhint: write a preset whose `sample` has {{signature}} in its body"
     )]
     InBody(String),
-    /// Only the provider can sign it, for a key of that name and of one of these kinds, where they are known.
+    /// Only the provider can sign the sample. Contains the public key's name and, if known, the acceptable key
+    /// algorithms.
     #[error(
         "the plugin verifies with the public key `{0}`: only the provider has the private key that signs"
     )]
     PublicKey(String, Vec<PublicAlgorithm>),
-    /// It is not a signature that is asked for.
+    /// The plugin verifies a JSON Web Token, whose claims the gateway cannot generate.
     #[error(
         "the plugin verifies a JSON Web Token under `{0}`, whose claims only the provider knows"
     )]
     Token(String),
-    /// There is nothing to sign it with.
+    /// The secret that is needed for signing has no value.
     #[error(
         "the source has no value of the secret `{0}`, which the sample is signed with; what a public key \
          verifies only the provider can sign"
     )]
     NoSecret(String),
-    /// It is refused, signed or before it could be.
+    /// The plugin rejected the sample, either before or after it was signed.
     #[error(
         "the plugin refuses {what}: {reason}\nhint: `--header NAME:VALUE` and `--body FILE` change it"
     )]
     Refused {
-        /// The sample, with a signature or without.
+        /// A description of the sample that indicates whether it was signed.
         what: &'static str,
         /// The plugin's reason.
         reason: String,
@@ -103,7 +104,7 @@ pub enum SampleError {
     Fault(#[from] PluginFault),
 }
 
-/// Fills in and signs the plugin's sample, so that the source that is set up like this accepts it.
+/// Fills in and signs the plugin's sample so that the source described by `setup` accepts it.
 pub fn sign(
     plugin: &WasmPlugin,
     setup: &Arc<SourceSetup>,
@@ -113,8 +114,8 @@ pub fn sign(
     signed(plugin, setup, draft, |signature| filling.request(signature))
 }
 
-/// Signs a request to the source at `path` anew: the headers and parameters in which the sample has a signature or a
-/// time are replaced, and all else stays.
+/// Signs an existing request again for the source at `path`. Only the headers and query parameters that contain a
+/// signature or timestamp in the plugin's sample are replaced.
 pub fn sign_again(
     plugin: &WasmPlugin,
     setup: &Arc<SourceSetup>,
@@ -148,7 +149,8 @@ pub fn sign_again(
     })
 }
 
-/// Returns the request with the signature that the plugin asks for.
+/// Builds the request twice: first with a placeholder, to learn which signature the plugin expects, and then with that
+/// signature.
 fn signed(
     plugin: &WasmPlugin,
     setup: &Arc<SourceSetup>,
@@ -169,11 +171,11 @@ fn signed(
     })
 }
 
-/// The sample as the manifest has it.
+/// The description of an unsigned sample in error messages.
 const UNSIGNED: &str = "its own sample";
 
-/// Returns the headers that a source's options name and the sample has not: the time where the time of signing is looked for,
-/// and an id elsewhere. One that makes a handshake of a delivery is left out.
+/// Returns the headers that the source's options refer to but the sample lacks. The timestamp header gets the time, and
+/// other headers get the id. Headers that would turn the request into a handshake are omitted.
 fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, String)> {
     let given = |name: &str| setup.options.get(name).map(String::as_str);
     let sample = manifest.sample.iter().flat_map(|sample| &sample.headers);
@@ -189,7 +191,7 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
     };
     let is_of_delivery = |name: &str| name != "token" && !name.starts_with("challenge");
     let mut named = Vec::new();
-    // What is read of several options is a time if any reads it as one.
+    // Handle `timestamp` first, so that a header that several options use gets a timestamp.
     let (times, others): (Vec<_>, Vec<_>) = manifest
         .options
         .iter()
@@ -216,7 +218,7 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
             .filter(|at| at.starts_with("query:"))
             .map(|at| (at.to_owned(), time)),
     );
-    // A JSON Web Token's sample has it in one header, whatever the options say.
+    // The JSON Web Token sample always uses the same header, so add the header that the source's options specify.
     let jwt = given("algorithms").and(given("token"));
     if let Some(header) =
         jwt.and_then(|place| grammar::alternatives(place)[0].strip_prefix("header:"))
@@ -240,7 +242,8 @@ fn accepted(
     }
 }
 
-/// Returns the first signature that can be made of what the plugin asked for; `None` where it asked for nothing.
+/// Returns the first signature that the host can produce for the requested verifications, or `None` if the plugin
+/// requested none.
 fn signature(asked: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, SampleError> {
     let mut obstacle = None;
     for asked in asked {
@@ -268,7 +271,8 @@ fn signature(asked: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, Sample
     obstacle.map_or(Ok(None), Err)
 }
 
-/// Returns the options as the plugin finds them: the source's, else the manifest's defaults, else empty.
+/// Maps each `{option:NAME}` placeholder to its value: the source's option, else the manifest's default, else an empty
+/// string.
 fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String> {
     let default = |name: &str, default: &Option<String>| {
         let given = setup.options.get(name).or(default.as_ref());
@@ -282,12 +286,12 @@ fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String>
         .collect()
 }
 
-/// What stands in the signature's place.
+/// Supplies the text for the signature placeholders.
 trait SignatureSource {
     fn text(&self, encoding: Option<Encoding>) -> String;
 }
 
-/// Text of the right form that is no signature.
+/// A well-formed but invalid signature (all zeros).
 struct PlaceholderSignature;
 
 impl SignatureSource for PlaceholderSignature {
@@ -296,7 +300,7 @@ impl SignatureSource for PlaceholderSignature {
     }
 }
 
-/// The signature that fits.
+/// The signature that the plugin expects.
 struct ValidSignature {
     bytes: Vec<u8>,
     encoding: Encoding,
@@ -317,10 +321,10 @@ fn text(encoding: Encoding, bytes: &[u8]) -> String {
     String::from_utf8_lossy(&encoding.encode(bytes)).into_owned()
 }
 
-/// A sample being filled in.
+/// Expands the placeholders of a sample.
 struct SampleBuilder<'a> {
     sample: &'a Sample,
-    /// By placeholder.
+    /// The option values, indexed by placeholder.
     options: BTreeMap<String, String>,
     draft: &'a SampleValues,
 }
@@ -374,7 +378,8 @@ impl<'a> SampleBuilder<'a> {
     }
 }
 
-/// Returns headers with their placeholders filled in: `own`, and those of `others` that have another name.
+/// Merges two header lists and expands their placeholders. A header in `own` replaces headers of the same name in
+/// `others`.
 fn filled(
     own: &[(String, String)],
     others: &[(String, String)],
@@ -404,7 +409,8 @@ fn not_http<'a, T, E>(
 }
 
 impl SampleRequest {
-    /// Puts values at their places, instead of what is there: a place is a header's name or a locator.
+    /// Sets headers and query parameters, replacing existing values. Each key in `values` is a header name or a locator
+    /// such as `query:NAME`.
     fn put(&mut self, values: &[(String, String)]) -> Result<(), SampleError> {
         let mut headers = HeaderMap::new();
         for (place, value) in values {
@@ -433,7 +439,7 @@ impl SampleRequest {
         self.target = format!("{path}?{others}{and}{name}={value}");
     }
 
-    /// Returns path and query as they may be shown: without what holds a token.
+    /// Returns the path and query for display, without parameters that contain a token.
     pub fn shown_target(&self) -> String {
         let Some((path, query)) = self.target.split_once('?') else {
             return self.target.clone();
@@ -444,7 +450,7 @@ impl SampleRequest {
         }
     }
 
-    /// Returns the delivery that the gateway will make of it.
+    /// Returns the delivery that the gateway would create on receiving this request.
     pub fn delivery(&self, draft: &SampleValues) -> Arc<Delivery> {
         let path = self.target.split('?').next().unwrap_or_default();
         let rest = path.strip_prefix(&draft.path).unwrap_or_default();

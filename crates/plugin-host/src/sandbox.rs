@@ -1,7 +1,7 @@
-//! The sandboxes: one engine, compiled plugins, and a fresh instance for every delivery.
+//! Compiles plugins with a shared wasmtime engine, and runs each delivery in a fresh instance.
 //!
-//! Every limit that a plugin can run into stands in [`SandboxLimits`] and is told apart from the others when it does.
-//! A store that trapped is dropped like any other: nothing of one delivery survives into the next.
+//! [`SandboxLimits`] defines the limits that a plugin can exceed, and the resulting fault identifies the limit. The
+//! store is dropped after every call, including one that traps, so no state carries over to the next delivery.
 
 use std::borrow::Cow;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -24,39 +24,38 @@ use super::{
 use crate::delivery::Delivery;
 use crate::mismatch::diagnose;
 
-/// How often the wall clock of running plugins is looked at.
+/// The interval at which the wall-clock timeouts of running plugins are checked.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Core instances, memories and tables that one component may be made of. Plain Rust plugins need three
-/// instances.
+/// Maximum number of core instances, memories and tables in one component. A plain Rust plugin needs three instances.
 const INSTANCES_PER_PLUGIN: u32 = 8;
 const MEMORIES_PER_PLUGIN: u32 = 2;
 const TABLES_PER_PLUGIN: u32 = 4;
-/// The same for those that bring a language's runtime: componentize-py 0.25 links one of each library.
+/// The higher limits for plugins that bundle a language runtime. componentize-py 0.25 links one instance per library.
 const INSTANCES_PER_RUNTIME: u32 = 64;
 const TABLES_PER_RUNTIME: u32 = 16;
 
-/// Sandboxes beside those of deliveries: a plugin that is being loaded is asked for its manifest in one, and
-/// must take none from a delivery that holds a slot.
+/// Additional sandboxes for reading the manifest of a plugin that is being loaded, so that loading never takes a
+/// sandbox away from a delivery.
 const LOADING: u32 = 1;
 
-/// Why there is no sandbox, or why a file is no plugin.
+/// The reason why the sandboxes cannot be created or a plugin cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum SandboxError {
-    /// The machine does not have what the limits demand.
+    /// The machine lacks the resources that the limits require.
     #[error(
         "cannot reserve {calls} sandboxes of {memory} bytes: {reason}\n\
          hint: lower `plugins.concurrent_calls`, or raise the limit of virtual memory (ulimit -v)"
     )]
     Reserve {
-        /// How many sandboxes.
+        /// The number of sandboxes.
         calls: u32,
-        /// The memory of each in bytes.
+        /// The memory of each sandbox, in bytes.
         memory: usize,
-        /// The runtime's word for it.
+        /// Wasmtime's error message.
         reason: String,
     },
-    /// The compile cache's directory is of no use.
+    /// The directory of the compile cache cannot be used.
     #[error(
         "cannot use {} as the compile cache: {reason}\n\
          hint: `plugins.cache` names a directory that the gateway's user can write to",
@@ -65,37 +64,37 @@ pub enum SandboxError {
     Cache {
         /// The directory.
         path: std::path::PathBuf,
-        /// The runtime's word for it.
+        /// The error message from the operating system or wasmtime.
         reason: String,
     },
-    /// Some other file.
+    /// The file is not WebAssembly.
     #[error("it is not WebAssembly\nhint: build it with `hookgate plugin build DIR`")]
     NotWasm,
-    /// Truncated, larger than the limits from the start, or of features that are not allowed.
+    /// The component is truncated, initially exceeds the limits, or uses features that are not allowed.
     #[error("it is not a valid component: {reason}")]
     Invalid {
-        /// The runtime's word for it.
+        /// Wasmtime's error message.
         reason: String,
     },
-    /// A core module.
+    /// The file is a core module instead of a component.
     #[error(
         "it is a core module, not a component\nhint: build it with `hookgate plugin build DIR`"
     )]
     CoreModule,
-    /// Compiled already, by whom nobody knows.
+    /// The file is precompiled machine code, which cannot be trusted.
     #[error("it is machine code, not WebAssembly; compiled plugins are not loaded")]
     Precompiled,
-    /// Imports beyond the interface.
+    /// The component has imports outside the plugin interface.
     #[error(
         "it imports {}, which no plugin gets\n\
          hint: plugins import hookgate:provider@1 alone; build for wasm32-unknown-unknown, without WASI",
         names.join(", ")
     )]
     ForeignImports {
-        /// Their names.
+        /// The names of the imports that are not allowed.
         names: Vec<String>,
     },
-    /// Imports WASI, which brings a language's runtime with it.
+    /// The component imports WASI, as plugins with a bundled language runtime do, and such plugins are not enabled.
     #[error(
         "it imports WASI ({} interfaces), as plugins do that bring a language's runtime\n\
          hint: build Rust for wasm32-unknown-unknown, without WASI; what has to bring a runtime, as JavaScript and \
@@ -103,19 +102,19 @@ pub enum SandboxError {
         .names.len()
     )]
     Wasi {
-        /// The interfaces.
+        /// The names of the imported WASI interfaces.
         names: Vec<String>,
     },
-    /// Not the interface of hookgate:provider@1.
+    /// The component does not match the interface `hookgate:provider@1`.
     #[error(
         "it does not fit hookgate:provider@1: {reason}\n\
          hint: build it with the SDK, or from the wit/, of this gateway's version"
     )]
     Mismatch {
-        /// The runtime's word for it.
+        /// Wasmtime's error message.
         reason: String,
     },
-    /// The manifest could not be had.
+    /// The plugin failed while returning its manifest.
     #[error("its manifest cannot be had: {0}")]
     Manifest(PluginFault),
     /// The manifest is not valid.
@@ -129,14 +128,14 @@ pub struct Sandbox {
     linker: Linker<CallState>,
     limits: SandboxLimits,
     slots: Arc<Semaphore>,
-    /// Held while a plugin is asked for its manifest.
+    /// Locked while a plugin's manifest is being read.
     loading: Mutex<()>,
-    /// Dropped with the sandbox and the last of its plugins, which ends the ticker.
+    /// Keeps the ticker thread running until this sandbox and all of its plugins are dropped.
     ticker: Arc<mpsc::Sender<()>>,
 }
 
 impl Sandbox {
-    /// Reserves the sandboxes.
+    /// Creates the engine and reserves memory for the sandboxes.
     pub fn new(limits: SandboxLimits) -> Result<Self, SandboxError> {
         let cache = limits.cache.as_deref().map(open_cache).transpose()?;
         Self::with_cache(limits, cache)
@@ -170,7 +169,7 @@ impl Sandbox {
         })
     }
 
-    /// Compiles a component and asks for its manifest.
+    /// Compiles a component and reads its manifest.
     pub fn load(&self, bytes: &[u8]) -> Result<WasmPlugin, SandboxError> {
         if Engine::detect_precompiled(bytes).is_some() {
             return Err(SandboxError::Precompiled);
@@ -178,7 +177,7 @@ impl Sandbox {
         if !bytes.starts_with(b"\0asm") {
             return Err(SandboxError::NotWasm);
         }
-        // `\0asm`, then the version: a core module's layer is 0.
+        // The header is `\0asm`, a version and a layer. A core module has version 1 and layer 0.
         if bytes.starts_with(b"\0asm\x01\0\0\0") {
             return Err(SandboxError::CoreModule);
         }
@@ -212,7 +211,8 @@ impl Sandbox {
         Ok(plugin)
     }
 
-    /// Returns the interfaces of WASI that it imports beside Hookgate's; nothing else may be imported.
+    /// Returns the WASI interfaces that the component imports. Fails on any other import outside the plugin interface,
+    /// and on WASI imports unless runtimes are enabled.
     fn refuse_foreign_imports(&self, component: &Component) -> Result<Vec<String>, SandboxError> {
         let ty = component.component_type();
         let names = ty.imports(&self.engine).map(|(name, _)| name.to_owned());
@@ -231,12 +231,12 @@ impl Sandbox {
     }
 }
 
-/// The most random bytes that a runtime gets at once.
+/// Maximum number of bytes that one `get-random-bytes` call returns.
 const MAX_ZEROS: usize = 4096;
 
-/// WASI that gives nothing: no files, no network, no clock. Who calls any of it ends its delivery. What runtimes
-/// ask for as they start is answered: the environment is empty, and random bytes are all zero, so that the verdict
-/// depends on the delivery alone.
+/// Links WASI stubs that provide no files, network or clock. Calling a stub traps, except for the functions that
+/// language runtimes need at startup. Those return an empty environment and all-zero random bytes, so that the verdict
+/// depends only on the delivery.
 fn grant_nothing(
     linker: &mut Linker<CallState>,
     component: &Component,
@@ -283,7 +283,7 @@ fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
         .max_tables_per_module(tables)
         .max_memory_size(limits.most_memory())
         .table_elements(limits.table_elements)
-        // Zeroing the small memory of a plain plugin by hand is cheaper than giving its pages back.
+        // Zeroing the small memory of a plain plugin is cheaper than returning its pages to the operating system.
         .linear_memory_keep_resident(256 << 10)
         .table_keep_resident(64 << 10);
     pool
@@ -295,18 +295,19 @@ fn open_cache(path: &std::path::Path) -> Result<Cache, SandboxError> {
         reason,
     };
     std::fs::create_dir_all(path).map_err(|error| refused(error.to_string()))?;
-    // The runtime takes absolute paths only.
+    // Wasmtime accepts only absolute paths.
     let absolute = path
         .canonicalize()
         .map_err(|error| refused(error.to_string()))?;
     let mut config = CacheConfig::new();
     config.with_directory(absolute);
-    // Compressing a plugin harder at its 256th use would take more memory than all the rest of a small gateway.
+    // Disable recompression. By default wasmtime recompresses a cache entry at a higher level on its 256th use, which
+    // needs more memory than the rest of a small gateway.
     config.with_optimized_compression_level(config.baseline_compression_level());
     Cache::new(config).map_err(|error| refused(format!("{error:#}")))
 }
 
-/// Ticks until what it returns is dropped.
+/// Starts a thread that increments the engine's epoch every `TICK`, until the returned sender is dropped.
 fn start_ticker(engine: &Engine) -> Arc<mpsc::Sender<()>> {
     let (alive, dropped) = mpsc::channel();
     let engine = engine.weak();
@@ -332,13 +333,13 @@ pub struct WasmPlugin {
     engine: Engine,
     limits: SandboxLimits,
     slots: Arc<Semaphore>,
-    /// Without it, nothing would end what fuel does not.
+    /// Keeps the ticker thread running. Without it, the wall-clock timeout would never fire.
     _ticker: Arc<mpsc::Sender<()>>,
     manifest: Manifest,
 }
 
 impl WasmPlugin {
-    /// Makes the same plugin as another provider's: with the manifest of a preset.
+    /// Returns a copy of this plugin with a different manifest. This is how a preset becomes a provider.
     #[must_use]
     pub fn with_manifest(&self, manifest: Manifest) -> Self {
         Self {
@@ -353,7 +354,7 @@ impl WasmPlugin {
         store.limiter(|call| &mut call.guard);
         store.set_hostcall_fuel(limits.output);
         let ticks = limits.wall_clock.as_millis().div_ceil(TICK.as_millis()) + 1;
-        // Half of all ticks: the deadline is added to those that have passed.
+        // Cap the deadline at `u64::MAX / 2` to avoid overflow, because wasmtime adds it to the current epoch.
         store.set_epoch_deadline(u64::try_from(ticks).unwrap_or(u64::MAX).min(u64::MAX / 2));
         let spent = store.data().decoding_cost() as u64;
         store
@@ -374,8 +375,8 @@ impl WasmPlugin {
             .map_err(|error| self.fault(&error, &mut store))
     }
 
-    /// Decides about a delivery and tells what was asked of the host meanwhile, with the MACs that would have
-    /// fitted. For whoever owns the secrets and signs a request of their own.
+    /// Performs a dry run: handles a delivery and also returns the verifications that the plugin requested, including
+    /// the correct MACs. Only for callers that own the secrets, for example to sign a sample request.
     pub fn rehearse(
         &self,
         delivery: &Arc<Delivery>,
@@ -426,7 +427,7 @@ impl WasmPlugin {
         Ok((handled, call))
     }
 
-    /// Returns what ended a call.
+    /// Converts the error that ended a call into a fault.
     fn fault(&self, error: &wasmtime::Error, store: &mut Store<CallState>) -> PluginFault {
         let call = store.data();
         let limits = self.limits.of_body(call.body_length());

@@ -1,7 +1,9 @@
-//! A preset from one request and its secret: tries the ways in which providers sign until one fits.
+//! Derives a preset (options for a generic plugin) from one captured request and its secret, by trying common signature
+//! schemes until one matches.
 //!
-//! Guesses nothing that the request does not prove: what the preset says of the signature was computed and compared. Ids
-//! and types it only points to, and says nothing of identity, which one request cannot show.
+//! The preset's signature settings are never guessed: they are confirmed by computing the signature. The locations of
+//! the event id and type are only suggestions. The preset makes no claim about what retries keep, because one request
+//! cannot show that.
 
 mod captured;
 mod preset;
@@ -14,7 +16,7 @@ use super::SECRET_FORMS;
 pub use captured::{CapturedError, CapturedRequest};
 pub use preset::write;
 
-/// How providers separate what they sign.
+/// Separators that providers put between the parts of a signed message.
 const BETWEEN: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];
 
 const ENCODINGS: [(Encoding, &str); 3] = [
@@ -23,62 +25,62 @@ const ENCODINGS: [(Encoding, &str); 3] = [
     (Encoding::Base64Url, "base64-url"),
 ];
 
-/// How a request is proved.
+/// How a request is authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proof {
-    /// By a MAC in a header or the query.
+    /// A MAC in a header or query parameter.
     Signature(MacScheme),
-    /// By the secret itself.
+    /// The secret itself, sent as a token.
     Token {
-        /// Where it is, as the plugin `token` says it.
+        /// The token's location, in the syntax of the `token` plugin.
         locator: String,
-        /// What stands before it.
+        /// The text before the token, such as `Bearer `.
         prefix: String,
     },
 }
 
-/// How a MAC is made and where it is, in the words of the plugin `hmac`.
+/// How a MAC is computed and where it is sent, expressed as options of the `hmac` plugin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MacScheme {
     /// The header that holds the signature, or `query:NAME`.
     pub header: String,
-    /// How it is written there.
+    /// The signature's format in that header or parameter.
     pub written: SignatureCandidate,
-    /// The algorithm.
+    /// The name of the MAC algorithm.
     pub algorithm: &'static str,
-    /// The key's form.
+    /// The name of the key format.
     pub form: &'static str,
-    /// What is signed.
+    /// The template of the signed message, such as `{timestamp}.{body}`.
     pub signed: String,
-    /// Where the time of signing is, where that is signed.
+    /// The timestamp, if the signed message includes one.
     pub time: Option<TimestampCandidate>,
 }
 
-/// A text in a header that may be a signature.
+/// A string in a header or query parameter that may be a signature.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SignatureCandidate {
-    /// The signature.
+    /// The encoded signature.
     pub text: String,
-    /// Its encoding.
+    /// The name of the signature's encoding.
     pub encoding: &'static str,
-    /// What stands before it.
+    /// The text before the signature, such as `sha256=`.
     pub prefix: String,
-    /// What stands between the elements where the header is a list.
+    /// The separator between elements, if the header is a list.
     pub separator: Option<char>,
 }
 
-/// A text that may be the time of signing.
+/// A string that may be the signed timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimestampCandidate {
-    /// The text.
+    /// The timestamp as it appears in the request.
     pub text: String,
-    /// Where it is.
+    /// The timestamp's location, such as `header:X-Time`.
     pub locator: String,
-    /// How it is written.
+    /// The timestamp's format: `s`, `ms`, `rfc3339` or `http-date`.
     pub unit: &'static str,
 }
 
-/// A piece of what is signed, as the option `signed` writes it, and the bytes that it stands for.
+/// One part of a signed message: its notation in the `signed` option, and its bytes.
 #[derive(Clone)]
 struct SignedPart<'a> {
     written: String,
@@ -94,7 +96,7 @@ impl<'a> SignedPart<'a> {
     }
 }
 
-/// Returns how the request is proved by this secret; `None` where no way that was tried fits.
+/// Determines how `secret` authenticates the request. Returns `None` if none of the tried schemes matches.
 pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let parameters = request.parameters();
     let signature = request
@@ -112,7 +114,7 @@ pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
         .or_else(|| token(request, secret))
 }
 
-/// Returns all texts of a header's value that may be a signature, with the bytes that they stand for.
+/// Returns all substrings of a header value that may be a signature, each with its decoded bytes.
 fn written(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
     let lists = [',', ';', ' '].into_iter().filter(|c| value.contains(*c));
     let lists = lists.flat_map(|c| value.split(c).map(move |one| (Some(c), one.trim())));
@@ -141,10 +143,10 @@ fn written(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
     found
 }
 
-/// An algorithm, with the name that the plugin `hmac` has for it.
+/// A MAC algorithm and its name in the `hmac` plugin.
 type NamedAlgorithm = (Mac, &'static str);
 
-/// Returns the HMAC and the plain digest that have this length.
+/// Returns the HMAC, and the plain digest if one is supported, whose output has `length` bytes.
 fn macs(length: usize) -> Option<(NamedAlgorithm, Option<NamedAlgorithm>)> {
     let (hash, hmac, plain) = match length {
         16 => return Some(((Mac::HmacMd5, "hmac-md5"), None)),
@@ -192,7 +194,7 @@ fn scheme(
         SignedPart::new("{body}", &request.body),
         SignedPart::new("{body-sha256}", digest.as_bytes()),
     ];
-    // A time that is signed is told as one, and not as some header.
+    // Try timestamps first, so that a signed timestamp is reported as `{timestamp}` and not as an ordinary header.
     for time in times.iter().map(Some).chain([None]) {
         for body in &bodies {
             for parts in messages(request, header, body, time) {
@@ -217,7 +219,8 @@ fn scheme(
     None
 }
 
-/// Returns what may have been signed: the body, with the time, headers, method and target before or after it.
+/// Returns the candidate messages for an HMAC: the body, preceded or followed by the timestamp, a header, or the method
+/// and target.
 fn messages<'a>(
     request: &'a CapturedRequest,
     header: &str,
@@ -276,7 +279,7 @@ fn joined<'a>(order: &[SignedPart<'a>], between: &'static str) -> Vec<SignedPart
     parts
 }
 
-/// Returns what a plain digest may have been made of.
+/// Returns the candidate messages for a plain digest, which include the secret.
 fn with_secret<'a>(
     body: &SignedPart<'a>,
     time: Option<&'a TimestampCandidate>,
@@ -299,7 +302,8 @@ fn with_secret<'a>(
         .collect()
 }
 
-/// Returns the texts that may be the time of signing: elements of the signature's header, other headers, the query's parameters.
+/// Returns the timestamp candidates from the elements of the signature header, the other headers and the query
+/// parameters.
 fn times(
     request: &CapturedRequest,
     header: &str,
@@ -341,7 +345,7 @@ fn time(text: &str, locator: String) -> Option<TimestampCandidate> {
     })
 }
 
-/// Returns where the secret itself is.
+/// Searches the headers and the query for the secret itself.
 fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let secret = std::str::from_utf8(secret).ok()?;
     let made = |locator: String, value: &str| {
@@ -364,7 +368,7 @@ fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     })
 }
 
-/// Returns whether a header is one that any client sends, which no provider signs by name.
+/// Returns whether `name` is a standard client or proxy header, which providers do not include in signatures.
 fn is_common(name: &str) -> bool {
     const COMMON: [&str; 12] = [
         "host",

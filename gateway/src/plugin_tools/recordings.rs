@@ -1,6 +1,7 @@
-//! Deliveries as files: each is a list of one vector, which has the path that it came to in the place of secrets.
+//! Saves deliveries as files. Each file is a JSON array with one test vector, which contains the request's path and
+//! query instead of secrets.
 //!
-//! Files are numbered, so their names sort as the deliveries came. None is ever overwritten.
+//! Files are numbered, so their names sort in order of arrival. An existing file is never overwritten.
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, Write as _};
@@ -22,12 +23,12 @@ use crate::outcome::Outcome;
 #[derive(Debug)]
 pub struct Recordings {
     directory: PathBuf,
-    /// The highest number that is known to be taken.
+    /// The highest file number that is known to be in use.
     last: u64,
 }
 
 impl Recordings {
-    /// Opens a directory, or makes it for its owner alone.
+    /// Opens a directory. If it does not exist, it is created with access for its owner only.
     pub fn open(directory: &Path) -> io::Result<Self> {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700).create(directory)?;
@@ -42,8 +43,8 @@ impl Recordings {
         })
     }
 
-    /// Writes a delivery to a source, TENANT/SOURCE, of this provider. Only the owner can read the file: the token of
-    /// a source that has one stands in it.
+    /// Saves a delivery to `source` (`TENANT/SOURCE`) and returns the file's path. Only the owner can read the file,
+    /// because it contains the secret if the source authenticates with a token.
     pub fn write(&mut self, source: &str, provider: &str, of: &Exchange) -> io::Result<PathBuf> {
         let text = serde_json::to_string_pretty(&[RecordingFile::of(provider, of)])?;
         let text = escape::lines(&text) + "\n";
@@ -107,15 +108,15 @@ impl<'a> RecordingFile<'a> {
     }
 }
 
-/// Returns what the plugin made of a delivery, as far as the answer tells. What it did not refuse counts as valid.
+/// Infers the plugin's verdict from the gateway's response. A delivery counts as valid unless the plugin rejected it.
 fn verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
-    // Only answers to handshakes have it.
+    // Only responses to handshakes have this header.
     if reply.headers.contains_key("x-content-type-options") {
         return (VectorKind::Handshake, Expectation::Valid);
     }
-    // That refusal is the source's own, of a delivery that is authentic.
+    // A missing event id is rejected by the source, after the plugin has accepted the delivery as authentic.
     let without_id = Outcome::Rejected(RejectKind::NoEventId).answer(None);
-    // Whatever its status: some providers are asked to come again with a signature.
+    // Detect a missing signature by the response body, because some providers get a status that makes them retry.
     let unsigned = Outcome::Rejected(RejectKind::MissingSignature).answer(None);
     match reply.status.as_u16() {
         _ if reply.body == unsigned.body => (VectorKind::Webhook, Expectation::Invalid),
@@ -126,7 +127,7 @@ fn verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
     }
 }
 
-/// Writes headers as an object, a name as often as it came.
+/// Serializes headers as a JSON object. A repeated header produces a repeated key.
 fn pairs<S: Serializer>(headers: &HeaderMap, to: S) -> Result<S::Ok, S::Error> {
     let all = headers.iter();
     to.collect_map(all.map(|(name, it)| (name.as_str(), String::from_utf8_lossy(it.as_bytes()))))

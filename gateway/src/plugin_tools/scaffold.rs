@@ -1,7 +1,7 @@
-//! `hookgate plugin new`: the crate of a plugin, ready to be built, with the SDK of this very gateway in it.
+//! Implements `hookgate plugin new`, which creates a plugin crate that is ready to build.
 //!
-//! A crate that was made needs nothing but cargo: the SDK and the interface are written beside it, so they fit.
-//! Starts from a plain HMAC of the body, or from one of the project's own plugins.
+//! The crate includes this gateway's SDK and WIT interface, so their versions match and only cargo is needed to build
+//! it. The code starts either as a plain HMAC of the body or as a copy of a built-in plugin.
 
 use std::fs;
 use std::io;
@@ -16,10 +16,10 @@ use crate::delivery::Name;
 
 static SDK: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../plugins/sdk/src");
 const WIT: &str = include_str!("../../../wit/provider.wit");
-/// Where the version of what the SDK is generated with stands.
+/// The Cargo manifest of the plugins workspace, which specifies the SDK's version of `wit-bindgen`.
 const PLUGINS: &str = include_str!("../../../plugins/Cargo.toml");
 
-/// A plugin to start from.
+/// A built-in plugin that `--like` can copy.
 struct PluginTemplate {
     name: &'static str,
     source: Dir<'static>,
@@ -66,24 +66,24 @@ static MODELS: &[PluginTemplate] = &[
     },
 ];
 
-/// Why no crate was made.
+/// The reason why a plugin crate could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ScaffoldError {
-    /// Not a name that a plugin can have.
+    /// The name is not a valid plugin name.
     #[error(
         "making the plugin {0:?}: its name is not lower-case letters, digits and hyphens\n\
          hint: name the provider, such as `acme` or `acme-billing`"
     )]
     Name(String),
-    /// Nothing to start from.
+    /// `--like` names an unknown template.
     #[error("making a plugin like {like:?}: there is none to start from\nhint: start from one of {}", known.join(", "))]
     Model {
-        /// What was asked for.
+        /// The requested template.
         like: String,
-        /// What there is.
+        /// The available templates.
         known: Vec<&'static str>,
     },
-    /// Something is there already.
+    /// The target path already exists.
     #[error("making the plugin in {}: it is there already\nhint: remove it, or choose another name", .0.display())]
     Exists(PathBuf),
     /// A file could not be written.
@@ -96,7 +96,7 @@ pub enum ScaffoldError {
     },
 }
 
-/// Writes the crate of a plugin of that name into `directory`, which must not be there.
+/// Creates a crate for the plugin `name` in `directory`, which must not exist yet.
 pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), ScaffoldError> {
     if Name::new(name).is_none() {
         return Err(ScaffoldError::Name(name.into()));
@@ -116,7 +116,7 @@ pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), Sca
         ("sdk/wit/provider.wit".into(), WIT.into()),
     ];
     files.extend(texts(&SDK, "sdk/src").map(|(path, text)| {
-        // The interface lies beside the source here.
+        // In the generated crate, the WIT files are inside the SDK's directory.
         (path, text.replace("path: \"../../wit\"", "path: \"wit\""))
     }));
     if let Some(model) = model {
@@ -143,7 +143,7 @@ fn model(like: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
     })
 }
 
-/// Returns the files of a directory and below, each under `at`.
+/// Returns the path and contents of every file in `directory`, recursively. Each path is prefixed with `at`.
 fn texts<'a>(
     directory: &'a Dir<'_>,
     at: &'a str,
@@ -164,7 +164,8 @@ fn put(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     })
 }
 
-/// With the profile of the project's own plugins: each delivery pays for the size of the module.
+/// Returns the crate's `Cargo.toml`. It uses the release profile of the built-in plugins, because a larger module makes
+/// every delivery more expensive.
 fn crate_manifest(name: &str) -> String {
     format!(
         "[package]\nname = \"{name}-plugin\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n\n\
@@ -194,14 +195,14 @@ fn renamed_manifest(model: &PluginTemplate, name: &str) -> String {
     manifest["version"] = "0.1.0".into();
     manifest["documentation"] = format!("https://{name}.example/docs/webhooks").into();
     manifest["evidence"] = "documentation".into();
-    // Nobody has held this one against anything yet.
+    // The new manifest has not been checked against any documentation yet.
     if let Some(keys) = manifest.as_object_mut() {
         keys.remove("checked");
     }
     pretty(&manifest)
 }
 
-/// Makes a plugin of the model's that is valid and one that is not: something to replace that works.
+/// Copies one valid and one invalid test vector from the template, as working examples for the author to replace.
 fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
     let all: Vec<Value> = serde_json::from_str(model.vectors).unwrap_or_default();
     let first = |expect: &str| {
@@ -221,7 +222,7 @@ fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
     pretty(&Value::Array(two))
 }
 
-/// Signed here, under a secret of its own.
+/// Generates one valid and one invalid test vector for the plain HMAC template, signed with an example secret.
 fn own_vectors(name: &str) -> String {
     const SECRET: &str = "a secret of this file alone";
     let body = r#"{"id":"evt_1","type":"order.paid","customer":"c-1"}"#;

@@ -1,8 +1,9 @@
-//! Published signatures as tests of a plugin: reads vectors, and runs each against a source of its own.
+//! Tests a plugin with test vectors, which are example requests with expected results. Each vector runs against a
+//! separate source.
 //!
-//! Knows the plugin seam alone, so it holds the real WebAssembly in the real host to them, and an
-//! in-process plugin just as well. A vector passes only if what came out is what it expects: a fault is never
-//! a refusal, and a vector whose secret is no key proves nothing.
+//! This module runs vectors through the [`Plugin`] trait, so it works with WebAssembly plugins in the real host as well
+//! as with in-process plugins. A vector passes only if the verdict is the expected one. A plugin fault never counts as
+//! a rejection, and a vector whose secret cannot be decoded fails.
 
 mod compare;
 mod explain;
@@ -24,12 +25,13 @@ pub use files::{VectorsError, files, read, read_presets};
 pub use format::{ConfiguredSource, Expectation, OptionsFile, RecordedTarget, Vector, VectorKind};
 pub use report::{VectorReport, VectorResult};
 
-/// Runs the vectors of the plugin's schemes, each against a source of its own.
+/// Runs the vectors whose scheme the plugin's manifest lists, each against a separate source.
 pub fn run(plugin: &dyn Plugin, vectors: &[Vector], presets: &OptionsFile) -> VectorReport {
     run_of(None, plugin, vectors, presets)
 }
 
-/// Runs those of one provider, as a preset is for one; of all where none is named.
+/// Like [`run`], but runs only the vectors of `provider` if one is given. This is used for presets, which describe a
+/// single provider.
 pub fn run_of(
     provider: Option<&str>,
     plugin: &dyn Plugin,
@@ -62,7 +64,7 @@ pub fn run_of(
     report
 }
 
-/// Returns the delivery of a vector, and the source that it is for; the error says why there is none.
+/// Builds the delivery and the source that a vector describes. Fails with a reason if the source cannot be built.
 pub fn source(
     plugin: &dyn Plugin,
     vector: &Vector,
@@ -73,7 +75,7 @@ pub fn source(
     Ok((delivery(vector), setup))
 }
 
-/// Returns what happened; as an error, where that is not what was expected.
+/// Runs one vector and describes the result. The description is returned as `Err` if the vector failed.
 fn run_one(plugin: &dyn Plugin, vector: &Vector, presets: &OptionsFile) -> Result<String, String> {
     let mut notes = Vec::new();
     let setup = any_setup(plugin.manifest(), vector, presets, &mut notes)?;

@@ -1,9 +1,10 @@
-//! The plugins at hand, by the names in their manifests: those of a directory, the presets beside them, and the shipped.
+//! Loads the plugins and presets in the plugin directory and the built-in providers, and indexes them by their manifest
+//! names.
 //!
-//! A file goes before the shipped provider of its name, also when it is refused: what the operator meant to replace never
-//! serves in its place. One file that is no plugin does not stop the others: it is reported, and only the sources that
-//! name it are unavailable. Of the shipped plugins only those are compiled that are wanted, and what was compiled before
-//! is not compiled again: a component is known by its digest.
+//! A file overrides the built-in provider of the same name even if the file fails to load, so a provider that the
+//! operator meant to replace is never used by accident. An invalid file does not affect other files: it is reported,
+//! and only the sources that use it are unavailable. Built-in plugins are compiled only when they are needed. Compiled
+//! components are identified by their digest and reused across reloads.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -22,61 +23,61 @@ pub use hookgate_plugin_host::preset::PresetError;
 /// The SHA-256 digest of a file.
 pub type FileDigest = [u8; 32];
 
-/// The digests that files must have, by the names in their manifests.
+/// The digests that the operator has pinned in `plugins.pinned`, indexed by provider name.
 pub type PinnedDigests = BTreeMap<String, FileDigest>;
 
-/// The plugins at hand.
+/// The loaded plugins and presets.
 #[derive(Default)]
 pub struct Registry {
     plugins: BTreeMap<String, (Arc<WasmPlugin>, FileDigest)>,
     compiled: HashMap<FileDigest, Arc<WasmPlugin>>,
-    /// The file that has a name, taken or refused.
+    /// The file that claims each provider name, whether or not it loaded successfully.
     files: BTreeMap<String, PathBuf>,
-    /// Why a shipped provider that is wanted cannot be had.
+    /// The errors of built-in providers that are needed but could not be loaded.
     unusable: BTreeMap<String, LoadError>,
-    /// What was found that is no plugin.
+    /// The files that could not be loaded.
     pub refused: Vec<RejectedPlugin>,
 }
 
-/// A file that is no plugin.
+/// A plugin or preset file that could not be loaded.
 #[derive(Debug, thiserror::Error)]
 #[error("plugin {} is refused: {reason}", path.display())]
 pub struct RejectedPlugin {
     /// The file.
     pub path: PathBuf,
-    /// Its digest, where it can be read.
+    /// The file's digest, if the file could be read.
     pub digest: Option<FileDigest>,
-    /// Why.
+    /// The reason why loading failed.
     pub reason: LoadError,
 }
 
-/// Why a file is no plugin.
+/// The reason why a plugin or preset cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("it cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
-    /// It is not a plugin.
+    /// The file is not a valid plugin.
     #[error(transparent)]
     Sandbox(#[from] SandboxError),
-    /// It is not a preset.
+    /// The file is not a valid preset.
     #[error(transparent)]
     Preset(#[from] PresetError),
-    /// Another file than the one that the operator chose.
+    /// The file's digest differs from the one that the operator pinned.
     #[error(
         "its SHA-256 is {}, and `{name}` is pinned to {}\n\
          hint: if you trust this file, write its digest at `plugins.pinned.{name}`",
         HEXLOWER.encode(found), HEXLOWER.encode(pinned)
     )]
     Pinned {
-        /// The name in its manifest.
+        /// The provider name in the file's manifest.
         name: String,
-        /// Its digest.
+        /// The file's actual digest.
         found: FileDigest,
-        /// What it should be.
+        /// The pinned digest.
         pinned: FileDigest,
     },
-    /// It is a preset of a plugin whose file is refused.
+    /// The preset is based on a plugin whose file could not be loaded.
     #[error("it stands on {}, which is refused\nhint: mend that file, or remove it", .0.display())]
     Beneath(PathBuf),
     /// Two files claim one name.
@@ -85,7 +86,7 @@ pub enum LoadError {
 }
 
 impl RejectedPlugin {
-    /// Returns whether it never was a file that could be a plugin: a directory, pipe, socket or device.
+    /// Returns whether the path is a directory, pipe, socket or device instead of a regular file.
     #[must_use]
     pub fn is_no_file(&self) -> bool {
         matches!(&self.reason, LoadError::Unreadable(error)
@@ -93,22 +94,22 @@ impl RejectedPlugin {
     }
 }
 
-/// What plugins are loaded with.
+/// The inputs for loading a [`Registry`].
 #[derive(Clone, Copy)]
 pub struct Loader<'a> {
-    /// Compiles them.
+    /// The sandbox that compiles the plugins.
     pub sandbox: &'a Sandbox,
-    /// Holds for files and shipped providers alike.
+    /// The pinned digests, which apply to both files and built-in providers.
     pub pins: &'a PinnedDigests,
-    /// What this one has is not compiled again.
+    /// The previous registry, whose compiled plugins are reused.
     pub before: &'a Registry,
 }
 
-/// A preset's file, and what has come of reading it.
+/// A preset's path, its digest, and the result of parsing it.
 type ReadPreset = (PathBuf, Option<FileDigest>, Result<Preset, LoadError>);
 
 impl Registry {
-    /// Loads a directory, and of the shipped providers those that its presets stand on.
+    /// Loads a plugin directory, and the built-in providers that its presets are based on.
     pub fn open(sandbox: &Sandbox, directory: &Path) -> std::io::Result<Self> {
         let loader = Loader {
             sandbox,
@@ -118,8 +119,9 @@ impl Registry {
         Self::load(loader, Some(directory), [])
     }
 
-    /// Loads every `*.wasm` of a directory, in the order of their names, then every preset, `*.json`, then the shipped
-    /// providers that are wanted and have no file. Fails if the directory cannot be read: it may hold any name.
+    /// Loads the directory's `*.wasm` files in name order, then its presets (`*.json`), and then the built-in providers
+    /// in `wanted` that no file overrides. Fails if the directory cannot be read, because it might contain an override
+    /// for any provider.
     pub fn load<'a>(
         loader: Loader<'_>,
         directory: Option<&Path>,
@@ -136,7 +138,8 @@ impl Registry {
         for path in paths.iter().filter(|path| is_component(path)) {
             registry.take_plugin(loader, path);
         }
-        // All names are known before any preset looks for its plugin among the shipped.
+        // Read all presets first, so that every overridden name is known before a preset falls back to a built-in
+        // plugin.
         let presets = paths.into_iter().filter(|path| is_preset(path));
         let presets: Vec<_> = presets.map(|path| registry.read_preset(path)).collect();
         for preset in presets {
@@ -179,7 +182,7 @@ impl Registry {
 
     fn take_preset(&mut self, loader: Loader<'_>, (path, digest, preset): ReadPreset) {
         let added = preset.and_then(|preset| {
-            // A preset that is `of` its own name changes the shipped provider that it goes before.
+            // A preset whose `of` is its own name extends the built-in provider that it overrides.
             let is_first = self.files.get(&preset.of) == Some(&path);
             let of = match shipped::find(&preset.of).filter(|_| is_first) {
                 Some(shipped) => self.shipped(loader, shipped)?.0,
@@ -201,7 +204,8 @@ impl Registry {
         }
     }
 
-    /// Returns the plugin of that name: one that is at hand or else, where no file has the name, the shipped one.
+    /// Returns the loaded plugin called `name`. Otherwise loads the built-in provider of that name, unless a file
+    /// overrides it.
     fn named(&mut self, loader: Loader<'_>, name: &str) -> Result<Arc<WasmPlugin>, LoadError> {
         if let Some(plugin) = self.get(name) {
             return Ok(Arc::clone(plugin));
@@ -218,7 +222,8 @@ impl Registry {
         Ok(plugin)
     }
 
-    /// Loads a shipped provider. Its preset stands on whatever has the name of its plugin, a file too.
+    /// Loads a built-in provider. A built-in preset uses whichever plugin has the name in its `of`, which may be a
+    /// file.
     fn shipped(
         &mut self,
         loader: Loader<'_>,
@@ -265,7 +270,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Returns the plugin of that name.
+    /// Returns the loaded plugin called `name`.
     pub fn get(&self, name: &str) -> Option<&Arc<WasmPlugin>> {
         self.plugins.get(name).map(|(plugin, _)| plugin)
     }
@@ -275,18 +280,18 @@ impl Registry {
         self.plugins.keys().map(String::as_str)
     }
 
-    /// Returns the file that has a name, taken or refused.
+    /// Returns the file that claims the provider name `name`, whether or not it loaded successfully.
     pub fn file(&self, name: &str) -> Option<&Path> {
         self.files.get(name).map(PathBuf::as_path)
     }
 
-    /// Returns the file that serves in the place of the shipped provider of that name, unless it is a copy of it.
+    /// Returns the file that overrides the built-in provider `name`, unless the file is an identical copy.
     pub fn instead_of_shipped(&self, name: &str) -> Option<&Path> {
         let (file, (_, digest)) = self.file(name).zip(self.plugins.get(name))?;
         (crypto::sha256(shipped::find(name)?.bytes()) != *digest).then_some(file)
     }
 
-    /// Returns why a shipped provider that was wanted is not at hand.
+    /// Returns the reason why the built-in provider `name` is unavailable although it was needed.
     pub fn withheld(&self, name: &str) -> Option<UnavailableReason<'_>> {
         if let Some(reason) = self.unusable.get(name) {
             return Some(UnavailableReason::Unusable(reason));
@@ -317,16 +322,17 @@ impl Registry {
     }
 }
 
-/// Why a shipped provider is not at hand.
+/// The reason why a built-in provider is unavailable.
 #[derive(Debug, Clone, Copy)]
 pub enum UnavailableReason<'a> {
-    /// A file goes before it, and is refused.
+    /// A file overrides the provider, and that file could not be loaded.
     File(&'a RejectedPlugin),
-    /// It is refused itself: by a pin, by the limits, or since its plugin is a file that it does not fit.
+    /// The provider itself could not be loaded: it does not match its pinned digest, exceeds the limits, or is a preset
+    /// that is incompatible with the file that overrides its plugin.
     Unusable(&'a LoadError),
 }
 
-/// Returns the name that a file is taken to have if it does not say its own.
+/// Returns the provider name that is assumed for a file whose manifest cannot be read.
 fn stem(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default();
     stem.to_string_lossy().to_lowercase()
@@ -343,10 +349,11 @@ fn held_to(pins: &PinnedDigests, name: &str, found: FileDigest) -> Result<(), Lo
     }
 }
 
-/// How many presets may stand one upon the other.
+/// Maximum length of a chain of presets that are based on each other.
 const MAX_PRESETS: usize = 4;
 
-/// Loads one preset by itself. Its plugin is looked for by its name: among the files of a directory, then the shipped.
+/// Loads a single preset. Its plugin is looked up by file name in `directory` first, and then among the built-in
+/// providers.
 pub fn load_preset(
     sandbox: &Sandbox,
     bytes: &[u8],
@@ -362,7 +369,7 @@ fn load_upon(
     presets: usize,
 ) -> Result<WasmPlugin, LoadError> {
     let preset = Preset::parse(bytes)?;
-    // A name in a file is no path out of the directory. Nor does a preset stand on itself.
+    // Do not let `of` escape the directory as a path, and do not let a preset refer to its own file.
     let within = directory.filter(|_| !preset.of.contains(['/', '.']));
     let kinds = ["wasm", "json"].into_iter();
     let kinds = kinds.filter(|kind| *kind == "wasm" || preset.name() != preset.of);

@@ -1,6 +1,7 @@
-//! The providers inside the binary: the project's plugins and presets, as `build.rs` made them.
+//! The built-in providers: the plugins and presets that `build.rs` embeds in the binary.
 //!
-//! Bytes alone: nothing is compiled here. A file is named as its manifest is, which a test holds.
+//! This module only provides their bytes and compiles nothing. Each file has the same name as its manifest, which a
+//! test enforces.
 
 use std::path::Path;
 
@@ -8,16 +9,16 @@ use include_dir::{Dir, File, include_dir};
 
 static FILES: Dir<'_> = include_dir!("$OUT_DIR/shipped");
 
-/// A shipped plugin or preset.
+/// A built-in plugin or preset.
 #[derive(Clone, Copy)]
 pub struct ShippedProvider(&'static File<'static>);
 
-/// Returns all shipped providers.
+/// Returns all built-in providers.
 pub fn all() -> impl Iterator<Item = ShippedProvider> {
     FILES.files().map(ShippedProvider)
 }
 
-/// Returns the shipped provider of that name.
+/// Returns the built-in provider called `name`.
 pub fn find(name: &str) -> Option<ShippedProvider> {
     all().find(|shipped| shipped.name() == name)
 }
@@ -29,7 +30,7 @@ impl ShippedProvider {
         stem.unwrap_or_default()
     }
 
-    /// Returns the name that it would have in a plugin directory: `NAME.wasm` or `NAME.json`.
+    /// Returns the provider's file name in a plugin directory: `NAME.wasm` or `NAME.json`.
     pub fn file(self) -> &'static Path {
         self.0.path()
     }
@@ -39,7 +40,7 @@ impl ShippedProvider {
         self.0.contents()
     }
 
-    /// Returns what a plugin would answer if it were compiled and asked for its manifest; `None` of a preset.
+    /// Returns a plugin's manifest without compiling the plugin. Returns `None` for a preset.
     pub(super) fn manifest(self) -> Option<&'static str> {
         let file = FILES.get_file(format!("manifests/{}.json", self.name()))?;
         file.contents_utf8()

@@ -1,7 +1,8 @@
-//! Components for tests: the guests of `tests/guests`, each put into the one world.
+//! Builds WebAssembly components for tests from the WAT files in `tests/guests`.
 //!
-//! Knows WAT and the marks in those files, nothing of the host. What comes out is bytes that may be loaded
-//! or refused like any file's.
+//! Each guest is a core module that is inserted into `world.wat`, which wraps it as a plugin component. This crate only
+//! replaces placeholders and assembles the text. It does not depend on the host, which loads or rejects the resulting
+//! bytes like any other plugin file.
 
 #![allow(
     clippy::missing_panics_doc,
@@ -11,51 +12,51 @@
 
 const WORLD: &str = include_str!("../world.wat");
 
-/// The text of `accept.wat`.
+/// A guest that accepts every delivery and takes the event id from the `x-id` header.
 pub const ACCEPT: &str = include_str!("../accept.wat");
-/// The text of `spin.wat`.
+/// A guest that loops forever without calling the host.
 pub const SPIN: &str = include_str!("../spin.wat");
-/// The text of `scan.wat`.
+/// A guest that repeats the host call in the placeholder `CALL` forever.
 pub const SCAN: &str = include_str!("../scan.wat");
-/// The text of `hog.wat`.
+/// A guest that grows its memory until the host denies it, and then runs the placeholder `THEN`.
 pub const HOG: &str = include_str!("../hog.wat");
-/// The text of `tables.wat`.
+/// A guest that grows a table until the host denies it.
 pub const TABLES: &str = include_str!("../tables.wat");
-/// The text of `recurse.wat`.
+/// A guest that recurses without end.
 pub const RECURSE: &str = include_str!("../recurse.wat");
-/// The text of `trap.wat`.
+/// A guest that traps immediately.
 pub const TRAP: &str = include_str!("../trap.wat");
-/// The text of `lie.wat`.
+/// A guest that returns arbitrary bytes as its verdict. See [`lie`].
 pub const LIE: &str = include_str!("../lie.wat");
-/// The text of `probe.wat`.
+/// A guest that makes the host call in the placeholder `CALL` and responds with the memory that contains the result.
 pub const PROBE: &str = include_str!("../probe.wat");
-/// The text of `foreign.wat`.
+/// A complete component that imports the WASI file system and clock, which plugins may not use.
 pub const FOREIGN: &str = include_str!("../foreign.wat");
 
 const MANIFEST: &str = r#"{"v":1,"name":"guest","version":"1.0.0","schemes":["guest"]}"#;
 
-/// A component's text in the making.
+/// A builder for the WAT text of a plugin component.
 #[derive(Clone)]
 pub struct Guest(String);
 
 impl Guest {
-    /// Makes the world around a core.
+    /// Wraps the core module `core` in the component from `world.wat`.
     pub fn new(core: &str) -> Self {
         Self(WORLD.into()).mark("GUEST", core)
     }
 
-    /// Puts `text` in the place of a mark.
+    /// Replaces the placeholder `(;name;)` with `text`.
     pub fn mark(self, name: &str, text: &str) -> Self {
         self.replace(&format!("(;{name};)"), text)
     }
 
-    /// Puts `new` in the place of `old`, which must be there.
+    /// Replaces `old` with `new`. Panics if the text does not contain `old`.
     pub fn replace(self, old: &str, new: &str) -> Self {
         assert!(self.0.contains(old), "no {old} in\n{}", self.0);
         Self(self.0.replace(old, new))
     }
 
-    /// Gives it this manifest instead of a plain one.
+    /// Sets the manifest, instead of the minimal default.
     pub fn manifest(self, json: &str) -> Self {
         self.mark("MANIFEST", &string(json.as_bytes()))
             .mark("MANIFEST_LENGTH", &json.len().to_string())
@@ -70,21 +71,21 @@ impl Guest {
     }
 }
 
-/// Returns a guest that answers with these bytes as its verdict, in a memory of so many more pages.
+/// Returns a guest whose verdict is the raw data `verdict`, with `pages` additional pages of memory.
 pub fn lie(verdict: &str, pages: u32) -> Guest {
     Guest::new(LIE)
         .mark("VERDICT", verdict)
         .mark("PAGES", &pages.to_string())
 }
 
-/// Returns the bytes of a component or module in text.
+/// Assembles the WAT text of a component or module into its binary form.
 pub fn binary(text: &str) -> Vec<u8> {
     wat::parse_str(text).unwrap_or_else(|error| panic!("{error}"))
 }
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// Returns a string of the text format.
+/// Encodes `bytes` as a WAT string literal.
 pub fn string(bytes: &[u8]) -> String {
     let escape = |byte: &u8| {
         [

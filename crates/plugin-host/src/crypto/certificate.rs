@@ -1,9 +1,9 @@
-//! X.509 certificates as providers publish them beside their signatures (RFC 5280).
+//! Parses and validates the X.509 certificates (RFC 5280) that providers sign webhooks with.
 //!
-//! A certificate is read once, when it is fetched, and is good for what the manifest says it must be: its
-//! names, and either a chain up to an authority that is trusted or the host that it came from. When it is valid
-//! is asked at every use. One that comes with a signature counts where its chain ends in a root that is pinned. Fetches
-//! nothing.
+//! A certificate that is fetched by URL is parsed once and checked against the manifest's requirements: its names, and
+//! either a chain to a trusted authority or the host that served it. Its validity period is checked on every use. A
+//! certificate that is embedded in a signature is trusted only if its chain ends in a pinned root. This module performs
+//! no I/O.
 
 use std::sync::Arc;
 
@@ -19,51 +19,51 @@ use x509_parser::prelude::X509Certificate;
 
 use super::{Hash, PublicKey, PublicKeyError};
 
-/// A certificate's key, and when it may be used.
+/// A parsed certificate: its public key, names and validity period.
 #[derive(Debug)]
 pub struct Certificate {
-    /// The key.
+    /// The subject's public key.
     pub key: PublicKey,
-    /// Its DNS names, and its common name.
+    /// The certificate's DNS names and common name.
     pub names: Vec<String>,
-    /// When it begins to be valid, in seconds since 1970.
+    /// The start of the validity period, as Unix time in seconds.
     not_before: i64,
-    /// The last second in which it is valid.
+    /// The last second of the validity period, as Unix time.
     not_after: i64,
-    /// Itself, then what else was at its URL.
+    /// This certificate, followed by the other certificates in the same PEM document.
     chain: Vec<CertificateDer<'static>>,
 }
 
-/// Why a document is no certificate that a signature may be verified with.
+/// The reason why a certificate cannot be used to verify signatures.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
-    /// Not PEM.
+    /// The document is not a PEM certificate.
     #[error("it is not a certificate as PEM")]
     NotPem,
-    /// Not X.509.
+    /// The data is not an X.509 certificate.
     #[error("it is not an X.509 certificate")]
     NotX509,
-    /// Its key is none that anything is verified with.
+    /// The certificate's public key is unsupported or unsafe.
     #[error("its key: {0}")]
     Key(#[from] PublicKeyError),
-    /// Its chain ends elsewhere.
+    /// The chain does not end in a pinned root. Contains the SHA-256 digest of the last certificate.
     #[error("its chain ends in no root that is pinned: the last certificate's SHA-256 is {0}")]
     Root(String),
-    /// A certificate of the same issuers for another purpose.
+    /// A certificate lacks a required extension, so it was issued under the same root for a different purpose.
     #[error("certificate {place} of its chain lacks the extension {extension}")]
     Purpose {
-        /// Which one; 1 is what signs.
+        /// The certificate's position in the chain. The signing certificate is 1.
         place: usize,
         /// The extension's object identifier.
         extension: String,
     },
-    /// Not signed by anybody who is trusted.
+    /// The chain cannot be verified up to a trusted root.
     #[error("nobody who is trusted vouches for it: {0}")]
     Chain(String),
 }
 
 impl Certificate {
-    /// Reads the first certificate of a PEM document.
+    /// Parses the first certificate of a PEM document, and keeps the others as its chain.
     pub fn read(pem: &[u8]) -> Result<Self, CertificateError> {
         let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
         let chain = chain.map_err(|_| CertificateError::NotPem)?;
@@ -81,13 +81,14 @@ impl Certificate {
         })
     }
 
-    /// Returns whether it is valid at `now`, in ms since 1970.
+    /// Returns whether the certificate is valid at `now` (Unix time in milliseconds).
     pub fn is_valid_at(&self, now: u64) -> bool {
         let now = i64::try_from(now / 1000).unwrap_or(i64::MAX);
         (self.not_before..=self.not_after).contains(&now)
     }
 
-    /// Returns whether those at the same URL lead from it to one of `roots`, for `name`, at `now`, in ms since 1970.
+    /// Verifies that the certificate chains to one of `roots` through the other certificates of its PEM document, and
+    /// that it is valid for `name` at `now` (Unix time in milliseconds).
     pub fn check_chain(
         &self,
         roots: &Arc<RootCertStore>,
@@ -108,18 +109,19 @@ impl Certificate {
     }
 }
 
-/// What a chain of certificates that comes with a signature has to be.
+/// Requirements for a certificate chain that is embedded in a signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChainRequirements {
-    /// The SHA-256 of roots of which the last certificate is one, in lower-case hexadecimal.
+    /// The SHA-256 digests of the pinned roots, in lower-case hexadecimal. The chain's last certificate must match one
+    /// of them.
     pub roots: Vec<String>,
-    /// The object identifiers of the extension that the first certificate must have, then the second, and so on: what
-    /// tells those for this purpose from all others under the same root.
+    /// The object identifier of a required extension for each certificate, in chain order. These extensions distinguish
+    /// certificates for this purpose from all others under the same root.
     pub extensions: Vec<String>,
 }
 
-/// Returns the key of the first of these certificates, as DER, where they lead up to one of the pinned roots, at `now`, in
-/// ms since 1970.
+/// Verifies that a chain of DER certificates ends in a pinned root and is valid at `now` (Unix time in milliseconds).
+/// Returns the public key of the first certificate.
 pub fn key_of_chain(
     chain: &[Vec<u8>],
     pins: &ChainRequirements,
@@ -153,7 +155,8 @@ pub fn key_of_chain(
     let leaf = CertificateDer::from(first.as_slice());
     let leaf = EndEntityCert::try_from(&leaf).map_err(refused)?;
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(now));
-    // Such a certificate is for no kind of connection: where it names uses, no name is right for all providers.
+    // webpki requires an extended key usage. These certificates are not meant for TLS, and no single usage is right for
+    // all providers. The usage is only checked if the certificate lists any.
     let usage = KeyUsage::server_auth();
     let algorithms = webpki::ALL_VERIFICATION_ALGS;
     leaf.verify_for_usage(algorithms, &anchors, &between, now, usage, None, None)

@@ -36,29 +36,29 @@ impl Hash {
         self.of_pieces([bytes])
     }
 
-    /// Returns the digest of these pieces, one after the other.
+    /// Returns the digest of the concatenation of `pieces`.
     pub fn of_pieces<'a>(self, pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
         let mut digest = self.begin();
         pieces.into_iter().for_each(|piece| digest.update(piece));
         digest.finish()
     }
 
-    /// Returns a digest to be taken piece by piece.
+    /// Starts an incremental digest computation.
     pub fn begin(self) -> Digest {
         Digest(digest::Context::new(self.digest()))
     }
 }
 
-/// A digest, piece by piece.
+/// An incremental digest computation.
 pub struct Digest(digest::Context);
 
 impl Digest {
-    /// Adds these bytes.
+    /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// Returns the digest of all that was added.
+    /// Returns the digest of all input.
     pub fn finish(self) -> Vec<u8> {
         self.0.finish().as_ref().to_vec()
     }
@@ -71,11 +71,11 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     digest.finish()
 }
 
-/// SHA-256, piece by piece.
+/// An incremental SHA-256 computation.
 pub struct Sha256(digest::Context);
 
 impl Sha256 {
-    /// Of nothing yet.
+    /// Starts a computation with empty input.
     #[allow(
         clippy::new_without_default,
         reason = "an empty digest is no natural default"
@@ -84,12 +84,12 @@ impl Sha256 {
         Self(digest::Context::new(&digest::SHA256))
     }
 
-    /// Adds these bytes.
+    /// Appends `bytes` to the input.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// Returns the digest of all that was added.
+    /// Returns the digest of all input.
     pub fn finish(self) -> [u8; 32] {
         let mut out = [0; 32];
         out.copy_from_slice(self.0.finish().as_ref());

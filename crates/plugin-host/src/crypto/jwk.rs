@@ -1,14 +1,14 @@
-//! JSON Web Keys (RFC 7517) as public keys.
+//! Parses JSON Web Keys (RFC 7517) into public keys.
 //!
-//! What is no public signing key of a known kind is passed over: sets hold keys for other purposes too. A
-//! symmetric key in a public set is never taken for one.
+//! Entries that are not public signing keys of a supported type are skipped, because key sets also contain keys for
+//! other purposes. A symmetric key in a published set is never used.
 
 use data_encoding::BASE64URL_NOPAD;
 use serde::Deserialize;
 
 use super::{PublicAlgorithm, PublicKey};
 
-/// The public keys of a set, each with its `kid`.
+/// The public keys of a JSON Web Key Set, each with its `kid`.
 #[derive(Debug)]
 pub struct KeySet(Vec<(Option<String>, PublicKey)>);
 
@@ -17,7 +17,7 @@ struct JwksDocument {
     keys: Vec<serde_json::Value>,
 }
 
-/// The members that matter here (RFC 7518, section 6; RFC 8037, section 2).
+/// The members of a JSON Web Key that this module uses (RFC 7518, section 6; RFC 8037, section 2).
 #[derive(Deserialize)]
 struct Jwk {
     kty: String,
@@ -32,7 +32,7 @@ struct Jwk {
 }
 
 impl KeySet {
-    /// Reads a set; `None` where it is not one.
+    /// Parses a JSON Web Key Set. Returns `None` if the document is not a key set.
     pub fn read(document: &[u8]) -> Option<Self> {
         let document: JwksDocument = serde_json::from_slice(document).ok()?;
         let keys = document.keys.into_iter().filter_map(|key| {
@@ -47,7 +47,7 @@ impl KeySet {
         Some(Self(keys.collect()))
     }
 
-    /// Returns the key of that `kid`; where the token names none, the set's only key.
+    /// Returns the key whose `kid` is `id`. An empty `id` selects the key of a set that has only one.
     pub fn find(&self, id: &str) -> Option<&PublicKey> {
         match self.0.as_slice() {
             [(_, only)] if id.is_empty() => Some(only),
@@ -59,7 +59,7 @@ impl KeySet {
     }
 }
 
-/// Returns the raw bytes or DER of one public key; `None` where it is none.
+/// Converts one JSON Web Key to raw bytes or DER. Returns `None` if it is not a supported public key.
 pub(super) fn read(key: &[u8]) -> Option<Vec<u8>> {
     serde_json::from_slice::<Jwk>(key).ok()?.der()
 }
@@ -89,14 +89,14 @@ impl Jwk {
     }
 }
 
-/// Returns a coordinate as long as its curve's are: some leave out the zeros that it begins with (RFC 7518, 6.2.1.2, wants
-/// them).
+/// Pads a curve coordinate with leading zeros to `length` bytes. RFC 7518, 6.2.1.2 requires the zeros, but some
+/// providers omit them.
 fn coordinate(number: &[u8], length: usize) -> Option<Vec<u8>> {
     let zeros = length.checked_sub(number.len())?;
     Some([&vec![0; zeros], number].concat())
 }
 
-/// Returns the DER of an RSA key (RFC 8017, A.1.1).
+/// Returns the DER encoding of an RSA public key (RFC 8017, A.1.1).
 fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
     let numbers = [
         element(0x02, &unsigned(modulus)),
@@ -105,7 +105,7 @@ fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
     element(0x30, &numbers.concat())
 }
 
-/// Returns the shortest form of a number whose sign bit is clear.
+/// Returns the shortest big-endian encoding of `number` that has a clear sign bit, as a DER INTEGER requires.
 fn unsigned(number: &[u8]) -> Vec<u8> {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     let number = &number[zeros..];
@@ -130,7 +130,7 @@ fn element(tag: u8, contents: &[u8]) -> Vec<u8> {
 }
 
 impl PublicKey {
-    /// Returns what it is for.
+    /// Returns the signature algorithm of this key.
     pub fn algorithm(&self) -> PublicAlgorithm {
         self.algorithm
     }

@@ -1,9 +1,10 @@
-//! JSON Web Signatures (RFC 7515) in compact form: over what the token carries, or over what it lacks and the delivery
-//! has (detached: appendix F).
+//! Verifies JSON Web Signatures (RFC 7515) in compact form. The payload is either in the token, or detached (appendix
+//! F) and taken from the delivery.
 //!
-//! Says what was signed and nothing of what that means: claims and their times are [`super::jwt`]'s. Headers that must be
-//! understood (`crit`) are refused, since none is. A key is handed in, or is the first certificate's in the token's own
-//! header, where a pinned root vouches for the chain. Fetches nothing.
+//! This module does not interpret the payload. [`super::jwt`] handles claims and expiry. Tokens with critical header
+//! extensions (`crit`) are rejected, because no extension is supported. The key is either supplied by the caller, or
+//! taken from the first certificate in the token's header if that chain ends in a pinned root. This module performs no
+//! I/O.
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -13,7 +14,7 @@ use serde::Deserialize;
 use super::certificate::{self, CertificateError, ChainRequirements};
 use super::{PublicAlgorithm, PublicKey};
 
-/// The algorithm of a signature under a public key (RFC 7518, section 3.1; RFC 8037).
+/// A public-key signature algorithm (RFC 7518, section 3.1; RFC 8037).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants are their names")]
 pub enum JwsAlgorithm {
@@ -28,7 +29,7 @@ pub enum JwsAlgorithm {
 }
 
 impl JwsAlgorithm {
-    /// Returns the algorithm of this name, as `alg` in a header has it.
+    /// Parses the value of an `alg` header parameter.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
             "ES256" => Self::Es256,
@@ -53,7 +54,7 @@ impl JwsAlgorithm {
         }
     }
 
-    /// Returns what the library calls it; `None` where it has none of it.
+    /// Returns the corresponding algorithm of `jsonwebtoken`, or `None` if that crate does not support it.
     fn library(self) -> Option<Algorithm> {
         Some(match self {
             Self::Es256 => Algorithm::ES256,
@@ -77,17 +78,17 @@ struct JwsHeader {
     crit: Option<serde_json::Value>,
 }
 
-/// A signature in compact form, taken apart.
+/// A parsed JSON Web Signature in compact form.
 pub struct Jws<'a> {
     header: JwsHeader,
-    /// As they are written: what is signed is the text.
+    /// The three parts are kept in their base64url form, because the signature covers the encoded text.
     head: &'a str,
     payload: &'a str,
     signature: &'a str,
 }
 
 impl<'a> Jws<'a> {
-    /// Takes a token apart; `None` where it is none, or has a header that would have to be understood.
+    /// Parses a token. Returns `None` if it is malformed or has a `crit` header parameter.
     pub fn read(token: &'a [u8]) -> Option<Self> {
         let token = std::str::from_utf8(token).ok()?;
         let mut parts = token.split('.');
@@ -108,13 +109,13 @@ impl<'a> Jws<'a> {
         self.header.kid.as_deref()
     }
 
-    /// Returns how many certificates its header has.
+    /// Returns the number of certificates in the `x5c` header parameter.
     pub fn certificates(&self) -> usize {
         self.header.x5c.len()
     }
 
-    /// Returns the key of the header's first certificate, where its chain ends in a root of `pins`, at `now`, in ms since
-    /// 1970.
+    /// Returns the key of the first `x5c` certificate, if the chain satisfies `pins` and is valid at `now` (Unix time
+    /// in milliseconds).
     pub fn certified_key(
         &self,
         pins: &ChainRequirements,
@@ -130,8 +131,8 @@ impl<'a> Jws<'a> {
         certificate::key_of_chain(&chain, pins, now)
     }
 
-    /// Returns the payload where the signature fits one of the keys, with that one's place. `detached` is the payload of a
-    /// token that has none in itself.
+    /// Verifies the signature, and returns the index of the matching key and the payload. For a token without a
+    /// payload, `detached` supplies the payload and the returned payload is empty.
     pub fn verify(
         &self,
         algorithms: &[JwsAlgorithm],
@@ -176,7 +177,7 @@ impl<'a> Jws<'a> {
     }
 }
 
-/// Returns the key as the library takes it; `None` of a curve that it has not.
+/// Converts a key for use with `jsonwebtoken`. Returns `None` for P-521, which that crate does not support.
 pub(super) fn decoding_key(key: &PublicKey) -> Option<DecodingKey> {
     Some(match key.algorithm {
         PublicAlgorithm::Rsa => DecodingKey::from_rsa_der(&key.bytes),

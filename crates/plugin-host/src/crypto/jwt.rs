@@ -1,7 +1,8 @@
-//! JSON Web Tokens: what a verified one claims.
+//! Verifies JSON Web Tokens and returns their claims.
 //!
-//! The algorithm is one that the plugin names and fits the kind of key, whatever the token's header says; time
-//! is the delivery's arrival. Knows no provider and fetches nothing: a key is handed in.
+//! The algorithm in the token's header must be one that the plugin allows, and must match the type of the key. Expiry
+//! is checked against the delivery's arrival time. The caller supplies the keys: this module performs no I/O and
+//! contains nothing specific to a provider.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -13,12 +14,12 @@ use serde_json::value::RawValue;
 use super::jws::{Jws, decoding_key};
 use super::{Key, PublicAlgorithm, PublicKey};
 
-/// How long a token is taken after its end, in seconds: what providers' own libraries allow.
+/// How many seconds after `exp` a token is still accepted. The providers' own libraries allow the same leeway.
 const AFTER_EXPIRY: f64 = 1.0;
-/// How long before its beginning, in seconds: the sender's clock may be ahead.
+/// How many seconds before `nbf` a token is already accepted, because the sender's clock may be ahead.
 const BEFORE_START: f64 = 60.0;
 
-/// The algorithm of a token.
+/// The signature algorithm of a JSON Web Token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants are their names")]
 pub enum JwtAlgorithm {
@@ -50,12 +51,12 @@ impl JwtAlgorithm {
         }
     }
 
-    /// Returns whether its key is a secret.
+    /// Returns whether the algorithm uses a shared secret.
     pub fn is_symmetric(self) -> bool {
         matches!(self, Self::Hs256 | Self::Hs384 | Self::Hs512)
     }
 
-    /// Returns what its public key must be; `None` where its key is a secret.
+    /// Returns the type of public key that the algorithm needs, or `None` if it uses a shared secret.
     pub fn public(self) -> Option<PublicAlgorithm> {
         match self {
             Self::Hs256 | Self::Hs384 | Self::Hs512 => None,
@@ -76,35 +77,35 @@ pub enum JwtKeys<'a> {
     Public(&'a [PublicKey]),
 }
 
-/// Why a token does not count. Holds nothing of the token.
+/// The reason why a token is invalid. Never contains the token's claims or signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
-    /// Not three parts of JSON and base64, or with an extension or a time that cannot be read.
+    /// The token is not three base64 parts with a JSON header, has a critical extension, or has an invalid timestamp.
     #[error("it is no JSON Web Token that can be read")]
     Malformed,
-    /// Of an algorithm that the plugin does not name.
+    /// The token uses an algorithm that the plugin does not allow.
     #[error("it is signed with {0:?}, which the source does not take")]
     Algorithm(Algorithm),
-    /// Signed with another key.
+    /// The signature matches none of the keys.
     #[error("its signature fits no key")]
     Signature,
-    /// Authentic, and over since so many seconds.
+    /// The token is authentic, but expired this many seconds ago.
     #[error("its signature fits, and it expired {0} s ago by this clock")]
     Expired(u64),
-    /// Authentic, and good only in so many seconds.
+    /// The token is authentic, but only becomes valid in this many seconds.
     #[error("its signature fits, and it begins {0} s ahead of this clock")]
     Early(u64),
 }
 
-/// Returns the claims of a token that is good at `now`, in ms since 1970, as they are written, and the place of the key
-/// that it fits.
+/// Verifies a token at the time `now` (Unix time in milliseconds). Returns the index of the matching key, and the
+/// claims as their original JSON text.
 pub fn verify_jwt(
     algorithms: &[JwtAlgorithm],
     keys: JwtKeys<'_>,
     token: &[u8],
     now: u64,
 ) -> Result<(usize, String), JwtError> {
-    // The library passes over critical extensions (RFC 7515, 4.1.11).
+    // `jsonwebtoken` ignores critical extensions (RFC 7515, 4.1.11), so reject them here.
     Jws::read(token).ok_or(JwtError::Malformed)?;
     let token = std::str::from_utf8(token).map_err(|_| JwtError::Malformed)?;
     let named = decode_header(token).map_err(|_| JwtError::Malformed)?.alg;
@@ -134,7 +135,7 @@ fn first_fitting(
     token: &str,
 ) -> Option<(usize, Box<RawValue>)> {
     let mut validation = Validation::new(algorithm);
-    // The library's clock is the machine's; time is an input here, and the audience is the plugin's to check.
+    // `jsonwebtoken` would use the system clock, but the caller supplies the time. The plugin checks the audience.
     validation.required_spec_claims.clear();
     validation.validate_exp = false;
     validation.validate_aud = false;
@@ -144,12 +145,12 @@ fn first_fitting(
     })
 }
 
-/// Seconds since 1970, with a fraction or without (RFC 7519, `NumericDate`).
+/// A token's time claims, as Unix time in seconds with an optional fraction (RFC 7519, `NumericDate`).
 #[derive(Deserialize)]
 struct ValidityPeriod<'a> {
     exp: Option<f64>,
     nbf: Option<f64>,
-    /// Not read; named so that a second one is refused.
+    /// Unused. The field is declared so that a duplicate `iat` is an error.
     #[serde(borrow, rename = "iat")]
     _iat: Option<Cow<'a, RawValue>>,
 }
@@ -236,7 +237,7 @@ mod tests {
         let [head, body, signature] = good.split('.').collect::<Vec<_>>()[..] else {
             panic!("{good}");
         };
-        // {"alg":"none"} and {"jti":"e2"}
+        // The base64url encodings of {"alg":"none"} and {"jti":"e2"}.
         let none = "eyJhbGciOiJub25lIn0";
         let other = "eyJqdGkiOiJlMiJ9";
         for token in [

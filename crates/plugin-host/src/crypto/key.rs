@@ -1,4 +1,4 @@
-//! Secret keys, and the forms in which they are written.
+//! Secret keys, and the formats in which they are configured.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -13,48 +13,50 @@ use super::hash::Hash;
 use super::jwk;
 use super::public::PublicKeyError;
 
-/// The shortest key that is taken without `allow_weak_key`, in bytes.
+/// Minimum key length in bytes, unless `allow_weak_key` is set.
 pub const MIN_KEY: usize = 16;
 
-/// How a configured secret becomes a key.
+/// The format of a configured secret, which determines how it is decoded into a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyForm {
-    /// Its bytes.
+    /// The value's bytes are the key.
     #[default]
     Raw,
-    /// Its bytes behind the first colon, before which is the key's name; without a colon, all of them.
+    /// `NAME:KEY`. The key is the text after the first colon, or the whole value if there is no colon.
     Named,
-    /// Its bytes, written as hexadecimal.
+    /// The key in hexadecimal.
     Hex,
-    /// Its bytes, written as base64.
+    /// The key in base64.
     Base64,
-    /// Its bytes, written as base64 after an optional `whsec_`, as which an optional `v1,` tells the version. Several
-    /// may stand in one value, with `|` between them.
+    /// The key in base64, with an optional prefix `whsec_` or `v1,whsec_`. One value may contain several keys,
+    /// separated by `|`.
     Whsec,
-    /// The bytes of its compatibility decomposition (Unicode's NFKD), in which one text has one spelling.
+    /// The key is the value in Unicode normalization form NFKD, which gives equivalent strings the same bytes.
     Nfkd,
-    /// Its bytes, written as base64 after an optional `whpk_`: a public key of Standard Webhooks.
+    /// A Standard Webhooks public key: base64 with an optional prefix `whpk_`.
     Whpk,
-    /// Its bytes, written as PEM: a public key.
+    /// A public key in PEM format.
     Pem,
     /// A public key as a JSON Web Key.
     Jwk,
-    /// Its SHA-1 digest.
+    /// The key is the SHA-1 digest of the value.
     Sha1,
-    /// Its SHA-256 digest.
+    /// The key is the SHA-256 digest of the value.
     Sha256,
 }
 
 impl KeyForm {
-    /// Returns the name of the key that a value is; `None` where it has none. No part of the secret.
+    /// Returns the `NAME` of a value in the format `NAME:KEY`, or `None` if the key has no name. The name is not
+    /// secret.
     pub fn name_of(self, value: &[u8]) -> Option<&str> {
         let colon = value.iter().position(|byte| *byte == b':')?;
         let name = std::str::from_utf8(&value[..colon]).ok();
         name.filter(|name| self == Self::Named && !name.is_empty())
     }
 
-    /// Returns the values that one configured text holds: providers that rotate secrets show several as one.
+    /// Splits a configured value into individual secrets. During a rotation, some providers display several secrets as
+    /// one string.
     pub fn split(self, value: &[u8]) -> Vec<&[u8]> {
         match self {
             Self::Whsec => value.split(|byte| *byte == b'|').collect(),
@@ -62,7 +64,7 @@ impl KeyForm {
         }
     }
 
-    /// Returns the key's bytes of a configured value.
+    /// Decodes a configured value into the bytes of the key.
     pub(super) fn decode(self, value: &[u8]) -> Result<Vec<u8>, KeyError> {
         if value.is_empty() {
             return Err(KeyError::Empty);
@@ -107,49 +109,49 @@ impl KeyForm {
     }
 }
 
-/// Why a secret is no key. Never holds the value.
+/// The reason why a secret cannot be used as a key. Never contains the secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// Nothing there.
+    /// The secret is empty.
     #[error("it is empty")]
     Empty,
-    /// White space only.
+    /// The secret contains only whitespace.
     #[error("it holds only white space")]
     Blank,
-    /// Not replaced by what it stands for.
+    /// The secret is a template placeholder that was not expanded.
     #[error("it is a placeholder that nothing has replaced, such as `${{NAME}}`")]
     Unexpanded,
-    /// Not hexadecimal.
+    /// The secret is not valid hexadecimal.
     #[error("it is not hexadecimal, which its form demands")]
     NotHex,
-    /// Not base64.
+    /// The secret is not valid base64.
     #[error("it is not base64, which its form demands")]
     NotBase64,
-    /// Not UTF-8.
+    /// The secret is not valid UTF-8.
     #[error("it is not text, which its form demands")]
     NotText,
-    /// Not PEM.
+    /// The value is not a public key in PEM format.
     #[error("it is not a public key as PEM, which its form demands")]
     NotPem,
-    /// No public key as a JSON Web Key.
+    /// The value is not a public key in JSON Web Key format.
     #[error("it is not a public key as a JSON Web Key, which its form demands")]
     NotJwk,
-    /// Too easily guessed.
+    /// The key is so short that it could be guessed.
     #[error("its key has {length} bytes; fewer than {MIN_KEY} need `allow_weak_key = true`")]
     TooShort {
         /// The decoded key's length in bytes.
         length: usize,
     },
-    /// A public key was wanted.
+    /// The value is not a usable public key.
     #[error(transparent)]
     Public(#[from] PublicKeyError),
 }
 
-/// One active value of a secret. Its bytes are overwritten before their memory is given back; what ring makes of them
-/// is not, since ring lets nobody at it.
+/// One active value of a secret. The bytes are zeroed on drop. The HMAC state that `ring` derives from them is not
+/// zeroed, because `ring` provides no access to it.
 pub struct Key {
     pub(super) bytes: Zeroizing<Box<[u8]>>,
-    /// By hash function, made when first needed: a source uses one of the four.
+    /// One HMAC key per hash function. They are created on first use, because a source needs only one of the four.
     hmac: [OnceLock<Box<hmac::Key>>; 4],
 }
 
@@ -160,10 +162,10 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// Returns the key that a configured value stands for. A weak key is one shorter than [`MIN_KEY`].
+    /// Decodes a configured value into a key. Keys shorter than [`MIN_KEY`] are rejected unless `allow_weak` is set.
     pub fn decode(form: KeyForm, value: &[u8], allow_weak: bool) -> Result<Self, KeyError> {
         let bytes = Zeroizing::new(form.decode(value)?);
-        // A digest is as strong as what it was made of.
+        // Hashing a short value does not make it stronger, so the length of the input counts too.
         let strength = bytes.len().min(value.len());
         match strength {
             0 => Err(KeyError::Empty),
@@ -175,13 +177,14 @@ impl Key {
         }
     }
 
-    /// Returns the key that this one's bytes are the text of, where they are that of another one.
+    /// Decodes this key's bytes again as `form`. Returns `None` if decoding fails or produces the same key.
     pub fn decoded(&self, form: KeyForm) -> Option<Self> {
         let key = Self::decode(form, &self.bytes, true).ok();
         key.filter(|key| key.bytes != self.bytes)
     }
 
-    /// Returns the key that is this one's text in hexadecimal, in base64 or after `whsec_`; `None` of other forms.
+    /// Returns a key whose bytes are the hexadecimal, base64 or `whsec_` encoding of this key. Returns `None` for other
+    /// formats.
     pub fn written(&self, form: KeyForm) -> Option<Self> {
         let text = Zeroizing::new(match form {
             KeyForm::Hex => HEXLOWER.encode(&self.bytes),
@@ -197,7 +200,7 @@ impl Key {
     }
 }
 
-/// Decodes as providers' libraries do: padded or not, and whatever the last character's spare bits are.
+/// Decodes base64 as leniently as providers' libraries do: padding is optional, and trailing bits are ignored.
 pub(super) fn base64(value: &[u8]) -> Result<Vec<u8>, KeyError> {
     let read = |strict: data_encoding::Encoding| {
         let mut lenient = strict.specification();
@@ -210,13 +213,13 @@ pub(super) fn base64(value: &[u8]) -> Result<Vec<u8>, KeyError> {
         .ok_or(KeyError::NotBase64)
 }
 
-/// Returns what stands between the lines of a public key's PEM (RFC 7468).
+/// Returns the DER contents of a PEM public key (RFC 7468).
 pub(super) fn pem(value: &[u8]) -> Result<Vec<u8>, KeyError> {
     use rustls::pki_types::pem::{SectionKind, from_buf};
     if let Ok(Some((SectionKind::PublicKey, der))) = from_buf(&mut &*value) {
         return Ok(der);
     }
-    // As it is copied from a web page: on one line, and by Freshchat under another label.
+    // Also accept keys copied from a web page, which may be on one line. Freshchat labels its key "RSA PUBLIC KEY".
     let text = String::from_utf8_lossy(value).replace("RSA PUBLIC KEY", "PUBLIC KEY");
     let inner = text.trim().strip_prefix("-----BEGIN PUBLIC KEY-----");
     let inner = inner.and_then(|rest| rest.strip_suffix("-----END PUBLIC KEY-----"));

@@ -6,8 +6,8 @@ use super::key::Key;
 use super::mac::verify_token;
 use super::public::PublicKey;
 
-/// The keys of a source by the manifest's names for them; several values of one are active at once while it
-/// is being rotated. Secrets and public keys never answer to one another's names.
+/// A source's keys, indexed by the names that the manifest gives them. A name has several active values during a
+/// rotation. Secrets and public keys are stored separately, so a lookup of one kind never returns the other.
 #[derive(Debug, Default)]
 pub struct Keyring {
     secrets: BTreeMap<String, Vec<Key>>,
@@ -15,17 +15,17 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// Makes a secret's name known, be there a value or not.
+    /// Registers the name of a secret, even if the secret has no value.
     pub fn declare(&mut self, name: &str) {
         self.secrets.entry(name.to_owned()).or_default();
     }
 
-    /// Makes a public key's name known, be there a value or not.
+    /// Registers the name of a public key, even if the key has no value.
     pub fn declare_public(&mut self, name: &str) {
         self.public.entry(name.to_owned()).or_default();
     }
 
-    /// Adds an active value.
+    /// Adds an active value to the secret `name`.
     pub fn add(&mut self, name: &str, key: Key) {
         self.secrets.entry(name.to_owned()).or_default().push(key);
     }
@@ -35,18 +35,18 @@ impl Keyring {
         self.public.entry(name.to_owned()).or_default().push(key);
     }
 
-    /// Returns the active values; `None` where the name is not known as a secret's.
+    /// Returns the active values of a secret, or `None` if no secret has this name.
     pub fn get(&self, name: &str) -> Option<&[Key]> {
         self.secrets.get(name).map(Vec::as_slice)
     }
 
-    /// Returns whether a value is one of the secrets, under whatever name.
+    /// Returns whether `value` equals an active value of any secret.
     pub fn has_secret(&self, value: &[u8]) -> bool {
         let mut all = self.secrets.values();
         all.any(|keys| verify_token(keys, value).is_some())
     }
 
-    /// Returns the active public keys; `None` where the name is not known as a public key's.
+    /// Returns the active values of a public key, or `None` if no public key has this name.
     pub fn public(&self, name: &str) -> Option<&[PublicKey]> {
         self.public.get(name).map(Vec::as_slice)
     }

@@ -12,14 +12,14 @@ use super::key::Key;
 pub enum Mac {
     /// HMAC (RFC 2104).
     Hmac(Hash),
-    /// HMAC with MD5, which collisions of MD5 do not break (RFC 6151, 2.3).
+    /// HMAC-MD5, which is not broken by MD5 collisions (RFC 6151, 2.3).
     HmacMd5,
-    /// A digest of the message, which holds the secret itself.
+    /// A plain digest of a message that includes the secret.
     Plain(Hash),
 }
 
 impl Mac {
-    /// Returns how many bytes it has.
+    /// Returns the length of the MAC in bytes.
     pub fn length(self) -> usize {
         match self {
             Self::Hmac(hash) | Self::Plain(hash) => hash.digest().output_len(),
@@ -28,18 +28,18 @@ impl Mac {
     }
 }
 
-/// A piece of a message.
+/// One part of the message that a MAC covers.
 #[derive(Debug, Clone, Copy)]
 pub enum MessagePart<'a> {
-    /// These bytes.
+    /// Literal bytes.
     Bytes(&'a [u8]),
-    /// The key that is being tried. In plain digests only.
+    /// The key that is currently being tried. Only used in plain digests.
     ThisKey,
-    /// Another secret's key. In plain digests only.
+    /// The key of a different secret. Only used in plain digests.
     Key(&'a Key),
 }
 
-/// Returns which of the keys the signature fits, by its place; `None` where it fits none.
+/// Returns the index of the key under which `signature` is valid, or `None` if no key matches.
 pub fn verify_mac(
     mac: Mac,
     keys: &[Key],
@@ -47,7 +47,7 @@ pub fn verify_mac(
     signature: &[u8],
 ) -> Option<usize> {
     keys.iter().position(|key| match (mac, message) {
-        // The commonest form needs one pass and no second comparison.
+        // Fast path for the most common case: `ring` computes and compares the HMAC in one step.
         (Mac::Hmac(hash), [MessagePart::Bytes(whole)]) => {
             hmac::verify(key.hmac(hash), whole, signature).is_ok()
         }
@@ -55,17 +55,18 @@ pub fn verify_mac(
     })
 }
 
-/// Returns which of the keys the value is; `None` where it is none of them.
+/// Returns the index of the key that equals `value`, or `None` if no key matches.
 pub fn verify_token(keys: &[Key], value: &[u8]) -> Option<usize> {
     keys.iter().position(|key| equal(&key.bytes, value))
 }
 
-/// Returns a secret as a provider repeats it. For who sends as a provider would; verification never takes this way.
+/// Returns the secret itself, as a provider sends it in a token scheme. Used to simulate a provider, never for
+/// verification.
 pub fn show_token(key: &Key) -> Vec<u8> {
     key.bytes.to_vec()
 }
 
-/// Returns the MAC of a message. For who signs as a provider would; verification never takes this way.
+/// Computes the MAC of a message, as a provider would. To check a signature, use [`verify_mac`] instead.
 pub fn sign(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> Vec<u8> {
     compute_mac(mac, key, message)
 }
@@ -93,8 +94,8 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
     }
 }
 
-/// Equality in a time that tells nothing of where two values differ: that of their HMACs under a key that
-/// nobody knows.
+/// Compares two values without revealing through timing where they differ. It does so by comparing their HMACs under a
+/// random per-process key.
 pub fn equal(a: &[u8], b: &[u8]) -> bool {
     static KEY: OnceLock<hmac::Key> = OnceLock::new();
     let key = KEY.get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Public keys, and signatures under them. A key under which anybody could sign is refused as it is read.
+//! Public keys and signature verification. Keys for which anyone could forge signatures are rejected during parsing.
 
 use std::fmt;
 
@@ -9,10 +9,10 @@ use serde::Deserialize;
 
 use super::{Hash, KeyError, KeyForm, spki};
 
-/// Why bytes are no public key, or not the one that is wanted.
+/// The reason why bytes are not a usable public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PublicKeyError {
-    /// Of no known shape.
+    /// The bytes are not in any supported key format.
     #[error(
         "its {length} bytes are no public key: neither the 32 of Ed25519, nor the 65 or 97 of an uncompressed \
          point of P-256 or P-384, nor the DER of one of these or of RSA"
@@ -21,10 +21,10 @@ pub enum PublicKeyError {
         /// The decoded length in bytes.
         length: usize,
     },
-    /// Not a point of its curve, or one under which anybody can sign.
+    /// The key is not a point on its curve, or is a point for which anyone can forge signatures.
     #[error("it is not a {algorithm} key that anything could safely be verified with")]
     Unsafe {
-        /// What its shape says it is.
+        /// The algorithm that the key's format indicates.
         algorithm: PublicAlgorithm,
     },
     /// An RSA key that is too weak or too large.
@@ -33,17 +33,17 @@ pub enum PublicKeyError {
         /// The modulus's length in bits.
         bits: usize,
     },
-    /// A good key of another algorithm.
+    /// The key is valid, but for a different algorithm than the plugin needs.
     #[error("it is a key of {found}; the plugin verifies with {wanted}")]
     Algorithm {
-        /// What it is.
+        /// The key's algorithm.
         found: PublicAlgorithm,
-        /// What it should be.
+        /// The algorithm that the plugin needs.
         wanted: PublicAlgorithm,
     },
 }
 
-/// What a public key is for.
+/// The algorithm of a public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the variants are their names")]
@@ -70,7 +70,7 @@ impl fmt::Display for PublicAlgorithm {
     }
 }
 
-/// How a public-key signature is made.
+/// A public-key signature scheme: the algorithm, hash function and signature format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants are their names")]
 pub enum Scheme {
@@ -79,7 +79,7 @@ pub enum Scheme {
     EcdsaP256Sha256Der,
     /// The signature is the two integers, 32 bytes each.
     EcdsaP256Sha256Fixed,
-    /// As [`Self::EcdsaP256Sha256Der`], over SHA-1.
+    /// Like [`Self::EcdsaP256Sha256Der`], but with SHA-1.
     EcdsaP256Sha1Der,
     RsaPkcs1Sha1,
     RsaPkcs1Sha256,
@@ -88,7 +88,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// Returns what its public key must be.
+    /// Returns the type of public key that this scheme needs.
     pub fn algorithm(self) -> PublicAlgorithm {
         match self {
             Self::Ed25519 => PublicAlgorithm::Ed25519,
@@ -136,8 +136,8 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// Returns the key that a configured value stands for, of the wanted algorithm where one is. Takes raw bytes of
-    /// Ed25519 and of uncompressed P-256 points, and DER (SubjectPublicKeyInfo, or an RSA key alone).
+    /// Decodes a configured value into a public key, and checks its algorithm against `wanted` if that is given.
+    /// Accepts raw Ed25519 keys, uncompressed curve points, and DER (`SubjectPublicKeyInfo` or a bare RSA key).
     pub fn decode(
         form: KeyForm,
         value: &[u8],
@@ -151,7 +151,7 @@ impl PublicKey {
         Ok(key)
     }
 
-    /// Makes the key that these bytes are, raw or DER.
+    /// Parses a public key from raw bytes or DER.
     pub fn of_der(bytes: &[u8]) -> Result<Self, PublicKeyError> {
         let (algorithm, bytes) = spki::read(bytes)?;
         let is_safe = match algorithm {
@@ -171,8 +171,9 @@ impl PublicKey {
     }
 }
 
-/// Returns whether an Ed25519 key is one of the few points under which signatures can be made without any secret;
-/// all zeros is among them. Compared without the sign of x, in canonical spellings and others.
+/// Returns whether an Ed25519 key is one of the few small-order points, for which signatures can be forged without a
+/// private key. The all-zero key is one of them. The check ignores the sign of x and also covers non-canonical
+/// encodings.
 fn is_of_small_order(key: &[u8]) -> bool {
     const ORDER_8: [&[u8]; 2] = [
         b"\x26\xe8\x95\x8f\xc2\xb2\x27\xb0\x45\xc3\xf4\x89\xf2\xef\x98\xf0\
@@ -185,14 +186,15 @@ fn is_of_small_order(key: &[u8]) -> bool {
     };
     let last = last & 0x7f;
     let all = |byte: u8| middle.iter().all(|b| *b == byte);
-    // y is 0 or 1; or -1, or 0 or 1 written with the prime added.
+    // `is_low`: y is 0 or 1. `is_high`: y is -1, or the non-canonical encoding of 0 or 1 (with the field prime added).
     let is_low = *first <= 1 && last == 0 && all(0);
     let is_high = (0xec..=0xee).contains(first) && last == 0x7f && all(0xff);
     let is_order_8 = |y: &&[u8]| y[..31] == key[..31] && y[31] == last;
     is_low || is_high || ORDER_8.iter().any(is_order_8)
 }
 
-/// Returns whether these are the coordinates of a point of the curve: key agreement takes no others.
+/// Returns whether `point` lies on the curve. The check attempts a key agreement, which `ring` rejects for any other
+/// point.
 fn is_on_curve(curve: &'static agreement::Algorithm, point: &[u8]) -> bool {
     let random = ring::rand::SystemRandom::new();
     let own = agreement::EphemeralPrivateKey::generate(curve, &random)
@@ -201,7 +203,7 @@ fn is_on_curve(curve: &'static agreement::Algorithm, point: &[u8]) -> bool {
     agreement::agree_ephemeral(own, &point, |_| ()).is_ok()
 }
 
-/// Returns which of the public keys the signature fits, by its place; `None` where it fits none.
+/// Returns the index of the public key under which `signature` is valid, or `None` if no key matches.
 pub fn verify_signature(
     scheme: Scheme,
     keys: &[PublicKey],

@@ -1,19 +1,19 @@
-//! What the bytes of a public key are: raw ones by their length, DER by its structure.
+//! Identifies the type of a public key: raw keys by their length, and DER by its structure.
 //!
-//! Reads just enough DER to know the algorithm and to cut out what verification takes; knows no cryptography
-//! and no text form. Anything beside the known shapes is refused: nothing here guesses.
+//! This module parses only enough DER to determine the algorithm and extract the bytes that verification needs. It
+//! performs no cryptography and decodes no text formats. Any unknown structure is rejected.
 
 use super::{PublicAlgorithm, PublicKeyError};
 
-/// SEQUENCE { SEQUENCE { id-Ed25519 }, BIT STRING } up to the key.
+/// The DER prefix of an Ed25519 key: SEQUENCE { SEQUENCE { id-Ed25519 }, BIT STRING }.
 const ED25519: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
-/// SEQUENCE { SEQUENCE { id-ecPublicKey, prime256v1 }, BIT STRING } up to the key.
+/// The DER prefix of a P-256 key: SEQUENCE { SEQUENCE { id-ecPublicKey, prime256v1 }, BIT STRING }.
 const P256: &[u8] =
     b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
-/// The same with secp384r1.
+/// The DER prefix of a P-384 key (secp384r1).
 const P384: &[u8] =
     b"\x30\x76\x30\x10\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x22\x03\x62\x00";
-/// The same with secp521r1.
+/// The DER prefix of a P-521 key (secp521r1).
 const P521: &[u8] =
     b"\x30\x81\x9b\x30\x10\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x23\x03\x81\x86\x00";
 /// The contents of SEQUENCE { rsaEncryption, NULL }.
@@ -23,11 +23,12 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
 
-/// Smaller ones can be factored, larger ones cannot be verified with. In bits.
+/// Accepted sizes of an RSA modulus, in bits. Smaller moduli can be factored, and `ring` cannot verify with larger
+/// ones.
 const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
 
-/// Returns the algorithm of a key, and its bytes as verification takes them: 32 of Ed25519, 65 of a P-256 point,
-/// 97 of a P-384 point, 133 of a P-521 point, or the DER of an RSA key (RFC 8017, A.1.1).
+/// Returns a key's algorithm and the bytes that verification needs: 32 bytes for Ed25519, 65 for P-256, 97 for P-384,
+/// 133 for P-521, or the DER encoding of an RSA key (RFC 8017, A.1.1).
 pub(super) fn read(bytes: &[u8]) -> Result<(PublicAlgorithm, &[u8]), PublicKeyError> {
     if let Some(key) = bytes.strip_prefix(ED25519).or(Some(bytes))
         && key.len() == 32
@@ -66,7 +67,7 @@ fn rsa_of_spki(bytes: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Returns the modulus's length.
+/// Returns the length of the modulus in bits.
 fn rsa_bits(key: &[u8]) -> Option<usize> {
     let (numbers, []) = take(SEQUENCE, key)? else {
         return None;
@@ -81,7 +82,8 @@ fn rsa_bits(key: &[u8]) -> Option<usize> {
     Some(modulus.len() * 8 - first.leading_zeros() as usize)
 }
 
-/// Returns the contents of the element that `bytes` begin with, and what follows it.
+/// Parses the DER element at the start of `bytes`, which must have the given tag. Returns its contents and the
+/// remaining bytes.
 fn take(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (found, rest) = bytes.split_first()?;
     let (first, rest) = rest.split_first()?;

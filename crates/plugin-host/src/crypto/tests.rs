@@ -147,7 +147,7 @@ proptest! {
     }
 }
 
-/// A signature that fits, and where it was published.
+/// A valid signature, and where it was published.
 #[derive(Deserialize)]
 struct Published {
     scheme: String,
@@ -185,7 +185,7 @@ fn public(value: &str) -> Result<PublicKey, KeyError> {
 #[test]
 fn every_published_signature_fits_and_none_with_a_bit_changed() {
     let all = published();
-    // A key that fits nothing stands before the one that does.
+    // Put an unrelated key before the matching key.
     let other = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
     for case in &all {
         let keys = [public(other).unwrap(), public(&case.key).unwrap()];
@@ -254,12 +254,13 @@ fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
     );
 }
 
-/// Made for this test.
+/// A 1024-bit RSA key that was generated for this test.
 const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQDOUr4jm7R669OnY8FaytkZg0iwk9h297UI1AHfVlHNIhkg/7aO2BzZVpXm0GLzkEwDrhbEOmW/k4InsBLR6nnKMwszWcnz7//OrX5vzN8W5sXKWyDpKsxKky/bH6NFubwVAAKMQV/8nJlwDoAFL6RUcmau02v1j1XY3PI+1db0qwIDAQAB";
 
 #[test]
 fn points_that_anybody_can_sign_under_are_refused_in_every_spelling() {
-    // y of the points of order 1, 2, 4 and 8, the first three also with the prime added where that fits.
+    // The y coordinates of the points of order 1, 2, 4 and 8. Also the non-canonical encodings of 0 and 1, with the
+    // field prime added.
     let small = [
         format!("00{}00", "00".repeat(30)),
         format!("01{}00", "00".repeat(30)),
@@ -294,7 +295,7 @@ fn damaged_der_is_no_key() {
         let decode = |bytes: &[u8]| public(&BASE64.encode(bytes));
         assert!(decode(&whole).is_ok());
         for end in 0..whole.len() {
-            // What is left may by chance have the length of a raw key.
+            // A truncated key of 32 bytes has the length of a raw Ed25519 key, so it may be valid.
             if end != 32 {
                 assert!(
                     decode(&whole[..end]).is_err(),

@@ -1,8 +1,7 @@
-//! What of a delivery does not travel in its message: credentials, and the tokens that it proved itself by, wherever
-//! they stand.
+//! Removes credentials and authentication tokens from a delivery's headers, query and body before it is queued.
 //!
-//! A token signs nothing, so masking it changes nothing that was verified; a signed body is never touched, since
-//! a delivery that is signed carries no token.
+//! A token signs nothing, so masking it changes no verified data. A signed body is never modified, because a signed
+//! delivery carries no token.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -17,7 +16,7 @@ use percent_encoding::percent_decode;
 
 use super::{CarriedSecret, Delivery, Verification, url};
 
-/// Returns whether a header of this name carries credentials or concerns one connection only (RFC 9110, 7.6.1).
+/// Returns whether a header must not be forwarded, because it carries credentials or is hop-by-hop (RFC 9110, 7.6.1).
 pub fn is_withheld(name: &HeaderName) -> bool {
     const HOP_BY_HOP: [&str; 9] = [
         "connection",
@@ -41,7 +40,8 @@ pub fn is_withheld(name: &HeaderName) -> bool {
         "api-key",
     ];
     let name = name.as_str();
-    // Looked for at every place at once: a search for each part would be most of what writing a message costs.
+    // Search for all substrings in one pass. A separate search for each would dominate the cost of building a queue
+    // message.
     let bytes = name.as_bytes();
     let begins = |at: usize| {
         matches!(bytes[at], b'a' | b'c' | b'h' | b's' | b't')
@@ -52,8 +52,8 @@ pub fn is_withheld(name: &HeaderName) -> bool {
     HOP_BY_HOP.contains(&name) || (0..bytes.len()).any(begins)
 }
 
-/// Returns whether a header of this name could hold a signature, a token or a password, by a wider guess than
-/// [`is_withheld`] makes.
+/// Returns whether a header with this name might contain a signature, token or password. This heuristic is broader than
+/// [`is_withheld`].
 pub fn may_prove(name: &HeaderName) -> bool {
     const PARTS: [&str; 11] = [
         "sig",
@@ -71,7 +71,7 @@ pub fn may_prove(name: &HeaderName) -> bool {
     PARTS.iter().any(|part| name.as_str().contains(part))
 }
 
-/// Returns whether a header's value holds one of the tokens, as it is or in base64.
+/// Returns whether a header value contains one of the tokens, either verbatim or in base64.
 pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
     let holds = |token: &CarriedSecret| {
         let (value, token) = (value.as_bytes(), token.0.as_slice());
@@ -80,7 +80,7 @@ pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
     tokens.iter().any(holds)
 }
 
-/// Returns the query without those parameters that are named, and those that hold one of the tokens.
+/// Returns the query without the parameters named in `hidden` and without parameters that contain one of the tokens.
 pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) -> Cow<'a, str> {
     let is_hidden = |pair: &str| {
         let (name, _) = url::pair(pair.as_bytes());
@@ -95,16 +95,16 @@ pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) ->
     shown.join("&").into()
 }
 
-/// Returns the body with the tokens masked by as many asterisks, where it holds any, however they are escaped. Nothing else
-/// of it changes, but for what stands in one value with an escaped token.
+/// Replaces each token in the body with asterisks, keeping the body's length. If a token is JSON-escaped or
+/// percent-encoded, the whole value that contains it is masked. The rest of the body is unchanged.
 pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
     let shortest = tokens.iter().map(|token| token.0.len()).min();
     let Some(shortest) = shortest else {
         return body.clone();
     };
-    // An escape is never shorter than what it stands for.
+    // Escaping never shortens text, so a value that is shorter than every token cannot contain one.
     let has_room = |at: &Range<usize>| at.len() >= shortest;
-    // What is escaped first: a token found as it is in there would leave half an escape.
+    // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
     let body = masked(body.clone(), |body| {
         let holds = |at: &Range<usize>| text_holds(&body[at.clone()], tokens);
         json_texts(body).filter(has_room).filter(holds).collect()
@@ -124,7 +124,7 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
     })
 }
 
-/// Returns the delivery, decompressed if its compressed body holds a token: no mask would reach it in there.
+/// Decompresses the delivery if its compressed body contains a token, because compressed data cannot be masked.
 pub fn maskable(mut delivery: Arc<Delivery>, verified: &Verification) -> Arc<Delivery> {
     if let Some(decoded) = &verified.decoded
         && !verified.tokens.is_empty()
@@ -150,7 +150,7 @@ fn masked(body: Bytes, places: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
     masked.freeze()
 }
 
-/// Returns where the texts of a JSON document are that have escapes, without their quotes.
+/// Returns the byte ranges, excluding the quotes, of the JSON strings that contain escape sequences.
 fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let mut from = 0;
     std::iter::from_fn(move || {
@@ -177,7 +177,8 @@ fn text_holds(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
     text.is_some_and(holds)
 }
 
-/// Returns where the encoded values are of a form, or of a URL in another document, whose signs end them.
+/// Returns the byte ranges of the URL-encoded values in `text`, which is a form or a document that contains URLs.
+/// Whitespace, `&`, quotes and brackets end a value.
 fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let ends = |byte: &u8| byte.is_ascii_whitespace() || b"&\"{}[]<>".contains(byte);
     let mut from = 0;
@@ -190,7 +191,8 @@ fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
     pairs.filter(|at| text[at.clone()].iter().any(|byte| b"%+".contains(byte)))
 }
 
-/// Returns whether a value of a form or query holds one of the tokens. Some write a plus as it is.
+/// Returns whether a form or query value contains one of the tokens. A `+` is tried both as a space and literally,
+/// because some senders do not escape it.
 fn pair_holds(value: &[u8], tokens: &[CarriedSecret]) -> bool {
     let spaced: Vec<u8> = value
         .iter()
@@ -251,7 +253,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whoever reads a message decodes it, as he would the delivery.
+        /// A consumer decodes the queue message just as it would decode the delivery, so escaped tokens must be masked
+        /// too.
         #[test]
         fn no_message_holds_a_token_however_its_sender_wrote_it(
             token in "[ -~é]{4,24}",
@@ -265,7 +268,7 @@ mod tests {
                 _ => character.into(),
             }).collect();
             let json = format!(r#"{{"n":"\n","key":"{json}"}}"#);
-            // Not one that stands in what is around it.
+            // Skip tokens that also occur in the surrounding text.
             prop_assume!(!r#"{"n":"\n","key":""}"#.contains(&token) && !"a=1&key=&b=2".contains(&token));
             let form: String = token.bytes().zip(escapes.iter().cycle()).map(|(byte, escapes)| match byte {
                 b' ' if *escapes => "+".into(),

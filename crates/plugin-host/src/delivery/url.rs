@@ -1,6 +1,7 @@
-//! The URL that a provider called, and how a log may show it.
+//! Reconstructs the URL that a provider called, and redacts it for logging.
 //!
-//! What a provider signs is text: nothing here normalises a URL, and a source's `public_url` keeps every byte.
+//! Providers sign the URL as text. This module therefore never normalizes a URL, and preserves every byte of a source's
+//! `public_url`.
 
 use std::borrow::Cow;
 
@@ -8,26 +9,26 @@ use percent_encoding::percent_decode;
 
 use super::Delivery;
 
-/// The bytes of a URL that a line of the log may hold.
+/// Maximum length of a URL in a log line, in bytes.
 const MAX_SHOWN: usize = 256;
 
-/// The parts of a URL, or of a path and query, as they are written. A fragment is never sent, and is left out.
+/// The unmodified parts of a URL, or of a path and query. The fragment is dropped, because clients never send it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Url<'a> {
-    /// Such as `https://`; empty where there is none.
+    /// The scheme with its separator, such as `https://`. Empty if the URL has no scheme.
     pub scheme: &'a str,
-    /// User and password, with their `@`; mostly empty.
+    /// The user name and password, including the `@`. Usually empty.
     pub user: &'a str,
-    /// The host, with its port where one is written.
+    /// The host, including the port if there is one.
     pub host: &'a str,
-    /// The path, with its first `/`.
+    /// The path, including the leading `/`.
     pub path: &'a str,
     /// The query, without its `?`.
     pub query: Option<&'a str>,
 }
 
 impl<'a> Url<'a> {
-    /// Takes any text apart.
+    /// Splits `text` into URL parts. Accepts any string.
     pub fn of(text: &'a str) -> Self {
         let text = text.split_once('#').map_or(text, |(sent, _)| sent);
         let (text, query) = match text.split_once('?') {
@@ -47,13 +48,14 @@ impl<'a> Url<'a> {
         }
     }
 
-    /// Puts the parts together again.
+    /// Joins the parts into a string.
     pub fn text(&self) -> String {
         let (mark, query) = self.query.map_or(("", ""), |query| ("?", query));
         [self.scheme, self.user, self.host, self.path, mark, query].concat()
     }
 
-    /// Returns the URL for the log: bounded, and with `…` for user, password and query, where people keep secrets.
+    /// Formats the URL for logging. The result is truncated, and the user name, password and query are replaced with
+    /// `…` because they may contain secrets.
     pub fn shown(&self) -> String {
         let mut shown = Url {
             user: if self.user.is_empty() { "" } else { "…@" },
@@ -70,8 +72,8 @@ impl<'a> Url<'a> {
 }
 
 impl Delivery {
-    /// Returns the URL that the provider called: the public URL as the provider was told it, with what this delivery has
-    /// beyond it in path and query.
+    /// Returns the URL that the provider called: `public_url`, extended by this delivery's additional path segments and
+    /// query parameters.
     pub fn external_url(&self, public_url: &str) -> String {
         let told = Url::of(public_url);
         let path = [self.before_rest(told.path), &self.rest].concat();
@@ -88,8 +90,8 @@ impl Delivery {
         .text()
     }
 
-    /// Returns the delivery as it was before a proxy merged two slashes, if its provider may have called two: the last of
-    /// the public URL, and the first of the path that it has appended.
+    /// Returns the delivery as it would have been before a proxy merged two slashes. A double slash arises when the
+    /// provider appends a path to a `public_url` that ends in `/`. Returns `None` if that cannot have happened.
     pub fn before_merged_slashes(&self, public_url: &str) -> Option<Self> {
         (self.rest.len() > 1 && public_url.ends_with('/')).then(|| Self {
             rest: format!("/{}", self.rest),
@@ -97,20 +99,20 @@ impl Delivery {
         })
     }
 
-    /// Returns the called URL for the log. Of one whose password may not end where it seems to, that is only the scheme.
+    /// Formats the called URL for logging. Returns only the scheme if it is unclear where a password in the URL ends.
     pub fn shown_url(&self, public_url: &str) -> String {
         let Url {
             scheme, user, host, ..
         } = Url::of(public_url);
         let (authority, beyond) = public_url[scheme.len()..].split_at(user.len() + host.len());
-        // A `/`, `?` or `#` in a password that nobody has escaped.
+        // The password may contain an unescaped `/`, `?` or `#`.
         if authority.contains(':') && beyond.contains('@') {
             return format!("{scheme}…");
         }
         Url::of(&self.external_url(public_url)).shown()
     }
 
-    /// Returns the told path without the end that this delivery's path has too.
+    /// Returns `told`, the path of the public URL, without any suffix that `self.rest` repeats.
     fn before_rest<'a>(&self, told: &'a str) -> &'a str {
         if let Some(before) = told.strip_suffix(&*self.rest) {
             return before;
@@ -128,29 +130,32 @@ impl Delivery {
     }
 }
 
-/// Returns the query that was called, of the one that the provider was told and the one that came.
+/// Reconstructs the query that the provider sent from the query of the public URL (`told`) and the received query
+/// (`came`).
 fn called_query<'a>(told: &'a str, came: &'a str) -> Cow<'a, str> {
     let more = came.strip_prefix(told);
     if more.is_some_and(|more| more.is_empty() || more.starts_with('&')) || told.is_empty() {
         return came.into();
     }
     match others(told, came) {
-        // A proxy has taken the told part, which was signed all the same.
+        // A proxy removed the public URL's parameters, but the provider signed them.
         None => format!("{told}&{came}").into(),
-        // The told parameters were sorted or escaped on their way.
+        // The public URL's parameters were reordered or escaped differently in transit.
         Some(0) => told.into(),
-        // The provider has put its own among them.
+        // The provider inserted additional parameters among those of the public URL.
         Some(_) => came.into(),
     }
 }
 
-/// Returns the told query if the one that came is that in any order or spelling: all verify, so all are one content.
+/// Returns the public URL's query (`told`) if the received query (`came`) differs from it only in order or escaping,
+/// and `came` otherwise. All such variants pass verification, so they must count as the same content.
 pub fn in_told_order<'a>(told: Option<&'a str>, came: &'a str) -> &'a str {
     told.filter(|told| others(told, came) == Some(0))
         .unwrap_or(came)
 }
 
-/// Counts the parameters that came beside the told ones; `None` if a told one did not come.
+/// Counts the parameters of `came` that are not in `told`. Returns `None` if a parameter of `told` is missing from
+/// `came`.
 fn others(told: &str, came: &str) -> Option<usize> {
     let mut others: Vec<_> = came.split('&').map(|it| pair(it.as_bytes())).collect();
     for parameter in told.split('&').map(|it| pair(it.as_bytes())) {
@@ -160,7 +165,7 @@ fn others(told: &str, came: &str) -> Option<usize> {
     Some(others.len())
 }
 
-/// Returns the name and the value of one parameter of a query or form, decoded.
+/// Decodes the name and value of one query or form parameter.
 pub fn pair(text: &[u8]) -> (Cow<'_, [u8]>, Cow<'_, [u8]>) {
     let mut halves = text.splitn(2, |byte| *byte == b'=').map(|half| {
         if !half.contains(&b'+') {
@@ -206,13 +211,13 @@ mod tests {
             ("https://h/p", "/a//b", "https://h/p/a//b"),
             ("https://h/p/", "/", "https://h/p/"),
             ("https://h/p/", "/a", "https://h/p/a"),
-            // A proxy has taken the slash.
+            // A proxy removed the trailing slash.
             ("https://h/p/", "", "https://h/p/"),
             ("https://h/in/t/s/a", "/a", "https://h/in/t/s/a"),
             ("https://h/in/t/s/a", "/a/b", "https://h/in/t/s/a/b"),
             ("https://h/x/in/t/s/a/", "/a/b", "https://h/x/in/t/s/a/b"),
             ("https://h/in/t/s/a", "/ab", "https://h/in/t/s/a/ab"),
-            // A proxy has put the source's route in the place of the told path.
+            // A proxy replaced the public URL's path with the source's route.
             ("https://h/a", "/a/b", "https://h/a/a/b"),
             ("https://h", "/h", "https://h/h"),
             ("https://u:p%40@h:8443/p", "", "https://u:p%40@h:8443/p"),
@@ -237,7 +242,7 @@ mod tests {
             ("?to=sip:a@b", "?to=sip%3Aa%40b", "?to=sip:a@b"),
             ("?a=%27%20", "?a='+", "?a=%27%20"),
             ("?to=a@b", "?to=a%40b&c=1", "?to=a%40b&c=1"),
-            // What a consumer would read as another value is not the told one.
+            // A parameter that a consumer would decode to a different value does not match the public URL's parameter.
             ("?a=1%2B2", "?a=1+2", "?a=1%2B2&a=1+2"),
             ("?a=1", "?a%3D1", "?a=1&a%3D1"),
             ("?a=1&a=1", "?a=1", "?a=1&a=1&a=1"),

@@ -1,4 +1,4 @@
-//! Values that fit their form, and what is told of those that do not.
+//! Tests which values each grammar accepts, and the error messages for invalid values.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn grammar(json: &str) -> Grammar {
     grammar
 }
 
-/// Takes the first values, and tells what is wrong with the second.
+/// Asserts that the grammar accepts each value in `good`, and rejects each value in `bad` with the given message.
 fn takes(json: &str, good: &[&str], bad: &[(&str, &str)]) {
     let grammar = grammar(json);
     for value in good.iter().chain(&[""]) {
@@ -97,7 +97,7 @@ fn locators_are_held_to_their_kinds() {
     takes(one, &[], &bad[6..7]);
     takes(one, &[], &bad[8..]);
     let several = r#"{"locator":{"kinds":["json","json-each"],"several":true}}"#;
-    // A plus may stand within a name.
+    // A name may contain a `+`.
     let good = [
         "json:/a+json:/b",
         "json:/a+b",

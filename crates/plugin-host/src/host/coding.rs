@@ -1,7 +1,8 @@
-//! What a body says once its content coding is undone.
+//! Decompresses a request body according to its `Content-Encoding`.
 //!
-//! That comes before anything is verified, so it is bounded in size and ratio, and charged as fuel. What cannot be
-//! decoded is nobody's event id; the bytes as sent stay what they are.
+//! Decompression happens before authentication, so the output size and the compression ratio are limited, and the work
+//! is charged as fuel. No event id can be read from a body that fails to decompress. The received bytes are never
+//! modified.
 
 use std::io::Read;
 
@@ -10,34 +11,34 @@ use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use http::HeaderMap;
 use http::header::CONTENT_ENCODING;
 
-/// How many bytes one byte of a coded body may stand for. JSON of a few hundred like items comes to 30.
+/// Maximum compression ratio. JSON with a few hundred similar items reaches a ratio of about 30.
 const MAX_RATIO: usize = 200;
-/// From this size on the ratio counts: smaller bodies cost nothing, however little they were coded as.
+/// The decompressed size above which the ratio limit applies. Smaller bodies are cheap at any ratio.
 const RATIO_FROM: usize = 64 << 10;
 
-/// Why a coded body is not read.
+/// The reason why a body cannot be decompressed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecodeError {
-    /// It stands for more than may be read.
+    /// The decompressed body exceeds the size or ratio limit.
     #[error(
         "its content coding stands for more than {limit} bytes; at most `server.max_body` is read, and {MAX_RATIO} times what was sent"
     )]
     TooLarge {
-        /// The bound.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// It is not what the header says.
+    /// The body is not valid in the encoding that the header specifies.
     #[error("its Content-Encoding is {coding}, and it is not coded so")]
     Malformed {
-        /// The coding.
+        /// The name of the encoding.
         coding: &'static str,
     },
-    /// A coding that is not read, or several.
+    /// The header specifies an unsupported encoding, or more than one.
     #[error("its Content-Encoding is not just one of gzip, deflate and br")]
     Unknown,
 }
 
-/// Returns the body without its content coding; `None` where it has none.
+/// Decompresses the body to at most `most` bytes. Returns `None` if the body is not compressed.
 pub(crate) fn decoded(
     headers: &HeaderMap,
     body: &Bytes,
@@ -45,7 +46,7 @@ pub(crate) fn decoded(
 ) -> Option<Result<Bytes, DecodeError>> {
     let mut named = headers.get_all(CONTENT_ENCODING).iter();
     let named_once = named.next()?;
-    // An empty body is coded as nothing, whatever its headers say.
+    // An empty body counts as uncompressed, regardless of its headers.
     if body.is_empty() {
         return None;
     }
@@ -67,7 +68,7 @@ pub(crate) fn decoded(
     }
 }
 
-/// Returns what gzip stands for; `None` where it is no gzip, or stands for more than `limit` bytes.
+/// Decompresses gzip data. Returns `None` if the data is invalid or expands to more than `limit` bytes.
 pub(crate) fn gunzipped(coded: &[u8], limit: usize) -> Option<Bytes> {
     read_within("gzip", &mut MultiGzDecoder::new(coded), limit).ok()
 }
@@ -80,15 +81,17 @@ fn brotli(coded: &[u8], limit: usize) -> Result<Bytes, DecodeError> {
     read_within("br", &mut reader, limit)
 }
 
-/// Returns a Brotli stream's first byte with no wider a window than `limit` needs (RFC 7932, 9.1).
+/// Rewrites the first byte of a Brotli stream so that the window is no larger than `limit` requires (RFC 7932, 9.1).
 ///
-/// The decoder fills its window before it gives anything out, and the sender chooses it. What fits into two windows reads
-/// the same in both. `None` for the extension to 1 GiB, which HTTP's `br` does not have.
+/// The sender chooses the window size, and the decoder fills the window before it produces any output. Data that is
+/// smaller than both windows decodes identically with either. Returns `None` for the large-window extension (up to 1
+/// GiB), which HTTP's `br` does not allow.
 fn narrowed(first: u8, limit: usize) -> Option<u8> {
     if first & 0x7f == 0x11 {
         return None;
     }
-    // After a set bit, three bits n > 0 name 2^(17 + n) - 16 bytes. All other windows are smaller.
+    // If the lowest bit is set, the next three bits n > 0 specify a window of 2^(17 + n) - 16 bytes. All other windows
+    // are smaller.
     let named = if first & 1 == 1 { first >> 1 & 7 } else { 0 };
     let enough = (1..named).find(|n| (1 << (17 + n)) - 16 > limit);
     Some(enough.map_or(first, |n| first & 0xf1 | n << 1))
@@ -111,7 +114,8 @@ fn read_within(
     }
 }
 
-/// A zlib stream with nothing after it: what follows would be in the body and in nobody's reading of it.
+/// A zlib decoder that rejects trailing data, which would otherwise be in the body but invisible to anyone who
+/// decompresses it.
 struct ExactZlibStream<'b>(ZlibDecoder<&'b [u8]>);
 
 impl Read for ExactZlibStream<'_> {
@@ -156,7 +160,7 @@ mod tests {
         decoded(&coded(coding), body, 1 << 20)
     }
 
-    /// `{"id":"e1"}` as Brotli without compression: a header, a length, the bytes, and the end.
+    /// `{"id":"e1"}` as an uncompressed Brotli stream: header, length, data and end marker.
     const BROTLI: &[u8] = b"\x0b\x05\x80{\"id\":\"e1\"}\x03";
 
     #[test]
@@ -243,14 +247,14 @@ mod tests {
 
     #[test]
     fn no_brotli_window_is_wider_than_what_is_read_needs() {
-        // The low four bits name 2^24, 2^21 and 2^18 bytes.
+        // The low four bits specify windows of 2^24, 2^21 and 2^18 bytes.
         for (first, limit, narrow) in [
             (0xaf, 64 << 10, 0xa3),
             (0xaf, (1 << 18) - 16, 0xa5),
             (0xaf, 1 << 20, 0xa9),
             (0xaf, 64 << 20, 0xaf),
             (0xa3, 1 << 20, 0xa3),
-            // 2^16 and 2^17 are written otherwise.
+            // Windows of 2^16 and 2^17 bytes are encoded differently.
             (0xae, 1, 0xae),
             (0x81, 1, 0x81),
         ] {

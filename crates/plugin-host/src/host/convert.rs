@@ -1,4 +1,4 @@
-//! The interface's enums as the gateway's own.
+//! Converts the enums of the WIT interface into this crate's types.
 
 use super::wit;
 use crate::crypto::jwt::JwtAlgorithm;

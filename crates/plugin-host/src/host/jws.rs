@@ -1,5 +1,5 @@
-//! JSON Web Signatures on the host's side: of what the token carries, or of what the plugin says that was signed.
-//! Everything is charged before it is done.
+//! The `verify-jws` host function, which verifies a JSON Web Signature with an embedded or detached payload. Fuel is
+//! charged before each step.
 
 use std::sync::Arc;
 
@@ -20,10 +20,11 @@ use crate::{PluginFault, SourceSetup};
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::plugin::host::jws";
 
-/// The certificates that a header may have: more lead nowhere.
+/// Maximum number of certificates in a token's header. Verification fails if there are more.
 const CERTIFICATES: usize = 8;
 
-/// What a signature of P-521 takes beyond its price: milliseconds, by which its source runs apart from others.
+/// The cost of a P-521 verification beyond the fuel that is charged. It takes milliseconds, and reporting this cost
+/// makes the gateway move the source's calls to separate threads.
 const P521: u64 = 2_000_000;
 
 type JwsArguments = (
@@ -52,13 +53,13 @@ fn verify(
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
         return Err(refused("what a public key signs holds no secret".into()).into());
     }
-    // Taken apart, written anew where it is detached, and hashed for each key.
+    // Charge for parsing the token, re-encoding a detached payload, and hashing it for each key.
     charge(context, 4 * token.len() + SIGNATURE)?;
     let call = SegmentInputs::of(context, &message);
     let parts = call.parts(context, &message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     charge(context, 4 * length)?;
-    // Also where the token is none: a sample's is none before it is signed.
+    // Record the request before parsing the token, because a sample that is not yet signed has no valid token.
     let asked = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
     match &key {
         wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| asked("x5c")),
@@ -133,7 +134,7 @@ fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
     algorithms.iter().map(one).collect()
 }
 
-/// Tells the operator why a chain does not count: a root that its issuer has changed, say.
+/// Logs why a certificate chain was rejected, for example because the issuer changed its root.
 fn tell(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.line() {
         let (source, left_out) = (&setup.label, line.left_out);

@@ -1,4 +1,4 @@
-//! The fields of a form with files (`multipart/form-data`), read before anything is verified.
+//! Parses the fields of a `multipart/form-data` body. This happens before the delivery is authenticated.
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -6,10 +6,10 @@ use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use multer::{Constraints, Multipart, SizeLimit};
 
-/// The most fields and files of a form. The plugins' SDK names this number in its refusal.
+/// Maximum number of fields and files in a form. The plugin SDK repeats this number in its rejection message.
 const MAX_PARTS: usize = 1000;
 
-/// Returns whether the body is a form with files, by its content type.
+/// Returns whether the content type is `multipart/form-data` with a boundary.
 pub(super) fn is_multipart(headers: &HeaderMap) -> bool {
     boundary(headers).is_some()
 }
@@ -19,8 +19,8 @@ fn boundary(headers: &HeaderMap) -> Option<String> {
     multer::parse_boundary(content_type).ok()
 }
 
-/// Returns the names and values of the fields that are no files, in their order; `None` where the body is no such form, is
-/// malformed anywhere, or has too many parts. Parts within a part are that part's bytes.
+/// Returns the names and values of all fields except files, in order. Returns `None` if the body is not a multipart
+/// form, is malformed anywhere, or has too many parts. Nested parts are not parsed.
 pub(super) fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
     let whole = SizeLimit::new().whole_stream(body.len() as u64);
     let pieces = futures_util::stream::iter([Ok::<_, std::convert::Infallible>(body.clone())]);
@@ -28,7 +28,7 @@ pub(super) fn fields(headers: &HeaderMap, body: &Bytes) -> Option<Vec<(Vec<u8>, 
     let mut form = Multipart::with_constraints(pieces, boundary(headers)?, constraints);
     let mut fields = Vec::new();
     let mut parts = 0;
-    // All of the body is here, so that nothing of this ever waits.
+    // The whole body is in memory, so these futures are always ready.
     while let Some(field) = form.next_field().now_or_never()?.ok()? {
         parts += 1;
         if parts > MAX_PARTS {

@@ -1,4 +1,4 @@
-//! A plugin's verdict, read within what the protocol allows.
+//! Validates a plugin's verdict and converts it from the WIT types.
 
 use super::{CallState, LOG_BYTES, refused, verify, wit};
 use crate::crypto::{self, Mac, MessagePart};
@@ -6,7 +6,7 @@ use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::encoding::Encoding;
 use crate::{PluginFault, SourceSetup};
 
-/// Reads a verdict, within what the protocol allows.
+/// Converts a plugin's verdict. Returns a fault if the verdict breaks the rules of the plugin interface.
 pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict, PluginFault> {
     let setup = &*call.setup;
     match verdict {
@@ -43,8 +43,8 @@ fn shorten(reason: &str) -> String {
         .to_string()
 }
 
-/// Checks that an accepted event is answered with a 2xx: it is in the queue, and any other status, which duplicates would
-/// get too, would have the provider send it again and again.
+/// Converts an accepted event, and checks that its response has a 2xx status. The event will be queued, and duplicates
+/// get the same response, so any other status would make the provider retry indefinitely.
 fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
     let answer = event.response.as_ref();
     if answer.is_some_and(|answer| macs(answer).next().is_some()) {
@@ -80,7 +80,8 @@ fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
     })
 }
 
-/// Returns why the handshake is not answered: who asks chooses what is signed, so it must be of no other use.
+/// Returns the reason, if any, why the host must not sign this handshake's challenge. The sender chooses the challenge,
+/// so its MAC must be useless for forging a delivery.
 fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
     let mut macs = macs(response).peekable();
     macs.peek()?;
@@ -111,7 +112,8 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
     })
 }
 
-/// Returns the challenge of a plain digest that goes on with its secret and the URL; `None` of anything else.
+/// If `request` is a plain digest of a challenge, the secret and the URL, in that order, returns the challenge's
+/// segments.
 fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
     let [
         challenge @ ..,
@@ -125,7 +127,7 @@ fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
     (is_plain && *name == request.secret).then_some(challenge)
 }
 
-/// Returns the MAC under the secret's first active value, as text.
+/// Computes and encodes the requested MAC, using the secret's first active value.
 fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
     let name = &request.secret;
     let mac = Mac::from(request.algorithm);
@@ -147,7 +149,8 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
     Ok(Encoding::from(request.encoding).encode(&mac))
 }
 
-/// Returns what a response may be: small enough to be kept with a claim, and nothing that changes the connection.
+/// Validates and builds a response. It must be small enough to be stored in the event's deduplication record, and must
+/// not have headers that affect the connection.
 fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
     const MAX: usize = 4096;
     if !(200..=599).contains(&response.status) {
@@ -288,7 +291,7 @@ mod tests {
         vec![wit::Segment::Literal(text.as_bytes().into())]
     }
 
-    /// HMAC-SHA256 of a token that Zoom documents, under a secret of a validator's tests.
+    /// The challenge comes from Zoom's documentation, and the secret from the tests of a webhook validator.
     #[test]
     fn a_challenge_is_signed_where_the_source_allows_it() {
         let answered = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);

@@ -1,5 +1,7 @@
-//! Verification on the host's side: the plugin names keys and says what was signed; the host fills in, computes
-//! and compares. Everything is charged before it is done.
+//! The host functions that verify signatures and tokens and compute digests.
+//!
+//! The plugin names a key and describes the signed message as a list of segments. The host resolves the segments,
+//! computes the signature and compares it. Fuel is charged before each step.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -92,7 +94,8 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
     )
 }
 
-/// Adds the functions for algorithms that the interface's enums, which cannot grow, have not.
+/// Registers the functions that select an algorithm by name. They exist because the enums of the WIT interface cannot
+/// be extended.
 fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
     fn unknown(name: &str) -> wasmtime::Error {
@@ -152,7 +155,7 @@ fn is_body(segment: &wit::Segment) -> bool {
     matches!(segment, wit::Segment::Body | wit::Segment::BodyDigest(_))
 }
 
-/// Keeps what a verification that fitted covered.
+/// Records `message` as verified if `fits` is true. Returns `fits`.
 pub(super) fn covered(
     context: &mut CallContext<'_>,
     fits: bool,
@@ -166,7 +169,7 @@ pub(super) fn covered(
     fits
 }
 
-/// Keeps what a token that fitted covered: the body too, where that is the token or what it claims.
+/// Records the payload of a verified token. The body also counts as verified if it equals the token or its payload.
 pub(super) fn signed_token(
     context: &mut CallContext<'_>,
     token: &[u8],
@@ -179,7 +182,7 @@ pub(super) fn signed_token(
     call.fitted.push(message);
 }
 
-/// Takes what a plugin names into the delivery's content, if all of it was verified.
+/// Adds `message` to the content that is used for deduplication. Fails unless every segment has been verified.
 fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
     let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
@@ -189,7 +192,7 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
         _ => 0,
     };
     let fitted: usize = context.data().fitted.iter().flatten().map(literal).sum();
-    // Each literal is looked for in all that was verified.
+    // Each literal is searched for in all verified literals.
     charge(context, named + message.len().saturating_mul(fitted))?;
     let state = context.data_mut();
     let is_verified = |segment: &wit::Segment| {
@@ -219,7 +222,8 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
     Ok(())
 }
 
-/// Returns whether this could have been signed as a challenge, whose sender chose it: it proves nothing then.
+/// Returns whether the host would sign this message as a handshake challenge. Any sender could obtain a MAC for such a
+/// message, so the MAC proves nothing.
 fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) -> bool {
     let Some(challenge) = &setup.challenge else {
         return false;
@@ -230,7 +234,8 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
     };
     let could_be = match mac {
         Mac::Hmac(_) | Mac::HmacMd5 => fits(parts),
-        // Whoever has a plain digest can make that of a longer message too.
+        // A length-extension attack turns a plain digest into the digest of a longer message, so a matching prefix is
+        // enough.
         Mac::Plain(_) => {
             let key = parts
                 .iter()
@@ -311,7 +316,7 @@ fn verify_mac(
     Ok(remember(context, secret, place))
 }
 
-/// Returns a message as it was said and filled in.
+/// Converts a message and its resolved segments into the form that a dry run records.
 fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
     let pairs = message.iter().zip(parts);
     pairs
@@ -332,14 +337,15 @@ fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey]
     setup.keys.public(name).ok_or_else(unknown)
 }
 
-/// A public key, or several, as a plugin names them.
+/// The public keys that a plugin refers to, either by name or by URL.
 pub(super) enum NamedPublicKey<'a> {
     Named(&'a [PublicKey], String),
     Remote(KeyRef),
 }
 
 impl<'a> NamedPublicKey<'a> {
-    /// Returns the keys that are meant; `None` where what claims to be signed with them cannot be authentic.
+    /// Looks up the keys that `key` refers to. Returns `None` if a remote key is not acceptable, in which case
+    /// verification must fail.
     pub(super) fn find(
         setup: &'a SourceSetup,
         key: wit::Key,
@@ -389,7 +395,7 @@ impl<'a> NamedPublicKey<'a> {
         }
     }
 
-    /// Returns what verified keys are known by in metrics.
+    /// Returns the key's name in metrics.
     pub(super) fn name(self) -> String {
         match self {
             Self::Named(_, name) => name,
@@ -417,7 +423,7 @@ fn verify_signature(
     let keys = public.keys();
     let parts = call.parts(context, message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
-    // Once to put the pieces together, and once for every key.
+    // Charge once for assembling the message, and once per key for hashing it.
     let each = length + SIGNATURE;
     charge(context, length + keys.len() * each + signature.text.len())?;
     if let NamedPublicKey::Named(_, name) = &public {
@@ -503,13 +509,14 @@ fn digest(
     message: &[wit::Segment],
 ) -> wasmtime::Result<Vec<u8>> {
     let mut digest = hash.begin();
-    // Whoever has a digest of the body made compares it with one that was signed. A checksum would prove nothing.
+    // Assume that a plugin requests a digest of the body to compare it with a signed digest. A CRC-32 does not count,
+    // because it proves nothing.
     context.data_mut().body_digested |= message.iter().any(is_body);
     public_pieces(context, message, |piece| digest.update(piece))?;
     Ok(digest.finish())
 }
 
-/// Takes a message without secrets, piece by piece.
+/// Passes each resolved segment of `message` to `take`. Fails if the message contains a secret.
 fn public_pieces(
     context: &mut CallContext<'_>,
     message: &[wit::Segment],
@@ -529,7 +536,8 @@ fn public_pieces(
     Ok(())
 }
 
-/// What segments are filled in from, shared with the store that is charged meanwhile.
+/// The data that message segments are resolved from. It is held through shared handles, so that the store can be
+/// borrowed mutably to charge fuel.
 pub(super) struct SegmentInputs {
     delivery: Arc<Delivery>,
     body: Bytes,
@@ -538,7 +546,7 @@ pub(super) struct SegmentInputs {
 }
 
 impl SegmentInputs {
-    /// Puts the URL together only for a message that holds it.
+    /// Collects the inputs for `message`. The external URL is built only if the message uses it.
     pub(super) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
         let call = context.data();
         let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
@@ -551,7 +559,7 @@ impl SegmentInputs {
         }
     }
 
-    /// Returns the message's parts; they, and digests of the body, are charged before they are made.
+    /// Resolves the segments of `message`. Fuel for the segments and for any digests of the body is charged first.
     pub(super) fn parts<'a>(
         &'a self,
         context: &mut CallContext<'_>,
@@ -604,7 +612,7 @@ impl SegmentInputs {
     }
 }
 
-/// A segment, filled in.
+/// A message segment that has been resolved to bytes or to a key.
 pub(super) enum ResolvedSegment<'a> {
     Bytes(Cow<'a, [u8]>),
     ThisKey,

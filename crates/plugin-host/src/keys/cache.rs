@@ -19,54 +19,56 @@ use crate::crypto::jwk::KeySet;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::keys";
 
-/// Documents kept at once for one source, failures among them.
+/// Maximum number of cache entries per source, including cached failures.
 pub(super) const MAX_KEPT: usize = 256;
-/// What they may hold, with their URLs, in bytes.
+/// Maximum total size of one source's cache entries and their URLs, in bytes.
 pub(super) const MAX_KEPT_BYTES: usize = 1 << 20;
-/// Requests of one source on their way at once.
+/// Maximum number of concurrent fetches per source.
 pub(super) const AT_ONCE: usize = 4;
-/// Requests of one source that wait for those. More are not made, so that nobody waits for what a flood wants.
+/// Maximum number of queued fetches per source. Further fetches are dropped, so that a flood cannot build up a long
+/// queue.
 pub(super) const WAITING: usize = 32;
-/// How long a document is kept where its answer does not say, and the bounds where it does.
+/// Cache lifetime of a document whose response has no `max-age`. The next two constants bound the lifetime if it has
+/// one.
 pub(super) const KEEP: Duration = Duration::from_hours(1);
 const KEEP_LEAST: Duration = Duration::from_mins(5);
 const KEEP_MOST: Duration = Duration::from_hours(24);
-/// For how long the same refusal is not asked for again.
+/// How long a permanent fetch failure is cached.
 pub(super) const KEEP_REFUSED: Duration = Duration::from_mins(1);
-/// For how long the same failure is not asked for again.
+/// How long a temporary fetch failure is cached.
 pub(super) const KEEP_FAILED: Duration = Duration::from_secs(5);
-/// How long a document serves on while a newer one cannot be had.
+/// Maximum age at which a document is still used while refreshing it fails.
 pub(super) const KEEP_STALE: Duration = Duration::from_hours(24);
-/// How old a set must be before a key that it does not have is looked for in a newer one.
+/// Minimum age of a key set before an unknown key id causes it to be fetched again.
 pub(super) const KEEP_SET: Duration = Duration::from_mins(1);
 
-/// What came of a document, and until when, by the monotonic clock, that holds.
+/// The cached result of a fetch. All times are on the monotonic clock.
 pub(super) struct CacheEntry {
     document: Result<Arc<KeyDocument>, FetchError>,
-    /// What it was made of, in bytes.
+    /// The size of the fetched document or the error message, in bytes.
     bytes: usize,
     fetched: Duration,
-    /// When it was last asked for.
+    /// The time of the most recent fetch attempt.
     pub(super) asked: Duration,
-    /// Why a newer one could not be had then.
+    /// The error of the most recent fetch attempt, if it failed temporarily.
     pub(super) trouble: Option<String>,
     until: Duration,
 }
 
-/// What came of a request, what it holds in bytes, and for how long to keep it.
+/// The result of a fetch, its size in bytes, and its cache lifetime.
 type FetchResult = (Result<KeyDocument, FetchError>, usize, Duration);
 
 #[derive(Default)]
 pub(super) struct CacheSlot {
     held: ArcSwapOption<CacheEntry>,
-    /// Held by the one that fetches, so that it is fetched once.
+    /// Locked by the task that fetches the document, so that concurrent lookups cause only one fetch.
     turn: Mutex<()>,
 }
 
-/// The documents of one source, and its requests.
+/// One source's cached documents and fetch limits.
 pub(super) struct SourceCache {
     pub(super) slots: DashMap<DocumentKey, Arc<CacheSlot>>,
-    /// Permits for those on their way and for those that wait.
+    /// One permit for each fetch that is in flight or queued.
     room: Semaphore,
     at_once: Semaphore,
 }
@@ -86,13 +88,13 @@ impl SourceCache {
         self.slots.get(wanted)?.held.load_full()
     }
 
-    /// Returns a place among the requests, once it is this one's turn; `None` where too many wait for theirs.
+    /// Waits for permission to send a request. Returns `None` if too many requests are already queued.
     pub(super) async fn place(&self) -> Option<(SemaphorePermit<'_>, SemaphorePermit<'_>)> {
         let room = self.room.try_acquire().ok()?;
         Some((room, self.at_once.acquire().await.ok()?))
     }
 
-    /// Returns the place of a document; `None` where too many are kept.
+    /// Returns the cache slot for a document, creating it if necessary. Returns `None` if the cache is full.
     fn slot(&self, wanted: &DocumentKey, now: Duration) -> Option<Arc<CacheSlot>> {
         if let Some(slot) = self.slots.get(wanted) {
             return Some(Arc::clone(&slot));
@@ -106,7 +108,8 @@ impl SourceCache {
         Some(Arc::clone(&self.slots.entry(wanted.clone()).or_default()))
     }
 
-    /// Forgets refusals, which anybody can cause: keys that are in use stay, and are fetched anew in time.
+    /// Evicts cached failures, which any sender can cause, and documents older than `KEEP_STALE`. Keys that are in use
+    /// stay, because they are refreshed before that age.
     fn tidy(&self, now: Duration) {
         let is_of_use =
             |held: &CacheEntry| held.document.is_ok() && now < held.fetched + KEEP_STALE;
@@ -114,7 +117,8 @@ impl SourceCache {
         self.slots.retain(|_, slot| stays(slot));
     }
 
-    /// Returns whether so many bytes may be kept in the place of what is there for that document.
+    /// Returns whether the document's entry can be replaced with one of `bytes` bytes without exceeding the size limit.
+    /// Evicts entries if necessary.
     fn has_room(&self, wanted: &DocumentKey, bytes: usize, now: Duration) -> bool {
         let fits = || bytes + wanted.url.len() + self.bytes_but(wanted) <= MAX_KEPT_BYTES;
         fits() || {
@@ -132,18 +136,18 @@ impl SourceCache {
     }
 }
 
-/// All documents of the gateway.
+/// The gateway's cache of certificates and key sets for all sources.
 pub struct KeyCache {
     pub(super) fetch: Box<dyn DocumentFetcher>,
     roots: Arc<RootCertStore>,
     pub(super) clock: SharedClock,
     observer: Arc<dyn FetchObserver>,
-    /// By source. They outlive reloads of the configuration.
+    /// One cache per source. The caches survive configuration reloads.
     lanes: DashMap<String, Arc<SourceCache>>,
 }
 
 impl KeyCache {
-    /// Makes none yet. `roots` vouch for certificates whose manifest demands a chain.
+    /// Creates an empty cache. `roots` are the trust anchors for certificates whose manifest requires a chain.
     pub fn new(
         fetch: Box<dyn DocumentFetcher>,
         roots: RootCertStore,
@@ -180,7 +184,8 @@ impl KeyCache {
         }
     }
 
-    /// Fetches a document, or waits for whoever does. Never fails: what came of it is found by the next look.
+    /// Fetches a document, or waits for a fetch that is already in flight. The result, including any error, is stored
+    /// for the next lookup.
     pub(super) async fn fetch(&self, lane: &SourceCache, wanted: &DocumentKey) {
         let Some(slot) = lane.slot(wanted, self.clock.monotonic()) else {
             if let Some(line) = self.observer.permit() {
@@ -192,11 +197,12 @@ impl KeyCache {
         let seen = slot.held.load_full();
         let _turn = slot.turn.lock().await;
         let before = slot.held.load_full();
-        // Whoever had the turn before has fetched it meanwhile.
+        // Another task fetched the document while this one waited for the lock.
         if before.as_ref().map(Arc::as_ptr) != seen.as_ref().map(Arc::as_ptr) {
             return;
         }
-        // What anybody can ask for waits its turn; a key that was good does not wait for that.
+        // Any sender can request a new URL, so those fetches are queued. Refreshing a valid document bypasses the
+        // queue.
         let was_good = before.as_ref().is_some_and(|held| held.document.is_ok());
         let read = if was_good {
             self.read(wanted).await
@@ -224,7 +230,7 @@ impl KeyCache {
         self.keep(&slot, wanted, before, (result, bytes, keep));
     }
 
-    /// Keeps what came of a request, or what was there before where that serves on.
+    /// Stores the result of a fetch. After a temporary failure, the previous document is kept unless it is too old.
     fn keep(
         &self,
         slot: &CacheSlot,
@@ -249,7 +255,7 @@ impl KeyCache {
             Ok(_) | Err(FetchError::Refused(_)) => None,
         };
         let (document, bytes, fetched) = match (result, before) {
-            // A document that was good serves on: the keys of others do not wait for this one's host.
+            // Keep using the previous document, so that verification continues while its host is unavailable.
             (Err(FetchError::Unavailable(reason)), Some(before)) => {
                 let is_young = now < before.fetched + KEEP_STALE;
                 match before.document.as_ref().ok().filter(|_| is_young) {

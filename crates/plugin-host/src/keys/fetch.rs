@@ -7,41 +7,39 @@ use std::time::Duration;
 use bytes::Bytes;
 use hookgate_process::log::LogRateLimit;
 
-/// The largest document that is read, in bytes.
+/// Maximum size of a fetched document, in bytes.
 pub const MAX_DOCUMENT: usize = 256 << 10;
-/// A document as it was fetched.
+/// The response to a successful fetch.
 #[derive(Debug, Clone)]
 pub struct FetchedDocument {
-    /// Its bytes, at most [`MAX_DOCUMENT`].
+    /// The response body, at most [`MAX_DOCUMENT`] bytes.
     pub body: Bytes,
-    /// How long it may be kept, where the answer says.
+    /// The `max-age` of the response's `Cache-Control` header, if any.
     pub max_age: Option<Duration>,
 }
 
-/// Why there is no document.
+/// The reason why a fetch failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
-    /// Asking again helps nobody.
+    /// A permanent failure. Retrying will not help.
     #[error("{0}")]
     Refused(String),
-    /// Asking again may help.
+    /// A temporary failure. Retrying may help.
     #[error("{0}")]
     Unavailable(String),
 }
 
-/// A request on its way.
+/// A fetch that is in progress.
 pub type FetchFuture<'a> =
     Pin<Box<dyn Future<Output = Result<FetchedDocument, FetchError>> + Send + 'a>>;
 
-/// What asks hosts: one GET by HTTPS, without redirects.
+/// Fetches a document with a single HTTPS GET request, without following redirects.
+///
+/// The caller is responsible for checking that the host is allowed, and for validating and caching the document.
 ///
 /// # Cancel safety
 ///
-/// A request that is dropped is given up with its connection. Nothing is kept of it.
-///
-/// # What this does not do
-///
-/// It does not know which hosts a source may ask, keep a document, or judge what is in it.
+/// Dropping the future aborts the request and closes its connection. No state is kept.
 pub trait DocumentFetcher: Send + Sync {
     /// Returns the document at a URL.
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a>;

@@ -1,18 +1,18 @@
-//! Hosts as manifests and operators name them, and the host of a URL.
+//! Matches URLs against the host patterns in the `key_hosts` of manifests and sources.
 
 use std::fmt;
 
 use http::Uri;
 
-/// The longest URL that is asked, in bytes: a sender may name at will, and what it names is kept for a while.
+/// Maximum length of a URL to fetch, in bytes. Senders choose these URLs, and the cache stores them.
 const MAX_URL: usize = 2048;
 
-/// A host's name, in which a label may be `*`: any one label. A path may follow, with a query: a `*` in it is any
-/// text without `/` and `?`, and in the query any text.
+/// A host name pattern, in which `*` matches exactly one label. A path and query may follow. In the path, `*` matches
+/// any text without `/` or `?`. In the query, `*` matches any text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPattern {
     labels: Vec<String>,
-    /// From its `/` on. Without it, any path.
+    /// The path and query pattern, including the leading `/`. `None` matches any path.
     path: Option<String>,
 }
 
@@ -24,8 +24,8 @@ impl fmt::Display for HostPattern {
 }
 
 impl HostPattern {
-    /// Reads a pattern; `None` where it is no name of a host: an address is not one, nor is a single label or one
-    /// whose last two labels are not both given.
+    /// Parses a pattern. Returns `None` if it is not a valid host name. IP addresses, single labels, and a `*` in
+    /// either of the last two labels are not allowed.
     pub fn new(text: &str) -> Option<Self> {
         let (host, path) = text.split_at(text.find('/').unwrap_or(text.len()));
         let labels: Vec<_> = host.split('.').map(str::to_ascii_lowercase).collect();
@@ -43,7 +43,7 @@ impl HostPattern {
         (is_name && is_whole && is_path).then_some(Self { labels, path })
     }
 
-    /// Returns whether the host is one of these, whatever the path.
+    /// Returns whether `host` matches this pattern, ignoring the pattern's path.
     pub fn matches(&self, host: &str) -> bool {
         let mut labels = host.split('.');
         let fit = self.labels.iter().all(|pattern| {
@@ -54,14 +54,14 @@ impl HostPattern {
         fit && labels.next().is_none()
     }
 
-    /// Returns whether a URL of this host, path and query is one of these.
+    /// Returns whether a URL's host, path and query match this pattern.
     pub(super) fn is_of(&self, place: &HostAndPath) -> bool {
         let path = self.path.as_ref();
         self.matches(&place.host) && path.is_none_or(|path| fits(path, &place.path))
     }
 
-    /// Returns whether the other names nothing that this one does not. What the other leaves open counts as given by this
-    /// one: a host that is approved of without a path is approved of with the manifest's paths alone.
+    /// Returns whether this pattern matches everything that `other` matches. Paths are compared only if both patterns
+    /// have one, because a host that the operator approves without a path is still restricted to the manifest's paths.
     pub fn covers(&self, other: &Self) -> bool {
         let mut pairs = self.labels.iter().zip(&other.labels);
         let hosts =
@@ -73,8 +73,8 @@ impl HostPattern {
     }
 }
 
-/// Returns whether a path with its query fits a pattern. Tries the shortest text for each `*` first, and only the last one
-/// again: linear in practice, and never worse than the product of both lengths.
+/// Matches a path and query against a pattern. Each `*` first matches as little as possible, and only the most recent
+/// `*` is backtracked. The run time is linear in practice, and at worst the product of the two lengths.
 fn fits(pattern: &str, text: &str) -> bool {
     let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
     let query = pattern.iter().position(|b| *b == b'?');
@@ -87,7 +87,7 @@ fn fits(pattern: &str, text: &str) -> bool {
         } else if p < pattern.len() && t < text.len() && pattern[p] == text[t] {
             (p, t) = (p + 1, t + 1);
         } else {
-            // The last `*` takes one byte more, where it may.
+            // Backtrack: extend the most recent `*` by one byte, if it may match that byte.
             let Some((star, end)) = last.filter(|(_, end)| *end < text.len()) else {
                 return false;
             };
@@ -102,15 +102,15 @@ fn fits(pattern: &str, text: &str) -> bool {
     true
 }
 
-/// Where a URL leads.
+/// The host and path of a URL.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostAndPath {
     pub host: String,
-    /// With its query.
+    /// The path, including the query.
     pub path: String,
 }
 
-/// Returns where a URL leads that may be asked; the error says why it may not.
+/// Extracts the host and path of a URL. Fails with a reason if the URL is not of a form that may be fetched.
 pub(super) fn of_url(url: &str) -> Result<HostAndPath, &'static str> {
     if url.len() > MAX_URL {
         return Err("its URL is longer than 2048 bytes");

@@ -1,7 +1,8 @@
-//! GET by HTTPS: what asks providers' hosts for keys.
+//! The HTTPS client that fetches keys from providers.
 //!
-//! No redirect is followed, no private address is connected to (whatever DNS says), and size and time are
-//! bounded. An operator's own table of addresses is taken at its word: private endpoints are such.
+//! The client follows no redirects, never connects to a private address that DNS returns, and limits the size and
+//! duration of a fetch. Addresses that the operator configures in `fetch.addresses` are used without this filter, which
+//! allows private endpoints.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -17,19 +18,19 @@ use rustls::RootCertStore;
 
 use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
 
-/// How long connecting may take, and all of it.
+/// The timeouts for connecting and for the whole request.
 const CONNECT: Duration = Duration::from_secs(2);
 const WHOLE: Duration = Duration::from_secs(4);
-/// How long a connection is kept for the next request.
+/// How long an idle connection is kept for reuse.
 const IDLE: Duration = Duration::from_secs(15);
 
-/// Asks hosts by HTTPS.
+/// A [`DocumentFetcher`] that uses HTTPS.
 pub struct HttpsFetcher {
     client: PooledClient<Empty<Bytes>, FilteringResolver>,
 }
 
 impl HttpsFetcher {
-    /// Makes a client that trusts `roots`. Hosts in `addresses` are found there and not by DNS.
+    /// Creates a client that trusts `roots`. Hosts in `addresses` resolve to the given address instead of through DNS.
     pub fn new(roots: RootCertStore, addresses: HashMap<String, SocketAddr>) -> Self {
         let rejection = "it has no public address; `fetch.addresses` names private endpoints";
         let options = ClientOptions {
@@ -100,7 +101,7 @@ fn no_success(status: StatusCode) -> FetchError {
     }
 }
 
-/// `max-age` of `Cache-Control`.
+/// Returns the `max-age` directive of the `Cache-Control` header.
 fn max_age(headers: &HeaderMap) -> Option<Duration> {
     let control = headers.get(header::CACHE_CONTROL)?.to_str().ok()?;
     let mut ages = control

@@ -10,19 +10,20 @@ use super::host::HostPattern;
 use super::{CertificateSpec, DocumentKey, DocumentKind, KeyDocument, KeyLookupError, KeyRef};
 use crate::crypto::certificate::Certificate;
 
-/// The keys by URL of a source.
+/// One source's access to keys that are fetched by URL.
 pub struct RemoteKeys {
     origin: KeyOrigin,
-    /// By the operator.
+    /// The hosts that the operator approved for this source.
     approved: Vec<HostPattern>,
-    /// By the plugin's manifest.
+    /// The hosts that the plugin's manifest lists.
     named: Vec<HostPattern>,
     certificates: Option<CertificateSpec>,
 }
 
 enum KeyOrigin {
     Keys(Arc<KeyCache>, Arc<SourceCache>),
-    /// One certificate, whatever the URL, never mind its names and when it was valid: for tests of signatures.
+    /// A fixed certificate that is returned for every URL, without checking its names or validity period. Used for test
+    /// vectors.
     Certificate(Arc<KeyDocument>),
 }
 
@@ -35,7 +36,8 @@ impl fmt::Debug for RemoteKeys {
 }
 
 impl RemoteKeys {
-    /// Documents for a source, at URLs that both its operator approved and its plugin's manifest names.
+    /// Gives a source access to the URLs that match both `approved` (from the operator) and `named` (from the plugin's
+    /// manifest).
     pub fn new(
         keys: Arc<KeyCache>,
         source: &str,
@@ -52,7 +54,8 @@ impl RemoteKeys {
         }
     }
 
-    /// Makes keys of this certificate, at every URL of these hosts; the error says why it is none.
+    /// Creates an instance that returns the certificate `pem` for every URL on the `approved` hosts. Fails if the
+    /// certificate cannot be parsed.
     pub fn of_certificate(pem: &[u8], approved: Vec<HostPattern>) -> Result<Self, String> {
         let certificate = Certificate::read(pem).map_err(|error| error.to_string())?;
         Ok(Self {
@@ -63,7 +66,7 @@ impl RemoteKeys {
         })
     }
 
-    /// Returns the key of the certificate at this URL, which must be valid at `now`, in ms since 1970.
+    /// Returns the key of the certificate at `url`. The certificate must be valid at `now` (Unix time in milliseconds).
     pub fn certificate(&self, url: &str, now: u64) -> Result<KeyRef, KeyLookupError> {
         self.check(url)?;
         let spec = self.certificates.clone().unwrap_or_default();
@@ -86,7 +89,7 @@ impl RemoteKeys {
         Ok(KeyRef { document, id })
     }
 
-    /// Returns the key of that id of the JSON Web Key Set at this URL.
+    /// Returns the key with the given id from the JSON Web Key Set at `url`.
     pub fn of_set(&self, url: &str, id: &str) -> Result<KeyRef, KeyLookupError> {
         self.check(url)?;
         let KeyOrigin::Keys(keys, lane) = &self.origin else {
@@ -101,7 +104,8 @@ impl RemoteKeys {
         if key.key().is_some() {
             return Ok(key);
         }
-        // It may have been published since; where nobody can tell, the sender comes again.
+        // The key may have been published after the set was fetched. If the set cannot be refreshed, report a temporary
+        // failure so that the sender retries.
         let held = lane
             .held(&wanted)
             .ok_or_else(|| KeyLookupError::Needed(wanted.clone()))?;
@@ -121,7 +125,7 @@ impl RemoteKeys {
         ))
     }
 
-    /// Returns whether this URL may be asked.
+    /// Returns whether the source may send requests to `url`.
     pub fn is_approved(&self, url: &str) -> bool {
         self.check(url).is_ok()
     }
@@ -147,7 +151,7 @@ impl RemoteKeys {
         Err(KeyLookupError::Refused(reason))
     }
 
-    /// Fetches what was found to be needed. Cancel safe: it goes on by itself.
+    /// Fetches a document that a lookup reported as needed. Cancel safe: the fetch runs in a separate task.
     pub async fn fetch(&self, wanted: DocumentKey) {
         let KeyOrigin::Keys(keys, lane) = &self.origin else {
             return;
@@ -157,7 +161,7 @@ impl RemoteKeys {
         let _ = fetching.await;
     }
 
-    /// Asks this URL, whose answer nobody reads.
+    /// Confirms a handshake by sending a GET request to `url`. The response body is discarded.
     pub async fn confirm(&self, url: &str) -> Result<(), FetchError> {
         match &self.origin {
             KeyOrigin::Keys(keys, lane) => {

@@ -1,4 +1,4 @@
-//! Keys by URL from a real server on this machine, over real TLS, found through the table of addresses.
+//! Tests key fetching against a local TLS server, which the client finds through an address override.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -49,7 +49,8 @@ fn authority(name: &str) -> Issuer {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// Returns a certificate for `name` in these years, as PEM, its issuer's after it.
+/// Returns the PEM of a certificate for `name` that is valid between the given years, followed by its issuer's
+/// certificate.
 fn certificate(issuer: &Issuer, name: &str, (from, to): (i32, i32)) -> String {
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.not_before = rcgen::date_time_ymd(from, 1, 1);
@@ -58,7 +59,7 @@ fn certificate(issuer: &Issuer, name: &str, (from, to): (i32, i32)) -> String {
     params.signed_by(&key, issuer).unwrap().pem() + &issuer.pem()
 }
 
-/// A server that answers by path.
+/// An HTTPS server with a configurable response for each path.
 struct KeyServer {
     answers: StdMutex<HashMap<String, String>>,
     asked: AtomicUsize,
@@ -137,7 +138,7 @@ fn answer_404() -> String {
     answer("404 Not Found", "", "")
 }
 
-/// Returns a source that fetches from the server, and its clock.
+/// Returns a `RemoteKeys` that fetches from `server`, and the clock that its cache uses.
 fn remote(server: &KeyServer, chain: bool) -> (RemoteKeys, Arc<ManualClock>) {
     remote_with(server.roots(), server.address, chain)
 }
@@ -159,7 +160,7 @@ fn remote_with(
     (of_source("t", &keys, approved, spec), clock)
 }
 
-/// Makes those of a source whose manifest names what its operator approved.
+/// Creates a `RemoteKeys` for a source whose manifest lists exactly the approved hosts.
 fn of_source(
     source: &str,
     keys: &Arc<KeyCache>,
@@ -174,7 +175,7 @@ fn url(path: &str) -> String {
     format!("https://{HOST}{path}")
 }
 
-/// Returns what is found once what is needed was fetched.
+/// Looks up a certificate, fetching it first if necessary.
 async fn certificate_at(remote: &RemoteKeys, path: &str) -> Result<(), KeyLookupError> {
     match remote.certificate(&url(path), NOW) {
         Err(KeyLookupError::Needed(wanted)) => remote.fetch(wanted).await,
@@ -314,13 +315,13 @@ async fn a_good_certificate_serves_on_while_its_host_is_away() {
     assert_eq!(server.asked(), 2);
     clock.advance(KEEP_STALE);
     unavailable(certificate_at(&remote, "/a.pem").await);
-    // Gone is not away.
+    // Unlike a 503, a 404 is a permanent failure.
     server.has("/a.pem", answer_404());
     clock.advance(KEEP_FAILED);
     refused(certificate_at(&remote, "/a.pem").await);
 }
 
-/// Says no to everything but one URL.
+/// A fetcher that returns a 404 error for every URL except `/good.pem`.
 struct Refusing(String);
 
 impl DocumentFetcher for Refusing {
@@ -336,7 +337,7 @@ impl DocumentFetcher for Refusing {
     }
 }
 
-/// Keys that are fetched so, with their clock.
+/// Returns a cache that uses `fetch`, and its clock.
 fn keys_by(fetch: impl DocumentFetcher + 'static) -> (Arc<KeyCache>, Arc<ManualClock>) {
     let clock = ManualClock::at(NOW);
     let telemetry = Arc::new(Unobserved);
@@ -360,7 +361,7 @@ async fn a_flood_of_urls_that_are_none_drives_out_no_key_that_is_in_use() {
     let (keys, clock) = keys_by(Refusing(pem));
     let remote = of("t", &keys);
     assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
-    // Due to be fetched anew when the flood comes.
+    // Let the certificate expire from the cache before the flood starts.
     clock.advance(KEEP);
     let lane = keys.lane("t");
     for n in 0..2 * MAX_KEPT {
@@ -375,7 +376,7 @@ async fn a_flood_of_urls_that_are_none_drives_out_no_key_that_is_in_use() {
     assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
 }
 
-/// Never answers but at one URL, and counts what it was asked for.
+/// A fetcher that counts requests and hangs on every URL except `/good.pem`.
 struct Hanging {
     pem: String,
     asked: Arc<AtomicUsize>,
@@ -409,7 +410,7 @@ async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mos
         let flooded = Arc::clone(&flooded);
         flood.spawn(async move { certificate_at(&flooded, &format!("/{n}.pem")).await });
     }
-    // All but those on their way and those that wait for them are sent away.
+    // All fetches are dropped, except those that are in flight or queued.
     for _ in 0..1100 - AT_ONCE - WAITING {
         let found = flood.join_next().await.unwrap().unwrap();
         assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
@@ -422,7 +423,7 @@ async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mos
     assert_eq!(found.await.expect("it waits for the flood"), Ok(()));
 }
 
-/// Fails, and counts.
+/// A fetcher that counts requests and always fails temporarily.
 struct Failing(Arc<AtomicUsize>);
 
 impl DocumentFetcher for Failing {
@@ -446,7 +447,7 @@ async fn a_failure_that_one_source_had_is_not_anothers() {
     assert_eq!(asked.load(Ordering::SeqCst), 2, "once for each");
 }
 
-/// A large set of keys, whatever is asked for.
+/// A fetcher that returns a 200 KiB key set for every URL.
 struct Large;
 
 impl DocumentFetcher for Large {
@@ -568,7 +569,7 @@ async fn a_key_that_may_be_in_a_newer_set_is_nobodys_to_refuse_while_its_host_is
     assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted.clone()).await;
     assert_eq!(server.asked(), 2);
-    // However many ask for it: its host is left alone for some seconds, and the known key goes on.
+    // For a few seconds, further lookups do not contact the host, and the known key keeps working.
     assert!(matches!(find("b"), Err(KeyLookupError::Unavailable(_))));
     assert_eq!(find("a"), Ok(()));
     clock.advance(KEEP_FAILED);
@@ -622,7 +623,7 @@ async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailabl
 
 #[tokio::test]
 async fn a_name_that_dns_leads_inside_is_not_connected_to() {
-    // The one name that needs no network to be found, at addresses of this machine.
+    // `localhost` resolves without a network, and only to loopback addresses.
     let https = HttpsFetcher::new(RootCertStore::empty(), HashMap::new());
     let error = https
         .get("https://localhost/")

@@ -1,4 +1,5 @@
-//! What a manifest says of a provider's events: by what they are told from one another, and what is not signed.
+//! Interprets a manifest: how events are identified, which parts are not signed, and which handshake challenges are
+//! allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use crate::delivery::EventPart;
 use crate::grammar::places;
 use crate::json;
 
-/// A fact that makes no sense.
+/// The error for an invalid entry in a manifest's `varying` or `content_headers`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("its manifest's `{field}` {problem}")]
 pub struct FactError {
@@ -18,7 +19,7 @@ pub struct FactError {
 }
 
 impl Manifest {
-    /// Refuses what names no part of a delivery.
+    /// Checks that `varying` contains JSON pointers and that `content_headers` contains header names.
     pub(super) fn check_facts(&self) -> Result<(), FactError> {
         let is_part = |at: &&String| !at.is_empty() && json::is_pointer(at);
         if let Some(at) = self.varying.iter().find(|at| !is_part(at)) {
@@ -38,18 +39,19 @@ impl Manifest {
     }
 }
 
-/// What a challenge that is answered with its MAC may be made of.
+/// The format of the handshake challenges that the host may sign.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChallengeSpec {
-    /// The shortest and the longest, in bytes.
+    /// The minimum and maximum length in bytes.
     pub length: (usize, usize),
-    /// Its characters: single ones, and ranges such as `a-z`. A hyphen stands last.
+    /// The allowed characters, given individually or as ranges such as `a-z`. A literal hyphen must come last.
     pub characters: String,
 }
 
 impl ChallengeSpec {
-    /// Returns what every challenge fits that is ever signed: what manifests of release 0.1.0 ask for.
+    /// Returns the most permissive format that is allowed. It applies to manifests that only set `signs_challenges`, as
+    /// those of version 0.1.0 do.
     pub fn widest() -> Self {
         Self {
             length: (1, MAX_CHALLENGE),
@@ -57,7 +59,7 @@ impl ChallengeSpec {
         }
     }
 
-    /// Returns whether this text could be a challenge.
+    /// Returns whether `text` is a valid challenge in this format.
     pub fn fits(&self, text: &[u8]) -> bool {
         let (least, most) = self.length;
         (least..=most).contains(&text.len()) && text.iter().all(|byte| self.has(*byte))
@@ -84,7 +86,8 @@ impl ChallengeSpec {
         }
     }
 
-    /// Refuses what would let a delivery be signed as a challenge: anything but a short run of plain characters.
+    /// Checks that the format allows only short strings of letters, digits and `+/=_-`. Otherwise a sender could get a
+    /// forged delivery signed as a challenge.
     pub(super) fn check(&self) -> Result<(), ManifestError> {
         let (least, most) = self.length;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=_-".contains(&byte);
@@ -101,11 +104,12 @@ impl ChallengeSpec {
     }
 }
 
-/// The longest challenge that is ever answered with its MAC, in bytes.
+/// Maximum length of a challenge that the host signs, in bytes.
 pub const MAX_CHALLENGE: usize = 256;
 
 impl Manifest {
-    /// Returns what the signature does not cover of an event's id, type and ordering key, under these options.
+    /// Returns the parts of an event (id, type, ordering key, body) that the signature does not cover with these
+    /// options.
     pub fn unsigned(&self, options: &BTreeMap<String, String>) -> BTreeSet<EventPart> {
         let labels = [
             (EventPart::Id, "id"),
@@ -119,19 +123,19 @@ impl Manifest {
         });
         located
             .chain(self.unsigned.iter().copied())
-            // Of a generic plugin the options tell.
+            // For a generic plugin, the options determine whether the id is signed.
             .chain((self.id_signed == Some(false) && !self.says_how()).then_some(EventPart::Id))
             .chain((!self.covers(options, "json:/")).then_some(EventPart::Body))
             .collect()
     }
 
-    /// Returns whether its events have ids, with the manifest's own options.
+    /// Returns whether the provider's events have ids with the default options.
     pub fn has_id(&self) -> bool {
         let named = |option: &OptionSpec| option.name == "id" && option.default.is_some();
         self.every_delivery_has_id || self.id_stable || self.options.iter().any(named)
     }
 
-    /// Returns by what an event is known, in a few words, with the manifest's own options.
+    /// Returns a short description of what identifies an event with the default options.
     pub fn identity(&self) -> &'static str {
         match (self.thin, self.has_id() && !self.id_per_attempt) {
             (true, _) => "each delivery",
@@ -141,7 +145,7 @@ impl Manifest {
         }
     }
 
-    /// Returns the names of what is not signed, with the manifest's own options.
+    /// Returns the names of the event parts that are not signed with the default options.
     pub fn not_signed(&self) -> Vec<&'static str> {
         let defaults = self.options.iter();
         let defaults =
@@ -150,7 +154,7 @@ impl Manifest {
         unsigned.into_iter().map(EventPart::name).collect()
     }
 
-    /// Returns both in one text.
+    /// Combines [`Self::identity`] and [`Self::not_signed`] into one description.
     pub fn known_by(&self) -> String {
         match self.not_signed().join(", ").as_str() {
             "" => self.identity().into(),
@@ -158,19 +162,19 @@ impl Manifest {
         }
     }
 
-    /// Returns whether the plugin is generic: its options say what its provider does, and nobody else.
+    /// Returns whether the plugin is generic, meaning that only a source's options describe the provider's scheme.
     pub fn is_generic(&self) -> bool {
         self.evidence.is_none() && self.says_how()
     }
 
-    /// Returns whether its options say what is verified, as those of generic plugins and their presets do.
+    /// Returns whether the options define what is verified, as they do for generic plugins and their presets.
     pub(crate) fn says_how(&self) -> bool {
         let options = ["signed", "algorithms", "token"];
         let mut known = self.options.iter();
         known.any(|option| options.contains(&option.name.as_str()))
     }
 
-    /// Returns whether what the options of a generic plugin say is verified covers what a locator finds.
+    /// Returns whether the signature that a generic plugin's options describe covers the value at `locator`.
     fn covers(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
         let option = |name: &str| {
             options
@@ -181,8 +185,8 @@ impl Manifest {
         let has = |name: &str| self.options.iter().any(|option| option.name == name);
         let template = match (has("signed"), has("algorithms"), has("token")) {
             (true, ..) => option("signed").unwrap_or("{body}"),
-            // A token's claims are signed; the body only where one of them holds its digest, or where it is the token
-            // or what the token lacks.
+            // A JSON Web Token signs its claims. It covers the body only if a claim contains the body's digest, or if
+            // the body is the token or its detached payload.
             (_, true, _)
                 if option("body_sha256").is_some()
                     || option("token") == Some("body")
@@ -191,16 +195,16 @@ impl Manifest {
                 "{body}"
             }
             (_, true, _) | (.., true) => "",
-            // A plugin of its own knows what it covers, and its manifest says it.
+            // A custom plugin declares its unsigned parts in the manifest instead.
             _ => return true,
         };
-        // Whichever of several places holds something, the signature has to cover it.
+        // Any of several locators may supply the value, so the signature must cover all of them.
         let mut parts = places(locator);
         parts.all(|part| is_in(template, part, option("timestamp"), option("id")))
     }
 }
 
-/// Returns whether a template of what is signed holds what a locator finds.
+/// Returns whether `template`, which describes the signed message, includes the value at `locator`.
 fn is_in(template: &str, locator: &str, timestamp: Option<&str>, id: Option<&str>) -> bool {
     let holds = |name: &str| template.contains(&format!("{{{name}}}"));
     let (kind, _) = locator.split_once(':').unwrap_or((locator, ""));

@@ -1,7 +1,8 @@
-//! What would have to be otherwise for a refused MAC to fit, for a line of the gateway's log.
+//! Diagnoses a MAC mismatch for the gateway's log by trying common misconfigurations.
 //!
-//! Tries the ways of [`otherwise`](super::variants) and other forms of the key, one at a time and the likeliest first, until
-//! its fuel or its time is used up: whoever sends chooses the body and the signatures. Says nothing of a key but its form.
+//! The search tries the [`variants`](super::variants) and other key formats one at a time, starting with the most
+//! likely. It has fuel and time limits, because the sender controls the body and the signatures. The result reveals
+//! nothing about a key except its format.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -12,31 +13,32 @@ use crate::delivery::Delivery;
 use crate::delivery::url::Url;
 use crate::{SignedBody, SignedSegment, SourceSetup, VerifyRequest, host};
 
-/// What one explanation may cost, in units of fuel: a byte that is hashed or copied is one.
+/// Fuel budget for one diagnosis. Hashing or copying a byte costs one unit.
 const FUEL: u64 = 300_000;
-/// After how long nothing more is tried: the sender waits, and a processor without instructions for SHA takes 2.6 ms for
-/// all of the fuel. A development build takes longer than that to run the plugin again.
+/// Time limit for one diagnosis. The sender is waiting, and a CPU without SHA instructions needs 2.6 ms to use all the
+/// fuel. Debug builds get more time, because running the plugin again would already exceed the limit.
 const TIME: Duration = match cfg!(debug_assertions) {
     true => Duration::from_secs(1),
     false => Duration::from_micros(700),
 };
-/// What setting up a MAC and comparing it costs.
+/// Fuel cost of initializing and comparing one MAC.
 const EACH: usize = 1_500;
-/// The largest body that is tried, as sent and as decoded, in bytes.
+/// Maximum size of a body to diagnose, in bytes, both before and after decompression.
 const MAX_BODY: usize = 64 << 10;
 
-/// What was found out about a signature that does not match.
+/// The diagnosis of a signature mismatch.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Explanation {
-    /// With what it would fit.
+    /// The change that would make the signature match, if one was found.
     pub would_fit: Option<String>,
-    /// Whether the request's path is signed, which a proxy may have changed.
+    /// Whether the signature covers the request path, which a proxy may have rewritten.
     pub signs_path: bool,
-    /// Why the body's content coding was not undone.
+    /// The reason why the body could not be decompressed, if that failed.
     pub encoding: Option<String>,
 }
 
-/// Explains a refusal that took `fuel`. `rehearse` runs the plugin again and returns what it asked for.
+/// Diagnoses a rejected delivery whose plugin call used `fuel`. `rehearse` runs the plugin again and returns the
+/// verifications that it requested.
 pub(crate) fn explain(
     delivery: &Delivery,
     setup: &SourceSetup,
@@ -44,13 +46,14 @@ pub(crate) fn explain(
     rehearse: impl FnOnce() -> Option<Vec<VerifyRequest>>,
 ) -> Explanation {
     let until = Instant::now() + TIME;
-    // A rehearsal computes each MAC twice.
+    // The dry run computes each MAC twice.
     let left = FUEL.checked_sub(fuel.saturating_mul(2));
     let Some(left) = left.filter(|_| delivery.body.len() <= MAX_BODY) else {
         return Explanation::default();
     };
     let decoded = host::decoded(&delivery.headers, &delivery.body, MAX_BODY);
-    // Fuel does not count a coding that turns out to be malformed only after much was decoded.
+    // Limit the decompressed size too, because no fuel is charged for the output of a stream that turns out to be
+    // malformed near its end.
     if let Some(Err(host::DecodeError::TooLarge { .. })) = decoded {
         return Explanation::default();
     }
@@ -85,13 +88,14 @@ pub(crate) fn explain(
     }
 }
 
-/// The search for what fits one delivery.
+/// The search for a change that makes one delivery's signature match.
 struct MismatchSearch<'a> {
     delivery: &'a Delivery,
     setup: &'a SourceSetup,
-    /// The body as it is signed.
+    /// The form of the body that the source is configured to verify.
     body: &'a [u8],
-    /// The body with its content coding where it is signed without, and the other way round.
+    /// The other form of a compressed body (decompressed if `body` is compressed, and vice versa), with its
+    /// description.
     other_body: Option<(&'static str, &'a [u8])>,
     /// The fuel that is left.
     left: Cell<u64>,
@@ -99,14 +103,14 @@ struct MismatchSearch<'a> {
 }
 
 impl MismatchSearch<'_> {
-    /// Takes the fuel for so many bytes; returns false if fuel or time is used up.
+    /// Charges fuel for `bytes` bytes. Returns `false` if the fuel or the time has run out.
     fn affords(&self, bytes: usize) -> bool {
         let left = self.left.get().checked_sub(bytes as u64);
         self.left.set(left.unwrap_or(0));
         left.is_some() && Instant::now() < self.until
     }
 
-    /// Says with what a MAC would fit.
+    /// Returns a description of the change that makes this MAC match, if one is found.
     fn fits(&self, tried: &MacRequest<'_>) -> Option<String> {
         self.affords(EACH + 8 * tried.text.len()).then_some(())?;
         let (keys, macs) = (self.setup.keys.get(tried.secret)?, tried.macs());
@@ -139,7 +143,8 @@ impl MismatchSearch<'_> {
             && crypto::verify_mac(mac, keys, &pieces(message, body), signature).is_some()
     }
 
-    /// Says with which other URL, body, form of a key or shape of the message a signature would fit.
+    /// Tries other URLs, bodies, key formats and message layouts one at a time. Returns a description of the first
+    /// change that makes the signature match.
     fn by_one_change(
         &self,
         tried: &MacRequest<'_>,
@@ -185,7 +190,7 @@ impl MismatchSearch<'_> {
     }
 }
 
-/// Returns the bytes of a message with this body in it.
+/// Returns the length in bytes of `message` when it contains `body`.
 fn length(message: &[SignedSegment], body: &[u8]) -> usize {
     let length = |said: &SignedSegment| match said {
         SignedSegment::Bytes(bytes) => bytes.len(),
@@ -195,7 +200,7 @@ fn length(message: &[SignedSegment], body: &[u8]) -> usize {
     message.iter().map(length).sum()
 }
 
-/// Returns a key that was configured in another form than it is.
+/// Returns the keys that the configured secret would produce in other formats, each with the format's name.
 fn forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
     let forms = [
         ("hex", key.decoded(KeyForm::Hex)),
@@ -255,7 +260,7 @@ mod tests {
 
     const TEXT: &[u8] = b"30313233343536373839616263646566";
 
-    /// Returns a MAC that was asked for, of a body under a key.
+    /// Returns a verification request whose signature was computed over the body `of` with the key `under`.
     fn asked(of: &[u8], under: &[u8]) -> VerifyRequest {
         let hmac = Mac::Hmac(Hash::Sha256);
         let under = Key::decode(KeyForm::Raw, under, true).unwrap();
@@ -289,7 +294,7 @@ mod tests {
         }
     }
 
-    /// Returns what is said of a body and a MAC of another body under another key than the configured one.
+    /// Returns the diagnosis for a delivery of `body` whose signature was computed over `of` with the key `under`.
     fn said(form: KeyForm, body: &str, of: &str, under: &[u8]) -> Option<String> {
         let asked = asked(of.as_bytes(), under);
         fits(asked, &delivery(body.as_bytes()), &setup(form, TEXT))
@@ -322,7 +327,7 @@ mod tests {
     #[test]
     fn the_search_ends_with_its_fuel() {
         let (setup, body) = (setup(KeyForm::Raw, TEXT), vec![b'x'; 40_000]);
-        // The way that is tried last.
+        // The empty body is the last body variant to be tried.
         let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
         assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
         assert_eq!(found(&body), None);

@@ -1,8 +1,8 @@
-//! How a MAC that does not fit may have been made instead: with another hash function, written otherwise, of another URL,
-//! or of a body that was changed on its way.
+//! Lists the ways in which a mismatched MAC may really have been computed: with a different hash function, encoding or
+//! URL, or over a body that was modified in transit.
 //!
-//! Only lists the ways, each with the words that tell it. The log of a refusal tries one at a time, and `plugin test
-//! --explain` tries all with one another.
+//! Each variant comes with a description for the user. The diagnosis of a rejected delivery tries the variants one at a
+//! time, and `plugin test --explain` tries all combinations.
 
 use std::borrow::Cow;
 
@@ -16,29 +16,30 @@ use crate::delivery::url::Url;
 use crate::encoding::Encoding;
 use crate::{SignedSegment, VerifyRequest, host};
 
-/// The longest name before a signature, as `sha256` is in `sha256=…`, in bytes.
+/// Maximum length in bytes of a name that prefixes a signature, such as `sha256` in `sha256=…`.
 const MAX_NAME: usize = 16;
 
-/// A way to take something, and what was changed for it; `None` where it is taken as the plugin takes it.
+/// A candidate value with a description of how it differs from the value that the plugin uses. The description is
+/// `None` for the plugin's own value.
 pub type Variant<T> = (Option<String>, T);
 
-/// A MAC that a plugin asked for.
+/// A MAC verification that a plugin requested.
 #[derive(Debug, Clone, Copy)]
 pub struct MacRequest<'a> {
     /// The secret's name.
     pub secret: &'a str,
-    /// How it is computed.
+    /// The MAC algorithm.
     pub mac: Mac,
-    /// Of what.
+    /// The message that the MAC covers.
     pub message: &'a [SignedSegment],
-    /// The signature as the delivery has it.
+    /// The signature as it appears in the delivery.
     pub text: &'a [u8],
-    /// How the plugin reads the signature.
+    /// The encoding that the plugin expects the signature to have.
     pub encoding: Encoding,
 }
 
 impl<'a> MacRequest<'a> {
-    /// Returns `None` if what was asked for is no MAC.
+    /// Converts a recorded request. Returns `None` if it is not a MAC verification.
     pub fn of(asked: &'a VerifyRequest) -> Option<Self> {
         match asked {
             VerifyRequest::Mac {
@@ -61,7 +62,7 @@ impl<'a> MacRequest<'a> {
         }
     }
 
-    /// Returns the functions that it may be computed with, the plugin's first.
+    /// Returns the candidate MAC algorithms, starting with the one that the plugin uses.
     pub fn macs(&self) -> Vec<Variant<Mac>> {
         let hashes = [
             (Hash::Sha256, "hmac-sha256"),
@@ -73,14 +74,14 @@ impl<'a> MacRequest<'a> {
             .into_iter()
             .filter(|(hash, _)| Mac::Hmac(*hash) != self.mac);
         let others = others.map(|(hash, name)| (Some(format!("as {name}")), Mac::Hmac(hash)));
-        // A plain digest's message names the secret, which an HMAC's does not.
+        // The message of a plain digest includes the secret, so it cannot be reused for an HMAC.
         let is_hmac = !matches!(self.mac, Mac::Plain(_));
         std::iter::once((None, self.mac))
             .chain(others.filter(|_| is_hmac))
             .collect()
     }
 
-    /// Returns the bytes that its text may stand for, the plugin's reading first.
+    /// Returns the possible decodings of the signature text, starting with the one that the plugin uses.
     pub fn signatures(&self) -> Vec<Variant<Vec<u8>>> {
         let encodings = [
             (Encoding::Hex, "hexadecimal"),
@@ -114,7 +115,8 @@ impl<'a> MacRequest<'a> {
         own.into_iter().chain(others).collect()
     }
 
-    /// Returns the orders and units that its message may have, the plugin's first.
+    /// Returns the candidate layouts of the message (order of the parts, unit of the timestamp), starting with the one
+    /// that the plugin uses.
     pub fn shapes(&self) -> Vec<Variant<Vec<SignedSegment>>> {
         let mut shapes = vec![(None, self.message.to_vec())];
         shapes.extend(in_another_unit(self.message));
@@ -144,7 +146,8 @@ impl<'a> MacRequest<'a> {
         distinct
     }
 
-    /// Returns its message with each other URL that the provider may have called, where the message holds the URL.
+    /// Returns a copy of the message for each other URL that the provider may have called. The result is empty if the
+    /// message does not contain the URL.
     pub fn urls(
         &self,
         delivery: &Delivery,
@@ -172,7 +175,8 @@ impl<'a> MacRequest<'a> {
             .collect()
     }
 
-    /// Returns the piece of the message that holds the text: its place, its bytes, and where the text begins in them.
+    /// Finds the message segment that contains `text`. Returns the segment's index, its bytes, and the offset of `text`
+    /// in them.
     pub fn find(&self, text: &str) -> Option<(usize, &'a [u8], usize)> {
         self.message
             .iter()
@@ -186,7 +190,7 @@ impl<'a> MacRequest<'a> {
     }
 }
 
-/// Returns the URLs that differ from the tried one as a proxy or a slip of the pen makes them differ.
+/// Returns variations of the URL `tried` that a proxy or a typo in `public_url` commonly causes.
 fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<String> {
     let url = Url::of(tried);
     let slashed = format!("{}/", url.path);
@@ -211,7 +215,7 @@ fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<Strin
             },
         );
         all.extend([Url { host, ..url }, Url { user: "", ..url }]);
-        // As the request itself has it.
+        // Also try the host and target from the request itself.
         let headers = &delivery.headers;
         let host = headers
             .get("x-forwarded-host")
@@ -234,7 +238,7 @@ fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<Strin
     texts
 }
 
-/// Returns the message with its time in seconds as one in milliseconds, and the other way round.
+/// Returns the message with its timestamp converted from seconds to milliseconds, or vice versa.
 fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegment>>> {
     let (place, text) = message.iter().enumerate().find_map(|(place, said)| {
         let SignedSegment::Bytes(bytes) = said else {
@@ -255,7 +259,7 @@ fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegmen
     Some((Some(format!("with the time in {unit}")), changed))
 }
 
-/// Returns a message with this body in it.
+/// Converts `message` into MAC input, substituting `body` for the body segment.
 pub fn pieces<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
     let piece = |said: &'a SignedSegment| match said {
         SignedSegment::Bytes(bytes) => MessagePart::Bytes(bytes),
@@ -265,10 +269,12 @@ pub fn pieces<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePa
     message.iter().map(piece).collect()
 }
 
-/// Makes what a body may have been when it was signed; `None` where this way is not open to it.
+/// Reconstructs the body as it may have been when it was signed. Returns `None` if the transformation does not apply to
+/// this body.
 pub type BodyTransform = fn(&[u8]) -> Option<Vec<u8>>;
 
-/// What tools between a provider and the gateway do to a body, turned back: the commonest first.
+/// Transformations that undo the changes that tools between a provider and the gateway make to a body. The most common
+/// come first.
 pub const BODIES: [(&str, BodyTransform); 15] = [
     ("without the body's last line break", |body| {
         let without = body.strip_suffix(b"\r\n").or(body.strip_suffix(b"\n"));
@@ -320,7 +326,7 @@ pub const BODIES: [(&str, BodyTransform); 15] = [
     ("with an empty body", |_| Some(Vec::new())),
 ];
 
-/// The most bytes that a way may make of a body.
+/// Limit in bytes on how much a transformation may expand a body.
 const MAX_GROWN: usize = 256 << 10;
 
 fn replaced(body: &[u8], old: &str, new: &str) -> Option<Vec<u8>> {
@@ -352,17 +358,18 @@ fn escaped(body: &[u8]) -> Option<Vec<u8>> {
     Some(escaped)
 }
 
-/// The white space that libraries write between JSON's tokens.
+/// A whitespace style that JSON libraries use between tokens.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonSpacing {
     None,
-    /// As Python's `json.dumps` does.
+    /// The style of Python's `json.dumps`.
     OneLine,
-    /// As `jq` does.
+    /// The style of `jq`.
     Indented,
 }
 
-/// Returns JSON with other white space between its tokens. The tokens keep their bytes, which no parser would let them.
+/// Reformats the whitespace between JSON tokens. The tokens stay byte for byte the same, which parsing and serializing
+/// would not guarantee.
 fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
     matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')).then_some(())?;
     let mut spaced = Vec::with_capacity(json.len());
@@ -384,7 +391,7 @@ fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
         spaced.extend_from_slice(&rest[..length]);
         depth += usize::from(matches!(first, b'{' | b'['));
         (last, rest) = (*first, rest[length..].trim_ascii_start());
-        // Indentation grows with the square of the depth.
+        // The total indentation grows quadratically with the nesting depth.
         if spaced.len() > json.len() + MAX_GROWN {
             return None;
         }
@@ -392,7 +399,7 @@ fn spaced(json: &[u8], spaces: JsonSpacing) -> Option<Vec<u8>> {
     Some(spaced)
 }
 
-/// Returns the length of a string of JSON after its first quote, its last one included.
+/// Returns the length of a JSON string, from after its opening quote up to and including its closing quote.
 fn text_length(text: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {

@@ -1,4 +1,4 @@
-//! Trying a source out with its plugin's sample, so that its mistakes are found before a genuine delivery finds them.
+//! Checks a source with its plugin's sample request, to find configuration errors before a real delivery arrives.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::{
     HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, WasmPlugin, grammar, misconfigured,
 };
 
-/// When a source is tried out, in ms since 1970: the sample is signed for that moment and verified in it.
+/// The fixed time at which the sample is signed and verified, as Unix time in milliseconds.
 const TRIED_AT: u64 = 1_700_000_000_000;
 
-/// Tries a source out: with an empty delivery, which shows options that fit nothing, and with the sample.
+/// Checks a source with two requests: an empty delivery, which reveals contradictory options, and the signed sample.
 pub(crate) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialResult {
     let path = format!("/in{}", setup.label);
     let mut draft = SampleValues {
@@ -52,14 +52,15 @@ pub(crate) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialRes
         Ok(_) => TrialResult::Fits,
         Err(SampleError::Refused { what, reason }) => match misconfigured(&reason) {
             Some(wrong) => TrialResult::Misconfigured(wrong.to_owned()),
-            // It asked for nothing that could be signed: its keys are elsewhere.
+            // The plugin requested no signature that the host can produce, because the host does not have its keys.
             None if what == UNSIGNED => TrialResult::Unknown,
-            // What a generic plugin's options ask for beyond headers, its sample has not.
+            // A generic plugin's options may require data other than headers, which its sample lacks.
             None if manifest.is_generic() => TrialResult::Unknown,
             None => TrialResult::Refused(reason),
         },
         Err(SampleError::Fault(fault)) if !fault.is_temporary() => TrialResult::Failed(fault),
-        // Where options name no algorithm, another delivery may be verified with another key.
+        // Report a missing key only if the options specify the algorithm. Otherwise a real delivery might be verified
+        // with a different key.
         Err(obstacle) if manifest.says_how() && names_algorithm => {
             lacks_key(&obstacle, &setup.keys)
                 .map_or(TrialResult::Unknown, TrialResult::Misconfigured)
@@ -72,7 +73,8 @@ pub(crate) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialRes
     }
 }
 
-/// Returns the option by which the sample is a handshake: as it is, or after a proxy has dropped its signature.
+/// Returns the option that makes the plugin treat the sample as a handshake, either as signed or after a proxy has
+/// dropped the signature.
 fn mistaken_for_handshake(
     plugin: &WasmPlugin,
     setup: &Arc<SourceSetup>,
@@ -90,7 +92,8 @@ fn mistaken_for_handshake(
     let is_proof = |place: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(place));
     let mut lacked =
         grammar::conditions(given("challenge_if")).filter_map(|it| it.strip_prefix('!'));
-    // What else a generic plugin's sample lacks, the provider's events may have.
+    // If `challenge_if` tests for the absence of anything but the signature, a generic sample proves nothing: real
+    // events may have that value.
     if manifest.is_generic() && !lacked.all(is_proof) {
         return None;
     }
@@ -108,7 +111,7 @@ fn mistaken_for_handshake(
     (is_handshake(&bare) || signed.is_some_and(is_handshake)).then_some(option)
 }
 
-/// Says what the source lacks to verify what its plugin asked for, if it lacks anything.
+/// Describes the problem if the source lacks the key that the plugin needs, or has a key of the wrong type.
 fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
     let missing = |name: &str| format!("they verify with `secrets.{name}`, which is missing");
     match obstacle {

@@ -1,7 +1,8 @@
-//! Every limit, tripped by a guest made for it and told apart; and what a file is refused for.
+//! Tests that each resource limit is enforced and reported as a distinct fault, and that invalid plugin files are
+//! rejected.
 //!
-//! Guests are WAT, so that these tests need no plugin built. The wall clock's limit is far away, except where
-//! it is the one that is tested.
+//! The guests are written in WAT, so these tests do not need built plugins. The wall-clock timeout is very long except
+//! in the tests for that timeout.
 
 use std::fmt::Write as _;
 use std::thread;
@@ -69,7 +70,7 @@ fn endless_computation_uses_up_the_fuel() {
     assert!(!fault.is_temporary());
 }
 
-/// Calls that keep the host busy with the body, or with 100 KiB of the guest's memory.
+/// Host calls that process the whole body, or 100 KiB of the guest's memory.
 const SCANS: [(&str, &str); 14] = [
     (
         "json",
@@ -123,7 +124,7 @@ const SCANS: [(&str, &str); 14] = [
     ),
 ];
 
-/// Returns how long this thread has had a core: other work of the machine is none of its cost.
+/// Returns this thread's CPU time, which does not depend on other load on the machine.
 fn computed() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
@@ -218,7 +219,7 @@ fn an_unreachable_instruction_is_a_trap() {
     );
 }
 
-/// Verdicts that the interface or the protocol does not allow. An empty event has 30 words.
+/// Returns guests whose verdicts violate the plugin interface. An empty event occupies 30 words.
 fn lies() -> Vec<(&'static str, Guest)> {
     let event = |id: &str| {
         format!(
@@ -229,7 +230,7 @@ fn lies() -> Vec<(&'static str, Guest)> {
     };
     let respond = |status: u32, rest: &str| format!("(i32 1 {status} {rest})");
     let header = |name: &str, value: &str| {
-        // The header's two strings stand at 0x2028.
+        // The header's name and value are stored at 0x2028.
         let (n, v) = (name.len(), value.len());
         let strings = hookgate_test_guests::string(format!("{name}{value}").as_bytes());
         let at = 0x2028 + n;
@@ -297,7 +298,7 @@ fn what_one_plugin_does_leaves_the_next_delivery_alone() {
     let good = load(&sandbox, Guest::new(ACCEPT));
     for (n, guest) in harmful().into_iter().enumerate() {
         let harmful = load(&sandbox, guest);
-        // More often than there are sandboxes: none is lost.
+        // Fail more often than there are sandboxes, to show that no sandbox is leaked.
         for _ in 0..5 {
             verdict(&harmful).unwrap_err();
         }
@@ -338,7 +339,7 @@ fn the_wall_clock_ends_what_fuel_does_not() {
         ..limits()
     };
     let plugin = load(&Sandbox::new(limits).unwrap(), Guest::new(SPIN));
-    // The sandbox is dropped by now: the plugin keeps its clock.
+    // The `Sandbox` has been dropped, but the plugin keeps the ticker thread running.
     let fault = verdict(&plugin).unwrap_err();
     assert_eq!(fault.to_string(), "the plugin ran longer than 50ms");
     assert!(fault.is_temporary());
@@ -429,7 +430,7 @@ fn more_sandboxes_than_the_machine_has_room_for_are_one_clear_error() {
     }
 }
 
-/// Files that are no plugins.
+/// Returns files that are not valid plugins.
 fn files() -> Vec<(&'static str, Vec<u8>)> {
     let good = || Guest::new(ACCEPT);
     let mut truncated = good().wasm();
@@ -540,7 +541,7 @@ fn every_file_that_is_no_plugin_is_refused_with_a_reason() {
     insta::assert_snapshot!(messages);
 }
 
-/// Returns every file below a directory.
+/// Lists the files in a directory recursively.
 fn files_below(directory: &std::path::Path) -> Vec<std::path::PathBuf> {
     let entries = std::fs::read_dir(directory).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());

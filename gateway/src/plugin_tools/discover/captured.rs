@@ -1,40 +1,41 @@
-//! A request as it was captured: HTTP/1.1 in a file, the body after an empty line.
+//! Parses a captured HTTP/1.1 request from a file.
 
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
-/// The most headers, and parameters of the query, that are read.
+/// Maximum number of headers, and of query parameters, that are parsed.
 const MOST: usize = 200;
 
-/// A request.
+/// An HTTP request that was read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CapturedRequest {
-    /// The method.
+    /// The HTTP method.
     pub method: String,
     /// Path and query.
     pub target: String,
-    /// The headers, in their order.
+    /// The request headers, in their original order.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request body.
     pub body: Bytes,
 }
 
-/// Why a file is no request.
+/// The reason why a file cannot be parsed as an HTTP request.
 #[derive(Debug, thiserror::Error)]
 pub enum CapturedError {
-    /// It is not HTTP.
+    /// The request line or a header is malformed.
     #[error("it is no HTTP request: {0}")]
     Http(#[from] httparse::Error),
-    /// It ends within its head.
+    /// The file ends before the empty line that terminates the headers.
     #[error("its head does not end: there is no empty line before the body")]
     Cut,
-    /// A header's value is no text.
+    /// The value of the named header is not UTF-8.
     #[error("the value of its header {0} is no text")]
     NoText(String),
 }
 
 impl CapturedRequest {
-    /// Reads `POST /path HTTP/1.1`, headers, an empty line, and the body as it is. Lines of the head end with LF or CR LF.
+    /// Parses a request line such as `POST /path HTTP/1.1`, the headers and an empty line. The rest of the input is the
+    /// body. Lines before the body may end with LF or CRLF.
     pub fn parse(bytes: &[u8]) -> Result<Self, CapturedError> {
         let mut headers = [httparse::EMPTY_HEADER; MOST];
         let mut request = httparse::Request::new(&mut headers);
@@ -54,7 +55,8 @@ impl CapturedRequest {
         })
     }
 
-    /// Returns the query's first parameters, each as `query:NAME` and its value. A plus stays one, as base64 has it.
+    /// Returns up to `MOST` query parameters as pairs of `query:NAME` and value. A `+` is not decoded as a space,
+    /// because it occurs in base64.
     pub(super) fn parameters(&self) -> Vec<(String, String)> {
         let (_, query) = self.target.split_once('?').unwrap_or_default();
         let text = |part| percent_decode_str(part).decode_utf8_lossy().into_owned();
@@ -63,7 +65,8 @@ impl CapturedRequest {
         pairs.take(MOST).collect()
     }
 
-    /// Returns it without the line break that an editor puts at a file's end; `None` where there is none.
+    /// Returns a copy without the body's trailing newline, which editors often add to a file. Returns `None` if there
+    /// is no trailing newline.
     pub fn without_last_line_break(&self) -> Option<Self> {
         let body = self.body.strip_suffix(b"\n")?;
         let body = body.strip_suffix(b"\r").unwrap_or(body);

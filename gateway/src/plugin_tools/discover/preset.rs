@@ -1,5 +1,5 @@
-//! The preset's text: what was found, where its id and type seem to be, and a sample without anything of the request that
-//! was captured but names.
+//! Generates the JSON of a preset: the detected signature scheme, the likely locations of the event id and type, and a
+//! sample request. The sample reuses header and field names from the captured request, but not its data.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{CapturedRequest, MacScheme, Proof, is_common};
 
-/// Members of a body that hold an event's own id, and its type, by what providers commonly call them.
+/// Common names of the JSON fields that contain the event id. `TYPES` lists those for the event type.
 const IDS: [&str; 8] = [
     "event_id",
     "eventId",
@@ -29,7 +29,7 @@ const TYPES: [&str; 7] = [
     "topic",
     "action",
 ];
-/// What the names of headers with an id, and with a type, end with.
+/// Common suffixes of the names of headers that contain the event id. `TYPE_HEADERS` lists those for the event type.
 const ID_HEADERS: [&str; 6] = [
     "event-id",
     "webhook-id",
@@ -59,7 +59,7 @@ struct PresetSample {
     body: String,
 }
 
-/// Where an event's id or type is.
+/// The location of an event's id or type in a request.
 enum FieldLocation {
     Header(String),
     Member(String),
@@ -74,7 +74,7 @@ impl FieldLocation {
     }
 }
 
-/// Returns the JSON of a preset of this name for requests like this one.
+/// Returns the JSON of a preset called `name` that verifies requests like `request`.
 pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
     let (id, kind) = (
         place(request, &IDS, &ID_HEADERS),
@@ -139,7 +139,8 @@ fn place(request: &CapturedRequest, members: &[&str], endings: &[&str]) -> Optio
     let member = members
         .iter()
         .find(|name| body.get(**name).is_some_and(is_label));
-    // A header of that name is the event's or the delivery's; a member `id` is often a resource's.
+    // Prefer a header to a field called `id`. The header identifies the event or delivery, but the field often
+    // identifies a resource.
     let header = request.headers.iter().map(|(name, _)| name).find(|name| {
         let name = name.to_ascii_lowercase();
         !is_common(&name) && endings.iter().any(|ending| name.ends_with(ending))
@@ -190,7 +191,7 @@ fn sample(
     }
 }
 
-/// Returns the headers and parameters (`query:NAME`) of a sample that hold its signature and the time of signing.
+/// Returns the sample's headers and query parameters (`query:NAME`) that contain the signature and the timestamp.
 fn proved(scheme: &MacScheme) -> Vec<(String, String)> {
     let prefix = &scheme.written.prefix;
     let mut elements = vec![format!("{prefix}{{signature}}")];

@@ -1,4 +1,4 @@
-//! Requests that are signed here in many ways, found again, and turned into a preset.
+//! Signs requests with many schemes, and tests that each scheme is detected and turned into a preset.
 
 use hookgate_plugin_host::crypto::KeyForm;
 
@@ -252,7 +252,7 @@ fn signature_time_and_token_are_found_in_the_query_and_stand_there_in_the_sample
     }
 }
 
-/// The second case of RFC 2202.
+/// Uses test case 2 of RFC 2202.
 #[test]
 fn an_hmac_with_md5_is_found() {
     let request = CapturedRequest {

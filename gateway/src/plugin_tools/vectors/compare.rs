@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::format::{Expectation, Vector, VectorKind};
 use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 
-/// How old a signature may be and how far ahead, where no source says it.
+/// The maximum difference between the signed timestamp and the vector's time, unless a configured source specifies it.
 const TOLERANCE: Duration = Duration::from_secs(300);
-/// Returns the verdict after the signed time was held against the vector's clock, as the pipeline does.
+/// Turns an accepted event into a rejection if its signed timestamp is too far from the vector's time, as the ingest
+/// pipeline does.
 pub(super) fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
     let (Verdict::Accept(event), Some(now)) = (&verdict, vector.timestamp_now) else {
         return verdict;
@@ -42,7 +43,7 @@ pub(super) fn describe(verdict: &Verdict) -> String {
     }
 }
 
-/// Returns what is wrong with a verdict, if anything.
+/// Describes how the verdict differs from the vector's expectation. Returns `None` if they match.
 pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> Option<String> {
     match (vector.expect, verdict) {
         (Expectation::Invalid, Verdict::Reject(_)) => None,
@@ -53,7 +54,8 @@ pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> O
     }
 }
 
-/// Returns whether ids fit: a batch's is made of all its items' ids, and a vector names one of them.
+/// Describes how an accepted event differs from the vector's expectation. The id of a batch is a comma-separated list
+/// of its items' ids, and the vector may specify any one of them.
 fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
     if vector.kind == VectorKind::Handshake {
         return Some("a handshake should have been answered".into());

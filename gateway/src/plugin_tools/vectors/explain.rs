@@ -1,8 +1,8 @@
-//! Why a vector's signature does not fit: what would have to be otherwise for it to fit.
+//! Implements `plugin test --explain`, which searches for the changes that would make a test vector's signature match.
 //!
-//! For the author of a plugin, who has the secret: other forms of the key, hash functions, spellings of the
-//! signature, shapes of the message and of the body are tried, all with one another. What fits with the fewest
-//! changes is told first. Never used on deliveries: what their refusals are explained by is cheaper.
+//! The search tries all combinations of key formats, hash functions, signature encodings, message layouts and body
+//! transformations. Matches that need the fewest changes are reported first. It is meant for plugin authors, who know
+//! the secret. Real deliveries get a cheaper diagnosis.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -15,10 +15,11 @@ use super::{OptionsFile, Vector, any_setup, delivery};
 use crate::config::secret::SecretValue;
 use crate::plugin_tools::SECRET_FORMS;
 
-/// How many explanations are told.
+/// Maximum number of explanations to report.
 const MOST: usize = 3;
 
-/// Returns what would make a signature of this vector fit, best first; a sentence where nothing was found.
+/// Returns descriptions of the changes that would make the vector's signature match, simplest first. If there are none,
+/// returns one sentence that says so.
 pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> Vec<String> {
     let mut notes = Vec::new();
     let manifest = hookgate_plugin_host::Plugin::manifest(plugin);
@@ -56,7 +57,7 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
         .collect()
 }
 
-/// Returns the changes with which the signature fits, for each way in which it does.
+/// Returns every combination of changes that makes the signature match.
 fn fitting(
     tried: &MacRequest<'_>,
     form: KeyForm,
@@ -88,7 +89,7 @@ fn fitting(
             }
         }
     }
-    // Without a change it fits already: the refusal has another reason.
+    // If the signature matches without any change, the vector was rejected for another reason.
     found.retain(|changes: &Vec<String>| !changes.is_empty());
     found
 }
@@ -102,7 +103,7 @@ fn keys(value: &[u8], own: KeyForm) -> Vec<Variant<Key>> {
     SECRET_FORMS.into_iter().filter_map(way).collect()
 }
 
-/// Returns the body as it is, and as it may have been signed.
+/// Returns the vector's body, followed by the variants that may have been signed instead.
 fn bodies(vector: &Vector) -> Vec<Variant<Cow<'_, [u8]>>> {
     let body = &*vector.body;
     let decoded = without_coding(&vector.headers, &vector.body).map(|decoded| {

@@ -1,4 +1,4 @@
-//! Files of vectors and of options.
+//! Reads test vector files and options files.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use hookgate_plugin_host::file::{NotUtf8, json_text};
 
 use super::{OptionsFile, Vector};
 
-/// Why a file of vectors or presets cannot be used.
+/// The reason why a test vector file or options file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum VectorsError {
-    /// It cannot be read.
+    /// The file or directory cannot be read.
     #[error("reading {}: {source}\nhint: check that the file exists and that this user may read it", path.display())]
     Unreadable {
         /// The file.
@@ -18,20 +18,20 @@ pub enum VectorsError {
         /// The system's error.
         source: io::Error,
     },
-    /// It is a directory without such files.
+    /// The directory contains no `.json` files.
     #[error("{} holds no .json file\nhint: `hookgate record --out DIR` writes them", .0.display())]
     Empty(PathBuf),
-    /// It is not text.
+    /// The file is not UTF-8.
     #[error("reading {}: {}", .0.display(), .1)]
     Encoding(PathBuf, NotUtf8),
-    /// It is not what it should be.
+    /// The file is not JSON, or does not have the expected structure.
     #[error("reading {}: it is not {what}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
-        /// What it should be.
+        /// A description of the expected contents.
         what: &'static str,
-        /// Where and why it is not.
+        /// The parse error and its position.
         source: serde_json::Error,
     },
 }
@@ -45,7 +45,8 @@ pub fn read(path: &Path) -> Result<Vec<Vector>, VectorsError> {
     Ok(all)
 }
 
-/// Returns the path itself or, of a directory, its `.json` files by name. Hidden ones are left out.
+/// If `path` is a directory, returns its `.json` files sorted by name, excluding hidden files. Otherwise returns `path`
+/// itself.
 pub fn files(path: &Path) -> Result<Vec<PathBuf>, VectorsError> {
     if !path.is_dir() {
         return Ok(vec![path.into()]);
@@ -72,7 +73,7 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, VectorsError> {
     }
 }
 
-/// Reads a file of presets: a JSON object.
+/// Reads the options file of `plugin test --options`, which is a JSON object.
 pub fn read_presets(path: &Path) -> Result<OptionsFile, VectorsError> {
     read_json(path, "an object of options by scheme")
 }
@@ -86,7 +87,7 @@ fn read_json<T: serde::de::DeserializeOwned>(
         source,
     })?;
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
-    // The encoding is looked at last: odd bytes in a field that nobody reads do no harm.
+    // Check the encoding only if parsing fails, because invalid bytes in an ignored field are harmless.
     serde_json::from_slice(text).map_err(|source| match json_text(text) {
         Err(encoding) => VectorsError::Encoding(path.into(), encoding),
         Ok(_) => VectorsError::Malformed {

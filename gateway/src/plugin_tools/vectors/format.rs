@@ -17,52 +17,52 @@ use serde::{Deserialize, Serialize};
 use crate::config::secret::SecretValue;
 use crate::http::route;
 
-/// A delivery as a provider published it, and what must come of it.
+/// A test vector: an example request, usually published by a provider, and its expected result.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "RawVector")]
 pub struct Vector {
-    /// The provider.
+    /// The provider's name.
     pub provider: String,
-    /// The signature scheme, as manifests name it.
+    /// The signature scheme, as listed in a manifest's `schemes`.
     pub scheme: String,
-    /// What it is.
+    /// Whether the request is an event or a handshake.
     pub kind: VectorKind,
     /// The request's method.
     pub method: Method,
-    /// The full URL that the provider called, where the scheme signs it.
+    /// The full URL that the provider called, if the scheme signs it.
     pub url: Option<String>,
     /// The headers as sent.
     pub headers: HeaderMap,
     /// The body's bytes.
     pub body: Bytes,
-    /// The values of the options that the manifest requires and nothing else gives, in their order; then the
-    /// active values of its first secret, any of which may match.
+    /// First the values of the manifest's required options that nothing else supplies, in order. Then the active values
+    /// of the manifest's first secret, any of which may match.
     pub secrets: Vec<String>,
     /// The value of the manifest's first public key.
     pub public_key: Option<String>,
-    /// What is found at the URL of a certificate. Published ones have expired: neither that nor who vouches for
-    /// them is held against it.
+    /// The PEM certificate that fetching a certificate URL returns. Its validity period and issuer are not checked,
+    /// because published examples have expired.
     pub cert_pem: Option<String>,
-    /// The signature header's name, for a plugin that has it as its option `header`.
+    /// The name of the signature header, for plugins that take it as the option `header`.
     pub sig_header: Option<String>,
-    /// When to verify, in seconds since 1970; none: the tolerance is off.
+    /// The time of verification, as Unix time in seconds. If `None`, the age of the signature is not checked.
     pub timestamp_now: Option<u64>,
-    /// What must come of it.
+    /// The expected verdict.
     pub expect: Expectation,
-    /// The id that must come out, where the delivery is valid.
+    /// The expected event id, for a valid delivery.
     pub event_id: Option<String>,
-    /// The body of the answer to a handshake.
+    /// The expected body of the response to a handshake.
     pub expected_response: Option<String>,
-    /// Where it came to, if it was recorded.
+    /// The request's target, if `hookgate record` created the vector.
     pub recorded: Option<RecordedTarget>,
 }
 
-/// Where a recorded delivery came to. `Debug` shows none of it, since a path may hold a token.
+/// The target of a recorded request. The `Debug` output omits it, because a path may contain a token.
 #[derive(Clone)]
 pub struct RecordedTarget {
-    /// Its path and query.
+    /// The request's path and query.
     pub target: String,
-    /// The source of that path, once it is looked up.
+    /// The configured source that serves this path, once it has been looked up.
     pub source: Option<Arc<ConfiguredSource>>,
 }
 
@@ -72,15 +72,15 @@ impl fmt::Debug for RecordedTarget {
     }
 }
 
-/// A source as a configuration has it.
+/// The settings of a source from the gateway's configuration file.
 pub struct ConfiguredSource {
-    /// What its plugin is told.
+    /// The keys and options for plugin calls.
     pub setup: Arc<SourceSetup>,
-    /// How old a signature may be.
+    /// Maximum age of a signed timestamp.
     pub max_age: Duration,
-    /// How far ahead a signature may be.
+    /// How far in the future a signed timestamp may be.
     pub max_future: Duration,
-    /// The values of its first secret, for explanations.
+    /// The values of the source's first secret, for diagnosing a signature mismatch.
     pub secrets: Vec<SecretValue>,
 }
 
@@ -90,27 +90,27 @@ impl Vector {
     }
 }
 
-/// What a vector is.
+/// The kind of request in a test vector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum VectorKind {
-    /// An event's delivery.
+    /// The delivery of an event.
     Webhook,
-    /// A request that proves who listens at the URL, answered at once.
+    /// A request with which the provider verifies the endpoint. The gateway responds to it immediately.
     Handshake,
 }
 
-/// What must come of a vector.
+/// The expected verdict for a test vector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Expectation {
-    /// It is authentic.
+    /// The request is authentic.
     Valid,
-    /// It is refused.
+    /// The request must be rejected.
     Invalid,
 }
 
-/// A vector as it is written.
+/// The JSON representation of a test vector.
 #[derive(Deserialize)]
 struct RawVector {
     provider: String,
@@ -196,7 +196,7 @@ fn body(fields: &RawVector) -> Result<Bytes, String> {
     }
 }
 
-/// An object's members in their order, a name any number of times.
+/// The members of a JSON object in their original order, including duplicate names.
 #[derive(Default)]
 struct OrderedMembers(Vec<(String, String)>);
 
@@ -235,7 +235,8 @@ impl<'de> Deserialize<'de> for OrderedMembers {
     }
 }
 
-/// How a generic plugin is set up: by `"<scheme>/<provider>"`, else by `"<scheme>"`.
+/// The options file, which configures a generic plugin for test vectors. An entry is looked up by
+/// `"<scheme>/<provider>"` first, and then by `"<scheme>"`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(transparent)]
 pub struct OptionsFile(BTreeMap<String, VectorOptions>);
@@ -249,15 +250,15 @@ impl OptionsFile {
     }
 }
 
-/// A source's setup, beside its secrets.
+/// The settings of a vector's source, other than its secrets.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct VectorOptions {
     #[serde(default)]
     pub(super) options: BTreeMap<String, serde_json::Value>,
-    /// By the secret's name in the manifest.
+    /// Key formats, indexed by the secret's name in the manifest.
     #[serde(default)]
     pub(super) key_forms: BTreeMap<String, KeyForm>,
-    /// What the provider's challenges are, where they are others than the plugin's.
+    /// The format of the provider's challenges, if it differs from the one in the plugin's manifest.
     pub(super) challenge: Option<ChallengeSpec>,
 }

@@ -3,46 +3,46 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What came of vectors.
+/// The results of running a set of test vectors.
 #[derive(Debug, Default)]
 pub struct VectorReport {
-    /// One for each vector that was run, in their order.
+    /// One result for each vector that was run, in order.
     pub lines: Vec<VectorResult>,
-    /// How many vectors were not run, by scheme: the manifest does not name it.
+    /// The number of vectors per scheme that were skipped because the manifest does not list the scheme.
     pub skipped: BTreeMap<String, usize>,
-    /// How many were not run because they are another provider's than the preset's, or were recorded for another.
+    /// The number of vectors that were skipped because they belong to, or were recorded for, a different provider.
     pub of_others: usize,
 }
 
 impl VectorReport {
-    /// Returns how many vectors came out as expected.
+    /// Returns the number of vectors that passed.
     pub fn passed(&self) -> usize {
         self.lines.iter().filter(|line| line.passed).count()
     }
 
-    /// Returns how many did not.
+    /// Returns the number of vectors that failed.
     pub fn failed(&self) -> usize {
         self.lines.len() - self.passed()
     }
 
-    /// Returns whether at least one vector was run, and all that were passed.
+    /// Returns whether at least one vector was run and none failed.
     pub fn is_success(&self) -> bool {
         !self.lines.is_empty() && self.failed() == 0
     }
 }
 
-/// What came of a vector.
+/// The result of one test vector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VectorResult {
-    /// Its place in the file, from 1.
+    /// The vector's position in the file, starting at 1.
     pub place: usize,
-    /// Its scheme.
+    /// The vector's signature scheme.
     pub scheme: String,
-    /// Its provider.
+    /// The vector's provider.
     pub provider: String,
-    /// Whether it came out as expected.
+    /// Whether the verdict was the expected one.
     pub passed: bool,
-    /// What happened, and where it failed, what should have.
+    /// A description of the actual result and, for a failed vector, of the expected result.
     pub what: String,
 }
 

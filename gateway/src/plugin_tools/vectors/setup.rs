@@ -12,12 +12,14 @@ use super::format::{OptionsFile, Vector, VectorKind, VectorOptions};
 use crate::delivery::Delivery;
 use crate::http::route;
 
-/// When a delivery arrives whose vector gives no time, in ms since 1970: no tolerance is held against it.
+/// The arrival time for vectors without `timestamp_now`, as Unix time in milliseconds. The signature's age is not
+/// checked for these vectors.
 const SOME_TIME_MS: u64 = 1_700_000_000_000;
-/// The URL of a source whose scheme does not sign it.
+/// The URL for vectors that do not specify one.
 const SOME_URL: &str = "https://example.test/";
 
-/// Returns the setup of the source that a vector was recorded for, or one that is made of the vector.
+/// Returns the setup of the configured source if the vector is a recording with one. Otherwise builds a setup from the
+/// vector.
 pub(super) fn any_setup(
     manifest: &Manifest,
     vector: &Vector,
@@ -37,7 +39,8 @@ pub(super) fn setup(
     notes: &mut Vec<String>,
 ) -> Result<SourceSetup, String> {
     let mut options = options(manifest, vector, preset);
-    // What a source must have beside its secrets, such as a public half of them, comes first among the vector's.
+    // The first entries of `secrets` supply required options that are still unset, such as the public half of a
+    // credential.
     let mut secrets = vector.secrets.iter();
     for spec in manifest.options.iter().filter(|spec| spec.required) {
         if !options.contains_key(&spec.name)
@@ -74,7 +77,8 @@ pub(super) fn setup(
         RemoteKeys::of_certificate(pem.as_bytes(), hosts)
             .map_err(|error| format!("its certificate cannot be used: {error}"))
     });
-    // Refused for its setup, an invalid delivery would pass without having been looked at.
+    // Fail if a required option is missing. Otherwise an invalid vector would pass merely because the source is
+    // misconfigured.
     let mut required = manifest.options.iter().filter(|spec| spec.required);
     if let Some(spec) = required.find(|spec| !options.contains_key(&spec.name)) {
         return Err(format!(
@@ -89,7 +93,8 @@ pub(super) fn setup(
         signed_body: manifest.signed_body,
         public_url: Some(address(vector).0.to_owned()),
         remote: remote.transpose()?,
-        // Where challenges are signed, what could be one is no delivery.
+        // Enable challenge signing only for handshakes, because it makes the host reject any delivery that could be a
+        // challenge.
         challenge: preset
             .and_then(|preset| preset.challenge.clone())
             .or_else(|| manifest.challenge.clone())
@@ -138,7 +143,7 @@ pub(super) fn key(form: KeyForm, value: &[u8], notes: &mut Vec<String>) -> Resul
             notes.push(format!("its key of {length} bytes is weak"));
             decode(value, true).map_err(|_| error)
         }
-        // No source can have it, but the delivery must be refused under any other as well.
+        // A source cannot have an empty key. Substitute another key, under which the delivery must be rejected too.
         Err(KeyError::Empty) => {
             notes.push("another key stands in for its empty one".into());
             Key::decode(KeyForm::Sha256, b"a key that nothing is signed with", true)
@@ -186,7 +191,7 @@ pub(super) fn delivery(vector: &Vector) -> Delivery {
     }
 }
 
-/// Returns the URL without its query, its path, and the query.
+/// Returns the vector's URL without the query, the URL's path, and the query.
 fn address(vector: &Vector) -> (&str, &str, Option<&str>) {
     let url = vector.url.as_deref().unwrap_or(SOME_URL);
     let (base, query) = match url.split_once('?') {

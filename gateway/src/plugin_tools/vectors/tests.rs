@@ -1,4 +1,4 @@
-//! Vectors against a plugin of this process that does as each test says, and sees what it is told.
+//! Tests the vector runner with an in-process plugin that returns a fixed verdict and records its inputs.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::testing::FakePlugin;
 
-/// Answers every delivery alike.
+/// Returns a plugin that produces the same result for every delivery.
 fn fixed(answer: Result<Verdict, PluginFault>) -> FakePlugin {
     let json = r#"{"v":1,"name":"fixed","version":"1","schemes":["fixed"],"secrets":[
             {"name":"first","kind":"mac","form":"hex"},
@@ -48,7 +48,7 @@ fn vector(expect: &str, more: &str) -> String {
     format!(r#"{{"provider":"p","scheme":"fixed","expect":"{expect}"{more}}}"#)
 }
 
-/// Returns whether it passed, and what happened.
+/// Runs one vector, and returns whether it passed and the description of the result.
 fn outcome(answer: Verdict, expect: &str, more: &str) -> (bool, String) {
     outcome_of(Ok(answer), expect, more)
 }

@@ -14,7 +14,8 @@ static SANDBOX: LazyLock<Sandbox> = LazyLock::new(|| {
     Sandbox::new(limits).unwrap()
 });
 
-/// Has `meta` compiled, on which the presets `instagram`, `messenger` and `whatsapp` stand.
+/// A registry with `meta` already compiled. The presets `instagram`, `messenger` and `whatsapp` are based on that
+/// plugin.
 static BEFORE: LazyLock<Registry> = LazyLock::new(|| {
     let loader = Loader {
         sandbox: &SANDBOX,
@@ -160,7 +161,7 @@ fn a_pin_holds_for_a_shipped_provider_as_for_a_file() {
     let pin = |digest| PinnedDigests::from([("meta".to_owned(), digest)]);
     let names = |registry: Registry| registry.names().count();
     assert_eq!(names(pinned(&[], &pin(shipped), &["whatsapp"])), 2);
-    // The pinned file is gone.
+    // The pin refers to a file that no longer exists.
     let registry = pinned(&[], &pin(crypto::sha256(&own)), &["meta", "whatsapp"]);
     assert!(matches!(
         registry.withheld("meta"),

@@ -11,12 +11,12 @@ use crate::crypto::Hash;
 use crate::crypto::jwk::KeySet;
 
 const NOW: u64 = 1_760_000_000_000;
-/// 1.3.6.1.4.1.55555.1, of the first certificate, and .2 of the second.
+/// The extension 1.3.6.1.4.1.55555.1, which the first certificate has. The second certificate's extension ends in .2.
 const PURPOSE: [u64; 8] = [1, 3, 6, 1, 4, 1, 55_555, 1];
 const PURPOSES: [&str; 2] = ["1.3.6.1.4.1.55555.1", "1.3.6.1.4.1.55555.2"];
 
-/// The signature of a webhook that TrueLayer publishes in truelayer-signing (test-resources/webhook-signature.txt), and
-/// the key set beside it.
+/// A webhook signature that TrueLayer publishes in truelayer-signing (test-resources/webhook-signature.txt), and the
+/// key set that is published with it.
 const TRUELAYER: &str = "eyJhbGciOiJFUzUxMiIsImtpZCI6IjQ1ZmM3NWNmLTU2NDktNDEzNC04NGIzLTE5MmMyYzc4ZTk5MCIsInRsX3ZlcnNpb24iOiIyIiwidGxfaGVhZGVycyI6IlgtVGwtV2ViaG9vay1UaW1lc3RhbXAsQ29udGVudC1UeXBlIiwiamt1IjoiaHR0cHM6Ly93ZWJob29rcy50cnVlbGF5ZXIuY29tLy53ZWxsLWtub3duL2p3a3MifQ..AB9S1dzZTmw0tofUjJNGO7Kt_jZsahPyIrBTdhfxBWOI3KoLALkMy6ka1MjpZQx06_hQUJnanu9K_LS6V9lNaNGiAX5Cos5RWQfbeBCZWqAvIpXO3FvIzyJKRaTYK8FBG4lfJYPi76_pIkCLGKWeq8__7ElpMVRcLTM5IBKWL8isVZn_";
 const TRUELAYER_KEYS: &str = r#"{"keys":[{"kty":"EC","alg":"ES512","kid":"45fc75cf-5649-4134-84b3-192c2c78e990","crv":"P-521",
     "x":"oLuW4nFqoUuR8d7FVsUoI62libYdQlWGtLStnqdudLY92bQ0ra5eZAbkunrGTR9-w9mr4o2Etyb6pC7YB2-23WM",
@@ -45,7 +45,7 @@ fn a_detached_signature_on_p521_that_its_provider_published_fits_what_was_signed
     );
 }
 
-/// What is wrong with the chain that a token brings.
+/// The defect, if any, in a token's certificate chain.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Chain {
     Good,
@@ -56,7 +56,7 @@ enum Chain {
 }
 
 struct Made {
-    /// As `x5c` has them.
+    /// The certificates in base64, as in `x5c`.
     certificates: Vec<String>,
     key: KeyPair,
     root: String,
@@ -183,7 +183,7 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
             "{said}"
         );
     }
-    // A pinned root alone, or none, is no chain; and what is no certificate is none.
+    // An empty list, a pinned root alone, and an entry that is not a certificate are all invalid chains.
     for certificates in [vec![], vec![made.certificates[2].clone()], vec!["?".into()]] {
         let cut = Made {
             certificates,

@@ -1,4 +1,5 @@
-//! What the host's functions answer, seen from inside: a probe makes one call and answers with its memory.
+//! Tests the host functions from a guest's perspective. A probe guest makes one call and responds with its memory,
+//! which contains the result.
 
 use std::io;
 use std::sync::Mutex;
@@ -9,7 +10,7 @@ use http::HeaderValue;
 use super::*;
 use crate::VerifyRequest;
 
-/// Where a probe's result goes, and its memory from there on.
+/// The address of the host call's result. The probe responds with its memory from this address on.
 const RESULT: usize = 0x7c00;
 
 struct Memory(Vec<u8>);
@@ -27,7 +28,7 @@ impl Memory {
         u64::from_le_bytes(self.0[..8].try_into().unwrap())
     }
 
-    /// Returns the bytes whose address and length stand at `at`.
+    /// Returns the bytes whose address and length are stored at offset `at`.
     fn bytes(&self, at: usize) -> &[u8] {
         let length = self.word(at + 4);
         let from = if length == 0 {
@@ -46,7 +47,7 @@ impl Memory {
         (self.byte(0) == 1).then(|| self.text(4))
     }
 
-    /// Returns where the items of the list at the start stand.
+    /// Returns the offsets of the items, each of `size` bytes, if the result is a list.
     fn items(&self, size: usize) -> impl Iterator<Item = usize> {
         let (from, length) = (self.word(0), self.word(4));
         (0..length).map(move |n| from - RESULT + n * size)
@@ -80,7 +81,7 @@ impl Memory {
     }
 }
 
-/// Calls for a probe. Arguments in memory begin at 0x1000.
+/// Runs host calls in a probe guest. Arguments that are passed in memory start at 0x1000.
 struct Probe {
     delivery: Delivery,
     setup: SourceSetup,
@@ -128,7 +129,7 @@ impl Probe {
         self.ask(name.as_bytes(), &call)
     }
 
-    /// Calls a function that takes nothing.
+    /// Calls a function that has no arguments.
     fn ask_plain(&mut self, function: &str) -> Memory {
         self.ask(b"", &format!("(call ${function} (i32.const 0x7c00))"))
     }
@@ -301,7 +302,7 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
 
 #[test]
 fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
-    // Addresses and lengths first, then the pointers, then the document.
+    // Memory layout: the addresses and lengths of the JSON pointers, then their text, then the document.
     let (mut list, mut behind) = (Vec::new(), Vec::new());
     let at = |behind: &[u8]| 0x1000 + 8 * LOOKUPS.len() + behind.len();
     for (pointer, _) in LOOKUPS {
@@ -331,7 +332,7 @@ fn options_are_the_sources_own() {
     assert_eq!(probe.ask_name("option", "Header").option(), None);
 }
 
-/// A log that a test reads.
+/// A log writer that captures its output for assertions.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -407,7 +408,7 @@ fn a_delivery_that_the_gateway_makes_itself_logs_nothing() {
     assert!(own.is_empty(), "{own:?}");
 }
 
-/// Returns a key, and what it says of a message: the body after the literal `v0:`.
+/// Returns a probe with the body "the body" and a secret that has the given values.
 fn with_keys(values: &[&str]) -> Probe {
     let mut probe = Probe::body(b"the body");
     for value in values {
@@ -417,7 +418,7 @@ fn with_keys(values: &[&str]) -> Probe {
     probe
 }
 
-/// Returns the arguments of verify-mac: the secret's name, the literal, two segments, and the signature.
+/// Returns the memory for a `verify-mac` call: the secret's name, the literal `v0:`, two segments, and the signature.
 fn mac_arguments(first_segment: u8, signature: &[u8]) -> Vec<u8> {
     let segment = |case: u8, at: u32, length: u32| {
         [
@@ -473,7 +474,7 @@ fn a_secret_in_an_hmac_or_a_name_that_the_source_lacks_ends_the_delivery() {
     );
 }
 
-/// RFC 8032, 7.1, test 2: what signs the one byte `r`.
+/// The public key and signature of RFC 8032, 7.1, test 2. The message is the single byte `r`.
 const PUBLIC: &[u8] = b"3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c";
 const SIGNATURE: &[u8] = b"92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
 
@@ -484,8 +485,8 @@ fn with_public_key(name: &str) -> Probe {
     probe
 }
 
-/// Returns a call of verify-signature with a key of this kind, and its arguments: the key's name, a message of the
-/// body alone after padding, and the signature in hexadecimal.
+/// Calls `verify-signature` with the given variants of scheme, key and segment. The argument memory contains the key's
+/// name, padding, a message of one segment, and the signature in hexadecimal.
 fn verify_signature(
     probe: Probe,
     scheme: u8,
