@@ -15,7 +15,7 @@ pub enum PluginFault {
         limit: u64,
     },
     /// The plugin exceeded the limit on memory or table elements for one delivery.
-    #[error("the plugin asked for {asked} {what}, of which it may have {limit}")]
+    #[error("the plugin requested {asked} {what}, but the limit is {limit}")]
     OutOfMemory {
         /// The resource: `"bytes of memory"` or `"table elements"`.
         what: &'static str,
@@ -31,22 +31,22 @@ pub enum PluginFault {
         reason: String,
     },
     /// The plugin returned a value or made a host call that the plugin interface does not allow.
-    #[error("the plugin's answer is refused: {what}")]
+    #[error("the plugin violated its interface: {what}")]
     Refused {
         /// A description of the violation.
         what: String,
     },
     /// The plugin needs a remote key that is not in the cache. The caller should fetch the key and repeat the call.
-    #[error("the plugin needs the key at {0}, which is not at hand")]
+    #[error("the plugin needs the key at {0}, which has not been fetched")]
     KeyNeeded(DocumentKey),
     /// A remote key is unavailable. The same delivery may succeed later.
-    #[error("a key by URL cannot be had: {reason}")]
+    #[error("a key could not be fetched from its URL: {reason}")]
     KeyUnavailable {
         /// Why the key is unavailable.
         reason: String,
     },
     /// The request exceeds a documented limit. The sender is at fault.
-    #[error("the delivery costs too much: {reason}")]
+    #[error("the delivery exceeds a limit: {reason}")]
     TooCostly {
         /// The limit that was exceeded.
         reason: String,
@@ -54,7 +54,7 @@ pub enum PluginFault {
     /// A large body exhausted the fuel or memory allowed for its size. Any sender can cause this, so it does not
     /// indicate a faulty plugin. The delivery may also be genuine, in which case it succeeds once the limits are
     /// raised.
-    #[error("the delivery costs more than its size may: {reason}")]
+    #[error("the delivery exceeds the resource limits for its size: {reason}")]
     Exhausted {
         /// The limit that was exceeded, and the size of the body.
         reason: String,

@@ -44,7 +44,7 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
         return Err(not_regular());
     }
     let too_large = || {
-        let what = format!("it is larger than {} MiB", most >> 20);
+        let what = format!("the file is larger than {} MiB", most >> 20);
         std::io::Error::new(std::io::ErrorKind::FileTooLarge, what)
     };
     if found.len() > most {
@@ -60,7 +60,7 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
 
 /// The error for a JSON file that is not UTF-8, such as the UTF-16 that PowerShell writes.
 #[derive(Debug, thiserror::Error)]
-#[error("line {line} is not UTF-8, which JSON is written in; save the file as UTF-8")]
+#[error("line {line} is not UTF-8, which JSON requires; save the file as UTF-8")]
 pub struct NotUtf8 {
     line: usize,
 }
@@ -78,7 +78,10 @@ pub fn json_text(bytes: &[u8]) -> Result<&str, NotUtf8> {
 }
 
 fn not_regular() -> std::io::Error {
-    std::io::Error::new(std::io::ErrorKind::InvalidInput, "it is no regular file")
+    std::io::Error::new(
+        std::io::ErrorKind::InvalidInput,
+        "the path is not a regular file",
+    )
 }
 
 #[cfg(test)]
@@ -108,7 +111,11 @@ mod tests {
             "directory.wasm",
         ] {
             let refused = read(&path(name)).unwrap_err();
-            assert_eq!(refused.to_string(), "it is no regular file", "{name}");
+            assert_eq!(
+                refused.to_string(),
+                "the path is not a regular file",
+                "{name}"
+            );
         }
         fs::write(path("a.wasm"), "a").unwrap();
         symlink("a.wasm", path("b.wasm")).unwrap();
@@ -136,7 +143,10 @@ mod tests {
             // The file is sparse, so it uses no disk space.
             File::create(&path).unwrap().set_len(most + 1).unwrap();
             let refused = read(&path).unwrap_err().to_string();
-            assert!(refused.contains("it is larger than"), "{name}: {refused}");
+            assert!(
+                refused.contains("the file is larger than"),
+                "{name}: {refused}"
+            );
         }
         File::create(at.path().join("a.json"))
             .unwrap()

@@ -171,21 +171,23 @@ impl Grammar {
             _ if value.is_empty() => Ok(()),
             Self::Text | Self::Unknown(_) => Ok(()),
             Self::Length(from, to) if (*from..=*to).contains(&value.len()) => Ok(()),
-            Self::Length(from, to) if from == to => wrong(format!("it must have {from} bytes")),
-            Self::Length(from, to) => wrong(format!("it must have {from} to {to} bytes")),
+            Self::Length(from, to) if from == to => {
+                wrong(format!("the value must be {from} bytes long"))
+            }
+            Self::Length(from, to) => wrong(format!("the value must be {from} to {to} bytes long")),
             Self::Boolean => {
                 let known = ["true", "false"].map(str::to_owned);
-                one_of(value, &known, "it is neither `true` nor `false`")
+                one_of(value, &known, "the value is neither `true` nor `false`")
             }
-            Self::Enum(known) => {
-                one_of(value, known, "it is not one of the values that it can have")
-            }
+            Self::Enum(known) => one_of(value, known, "the value is not one of the allowed values"),
             Self::Integer(from, to) => match value.parse::<u64>() {
                 // Reject a sign or leading zeros, which other parsers of the value might not accept.
                 Ok(number) if value == number.to_string() && (from..=to).contains(&&number) => {
                     Ok(())
                 }
-                _ => wrong(format!("it must be a whole number from {from} to {to}")),
+                _ => wrong(format!(
+                    "the value must be a whole number from {from} to {to}"
+                )),
             },
             // A colon followed by a space indicates a pasted header line, not a locator.
             Self::HeaderOr(kinds)
@@ -195,11 +197,11 @@ impl Grammar {
             }
             Self::HeaderName | Self::HeaderOr(_) => header_name(value),
             Self::Character if value.len() == 1 && value.is_ascii() => Ok(()),
-            Self::Character => wrong("it must be one ASCII character"),
+            Self::Character => wrong("the value must be one ASCII character"),
             Self::Pointer => pointer(value),
             Self::PointerValue => match value.split_once('=') {
                 Some((at, _)) => pointer(at),
-                None => wrong("it must be POINTER=VALUE, as in /sub=acme"),
+                None => wrong("the value must be POINTER=VALUE, as in /sub=acme"),
             },
             Self::HttpsUrl => https_url(value),
             Self::Locator(locators) => locators.check(value),
@@ -207,7 +209,7 @@ impl Grammar {
             Self::Template(template) => template.check(value),
             Self::Answer(known) => answer(value, known),
             Self::List { .. } if serde_json::from_str::<Vec<Value>>(value).is_ok() => {
-                wrong("it is an array: write one text, with spaces between the values")
+                wrong("the value is an array: write one string, with spaces between the items")
             }
             Self::List { of } => value
                 .split_ascii_whitespace()
@@ -250,18 +252,18 @@ impl fmt::Display for Grammar {
             Self::Boolean => f.write_str("true or false"),
             Self::Enum(known) => f.write_str(&known.join(" | ")),
             Self::Integer(from, to) => write!(f, "a number from {from} to {to}"),
-            Self::HeaderName => f.write_str("a header's name"),
+            Self::HeaderName => f.write_str("a header name"),
             Self::HeaderOr(kinds) => {
                 write!(
                     f,
-                    "a header's name, or a locator: {}:",
+                    "a header name, or a locator: {}:",
                     names(kinds).join(":, ")
                 )
             }
             Self::Character => f.write_str("one character"),
             Self::Pointer => f.write_str("a JSON pointer"),
             Self::PointerValue => f.write_str("POINTER=VALUE"),
-            Self::HttpsUrl => f.write_str("a URL with https"),
+            Self::HttpsUrl => f.write_str("an https URL"),
             Self::Locator(locators) => {
                 let kinds = names(&locators.kinds).join(":, ");
                 write!(f, "a locator: {kinds}:")?;
@@ -279,8 +281,8 @@ impl fmt::Display for Grammar {
             }
             Self::Answer(known) => write!(f, "text with {{{}}}", known.join("}, {")),
             Self::List { of } => match of.to_string().as_str() {
-                "" => f.write_str("words with spaces between"),
-                of => write!(f, "with spaces between: {of}"),
+                "" => f.write_str("space-separated words"),
+                of => write!(f, "space-separated list: {of}"),
             },
         }
     }
@@ -296,9 +298,9 @@ fn one_of(value: &str, known: &[String], what: &str) -> Result<(), GrammarError>
 fn header_name(value: &str) -> Result<(), GrammarError> {
     match HeaderName::from_bytes(value.as_bytes()) {
         Ok(_) => Ok(()),
-        Err(_) => {
-            wrong("it is no header's name: letters, digits and signs such as - without blanks")
-        }
+        Err(_) => wrong(
+            "the value is not a header name: use letters, digits and symbols such as -, without spaces",
+        ),
     }
 }
 
@@ -318,7 +320,7 @@ fn https_url(value: &str) -> Result<(), GrammarError> {
     let is_https = |url: &Uri| url.scheme_str() == Some("https") && url.host().is_some();
     match url.is_some_and(|url| is_https(&url)) {
         true => Ok(()),
-        false => wrong("it must be a URL that begins with https:// and a host"),
+        false => wrong("the value must be a URL that begins with https:// and a host"),
     }
 }
 
@@ -330,7 +332,7 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         return unknown_kind(kind, kinds);
     };
     if name.is_empty() {
-        return wrong("a locator has a name after its colon, as in header:X-Id or json:/id");
+        return wrong("a locator needs a name after its colon, as in header:X-Id or json:/id");
     }
     one_name(name, kinds)?;
     match known {
@@ -340,7 +342,7 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
         LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
-            _ => wrong("element: has a place after it, counted from 1"),
+            _ => wrong("element: must be followed by a position, counted from 1"),
         },
     }
 }
@@ -356,7 +358,8 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         });
         if near.contains(&Some(word)) {
             return wrong(
-                "it holds a second locator that is not taken as one: there is a blank before it, or this option takes no such + or |",
+                "the value contains a second locator that would be read as part of the first: \
+                 either there is a space before it, or this option does not allow that + or |",
             );
         }
         if near.iter().any(Option::is_some) {
@@ -365,13 +368,13 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     }
     match name.trim() == name {
         true => Ok(()),
-        false => wrong("a locator's name begins or ends with a blank"),
+        false => wrong("a locator's name begins or ends with a space"),
     }
 }
 
 fn unknown_kind(given: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
-    let what = "it holds a kind of locator that there is not here";
+    let what = "the value contains a kind of locator that this option does not support";
     unknown(what, given, "kinds", names)
 }
 
@@ -380,7 +383,9 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         let is_method = !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase());
         return match is_method {
             true => Ok(()),
-            false => wrong("method= has a method's name after it in capitals, as in method=GET"),
+            false => {
+                wrong("method= must be followed by an HTTP method in capitals, as in method=GET")
+            }
         };
     }
     if text.starts_with("body=") {
@@ -389,7 +394,7 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let text = text.strip_prefix('!').unwrap_or(text);
     let at = text.split_once('=').map_or(text, |(at, _)| at);
     if at.ends_with('!') {
-        return wrong("the ! stands before the locator, as in !json:/type=order");
+        return wrong("the ! must come before the locator, as in !json:/type=order");
     }
     locator(at, kinds)
 }
@@ -447,7 +452,9 @@ fn each(name: &str) -> Result<(), GrammarError> {
     pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),
-        _ => wrong("json-each: names one field of one list's elements, as /LIST/*/FIELD"),
+        _ => wrong(
+            "json-each: must name one field of the elements of one array, as in /LIST/*/FIELD",
+        ),
     }
 }
 
@@ -484,7 +491,7 @@ impl Template {
             let named = after.split_once('}').filter(|_| brace == "{");
             let Some((name, after)) = named else {
                 return wrong(
-                    "it holds a brace without its other; {{ and }} are braces of its own",
+                    "the value contains an unmatched brace; write {{ or }} for a literal brace",
                 );
             };
             self.placeholder(name)?;
@@ -502,7 +509,7 @@ impl Template {
         }
         let known = self.placeholders.clone();
         unknown(
-            "it holds an unknown placeholder",
+            "the value contains an unknown placeholder",
             name,
             "placeholders",
             known,
@@ -514,7 +521,7 @@ impl Template {
 /// is never JSON syntax.
 fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     if value.len() > 4000 {
-        return wrong("it must have 4000 bytes at most");
+        return wrong("the value must be at most 4000 bytes long");
     }
     let is_word = |name: &&str| {
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -524,7 +531,7 @@ fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     let words = words.filter_map(|piece| Some(piece.split_once('}')?.0));
     for name in words.filter(is_word) {
         if !known.iter().any(|known| known == name) {
-            let what = "it holds an unknown placeholder";
+            let what = "the value contains an unknown placeholder";
             return unknown(what, name, "placeholders", known.to_vec());
         }
     }

@@ -179,7 +179,7 @@ impl CallState {
             tracing::info!(
                 target: LOG_TARGET,
                  %source, %delivery, %reason, left_out,
-                "the body is not decoded: id, type and order in it are not read"
+                "the body is not decoded, so the event id, type and ordering key cannot be read from it"
             );
         }
         None
@@ -269,7 +269,7 @@ fn charge_pairs(context: &mut CallContext<'_>, text: &[u8], each: usize) -> wasm
     let pairs = text.split(|b| *b == b'&').count();
     charge(context, text.len() + pairs * each)?;
     if pairs > MAX_PAIRS {
-        let reason = format!("a form or query of {pairs} pairs; it may have {MAX_PAIRS}");
+        let reason = format!("a form or query has {pairs} pairs; the limit is {MAX_PAIRS}");
         return Err(PluginFault::TooCostly { reason }.into());
     }
     Ok(())
@@ -490,7 +490,7 @@ fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
             charge(&mut cx, url.len())?;
             let call = cx.data_mut();
             if !call.verified || call.confirm.is_some() {
-                let what = "it confirms a URL before anything was verified, or a second one";
+                let what = "`confirm` was called twice, or before a successful verification";
                 return Err(refused(what.into()).into());
             }
             let remote = call.setup.remote.as_ref();

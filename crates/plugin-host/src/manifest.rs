@@ -298,31 +298,33 @@ pub struct Sample {
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
     /// The manifest is not JSON, or does not have the required structure.
-    #[error("its manifest is not valid: {0}")]
+    #[error("the manifest is not valid: {0}")]
     Json(#[from] serde_json::Error),
     /// The manifest has an unsupported format version.
-    #[error("its manifest has the version {0}; this gateway reads version 1")]
+    #[error("the manifest has format version {0}, but this gateway supports only version 1")]
     Version(u32),
     /// `accepted_status` is not a 2xx status code.
-    #[error("its manifest's accepted_status is {0}, which is no 2xx")]
+    #[error("the manifest's accepted_status is {0}, which is not 2xx")]
     AcceptedStatus(u16),
     /// An entry of `key_hosts` or `certificates.names` is not a valid host pattern.
-    #[error("its manifest names {0:?}, which is no host's name")]
+    #[error("the manifest lists {0:?}, which is not a valid host name")]
     Host(String),
     /// `checked` is not a valid date.
-    #[error("its manifest's `checked` is {0:?}, which is no day\nhint: write it as \"2026-12-31\"")]
+    #[error(
+        "the manifest's `checked` is {0:?}, which is not a valid date\nhint: write it as \"2026-12-31\""
+    )]
     Checked(String),
     /// `varying` or `content_headers` has an invalid entry.
     #[error(transparent)]
     Fact(#[from] FactError),
     /// `challenge` is invalid, or so permissive that a delivery could be signed as a challenge.
     #[error(
-        "its manifest's `challenge` is not 1 to {MAX_CHALLENGE} of letters, digits and +/=_-\nhint: write it as \
-         {{\"length\": [1, 64], \"characters\": \"A-Za-z0-9\"}}, as narrow as the provider's challenges are"
+        "the manifest's `challenge` must allow only 1 to {MAX_CHALLENGE} letters, digits and +/=_-\nhint: write it as \
+         {{\"length\": [1, 64], \"characters\": \"A-Za-z0-9\"}}, and make it as strict as the provider's format"
     )]
     Challenge,
     /// The name cannot be used in the configuration or in `ce-type`.
-    #[error("its manifest's name {0:?} is not lower-case letters, digits and hyphens")]
+    #[error("the manifest's name {0:?} must consist of lower-case letters, digits and hyphens")]
     Name(String),
 }
 
@@ -473,7 +475,7 @@ mod tests {
         let refused = parse(503).unwrap_err().to_string();
         assert_eq!(
             refused,
-            "its manifest's accepted_status is 503, which is no 2xx"
+            "the manifest's accepted_status is 503, which is not 2xx"
         );
     }
 
@@ -500,7 +502,7 @@ mod tests {
             assert_eq!(
                 refused,
                 format!(
-                    "its manifest's `checked` is {day:?}, which is no day\nhint: write it as \"2026-12-31\""
+                    "the manifest's `checked` is {day:?}, which is not a valid date\nhint: write it as \"2026-12-31\""
                 )
             );
         }

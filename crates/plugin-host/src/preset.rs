@@ -37,13 +37,15 @@ pub enum PresetError {
     #[error(transparent)]
     Encoding(#[from] NotUtf8),
     /// The file is not JSON, or does not have the structure of a preset.
-    #[error("it is not a preset: {0}\nhint: it needs `v`, `name`, `version`, `of` and `options`")]
+    #[error(
+        "the file is not a valid preset: {0}\nhint: a preset needs `v`, `name`, `version`, `of` and `options`"
+    )]
     Json(#[from] serde_json::Error),
     /// The manifest that results from applying the preset is invalid.
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     /// The plugin that the preset is based on does not exist.
-    #[error("there is no plugin `{0}`, which it is for")]
+    #[error("the preset is based on the plugin `{0}`, which does not exist")]
     NoPlugin(String),
     /// The preset uses an option that its plugin does not have.
     #[error("the plugin `{plugin}` has no option `{option}`")]
@@ -166,7 +168,7 @@ mod tests {
     fn what_is_no_preset_is_told_by_its_reason() {
         let refused = |text: &str| made(text).unwrap_err().to_string();
         assert!(
-            refused("{").starts_with("it is not a preset: EOF"),
+            refused("{").starts_with("the file is not a valid preset: EOF"),
             "{}",
             refused("{")
         );
@@ -175,7 +177,7 @@ mod tests {
         assert_eq!(refused(text), "the plugin `generic` has no option `haeder`");
         let text = r#"{"v":1,"name":"Acme","version":"2","of":"generic","options":{}}"#;
         assert!(
-            refused(text).contains("is not lower-case letters"),
+            refused(text).contains("must consist of lower-case letters"),
             "{}",
             refused(text)
         );

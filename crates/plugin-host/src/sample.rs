@@ -75,23 +75,23 @@ pub enum SampleError {
     /// Only the provider can sign the sample. Contains the public key's name and, if known, the acceptable key
     /// algorithms.
     #[error(
-        "the plugin verifies with the public key `{0}`: only the provider has the private key that signs"
+        "the plugin verifies with the public key `{0}`, and only the provider has the private key to sign with"
     )]
     PublicKey(String, Vec<PublicAlgorithm>),
     /// The plugin verifies a JSON Web Token, whose claims the gateway cannot generate.
     #[error(
-        "the plugin verifies a JSON Web Token under `{0}`, whose claims only the provider knows"
+        "the plugin verifies a JSON Web Token with `{0}`, whose claims only the provider knows"
     )]
     Token(String),
     /// The secret that is needed for signing has no value.
     #[error(
-        "the source has no value of the secret `{0}`, which the sample is signed with; what a public key \
-         verifies only the provider can sign"
+        "the source has no value for the secret `{0}`, which is needed to sign the sample; if the source \
+         uses a public key instead, only the provider can sign"
     )]
     NoSecret(String),
     /// The plugin rejected the sample, either before or after it was signed.
     #[error(
-        "the plugin refuses {what}: {reason}\nhint: `--header NAME:VALUE` and `--body FILE` change it"
+        "the plugin rejects {what}: {reason}\nhint: change the request with `--header NAME:VALUE` or `--body FILE`"
     )]
     Refused {
         /// A description of the sample that indicates whether it was signed.
@@ -164,7 +164,7 @@ fn signed(
     };
     let signed = request(&signature)?;
     let handled = plugin.handle(&signed.delivery(draft), setup)?;
-    let signed = accepted(signed, &handled.verdict, "its own sample, signed")?;
+    let signed = accepted(signed, &handled.verdict, "its own signed sample")?;
     Ok(SampleRequest {
         tokens: handled.verified.tokens,
         ..signed
@@ -424,7 +424,7 @@ impl SampleRequest {
                 _ => place,
             };
             let name = not_http("header", name, HeaderName::try_from)?;
-            let value = not_http("header's value", value, HeaderValue::try_from)?;
+            let value = not_http("header value", value, HeaderValue::try_from)?;
             headers.append(name, value);
         }
         self.headers.extend(headers);

@@ -58,7 +58,7 @@ pub enum SandboxError {
     /// The directory of the compile cache cannot be used.
     #[error(
         "cannot use {} as the compile cache: {reason}\n\
-         hint: `plugins.cache` names a directory that the gateway's user can write to",
+         hint: `plugins.cache` must be a directory that the gateway's user can write to",
         path.display()
     )]
     Cache {
@@ -68,26 +68,26 @@ pub enum SandboxError {
         reason: String,
     },
     /// The file is not WebAssembly.
-    #[error("it is not WebAssembly\nhint: build it with `hookgate plugin build DIR`")]
+    #[error("the file is not WebAssembly\nhint: build it with `hookgate plugin build DIR`")]
     NotWasm,
     /// The component is truncated, initially exceeds the limits, or uses features that are not allowed.
-    #[error("it is not a valid component: {reason}")]
+    #[error("the file is not a valid component: {reason}")]
     Invalid {
         /// Wasmtime's error message.
         reason: String,
     },
     /// The file is a core module instead of a component.
     #[error(
-        "it is a core module, not a component\nhint: build it with `hookgate plugin build DIR`"
+        "the file is a core module, not a component\nhint: build it with `hookgate plugin build DIR`"
     )]
     CoreModule,
     /// The file is precompiled machine code, which cannot be trusted.
-    #[error("it is machine code, not WebAssembly; compiled plugins are not loaded")]
+    #[error("the file is machine code, not WebAssembly; precompiled plugins are not supported")]
     Precompiled,
     /// The component has imports outside the plugin interface.
     #[error(
-        "it imports {}, which no plugin gets\n\
-         hint: plugins import hookgate:provider@1 alone; build for wasm32-unknown-unknown, without WASI",
+        "the plugin imports {}, which the gateway does not provide\n\
+         hint: plugins may import only hookgate:provider@1; build for wasm32-unknown-unknown, without WASI",
         names.join(", ")
     )]
     ForeignImports {
@@ -96,9 +96,9 @@ pub enum SandboxError {
     },
     /// The component imports WASI, as plugins with a bundled language runtime do, and such plugins are not enabled.
     #[error(
-        "it imports WASI ({} interfaces), as plugins do that bring a language's runtime\n\
-         hint: build Rust for wasm32-unknown-unknown, without WASI; what has to bring a runtime, as JavaScript and \
-         Python do, is taken with `plugins.runtimes = true`",
+        "the plugin imports WASI ({} interfaces), which is typical of a bundled language runtime\n\
+         hint: build Rust for wasm32-unknown-unknown, without WASI; to allow plugins that need a runtime, such as \
+         JavaScript or Python, set `plugins.runtimes = true`",
         .names.len()
     )]
     Wasi {
@@ -107,15 +107,15 @@ pub enum SandboxError {
     },
     /// The component does not match the interface `hookgate:provider@1`.
     #[error(
-        "it does not fit hookgate:provider@1: {reason}\n\
-         hint: build it with the SDK, or from the wit/, of this gateway's version"
+        "the plugin does not match the interface hookgate:provider@1: {reason}\n\
+         hint: build it with the SDK or the wit/ directory of this gateway's version"
     )]
     Mismatch {
         /// Wasmtime's error message.
         reason: String,
     },
     /// The plugin failed while returning its manifest.
-    #[error("its manifest cannot be had: {0}")]
+    #[error("the plugin's manifest cannot be read: {0}")]
     Manifest(PluginFault),
     /// The manifest is not valid.
     #[error(transparent)]
@@ -322,7 +322,7 @@ fn start_ticker(engine: &Engine) -> Arc<mpsc::Sender<()>> {
     std::thread::Builder::new()
         .name("sandbox-clock".into())
         .spawn(tick)
-        .expect("the system has no thread for the sandboxes' clock");
+        .expect("failed to spawn the sandbox clock thread");
     Arc::new(alive)
 }
 

@@ -71,12 +71,12 @@ static MODELS: &[PluginTemplate] = &[
 pub enum ScaffoldError {
     /// The name is not a valid plugin name.
     #[error(
-        "making the plugin {0:?}: its name is not lower-case letters, digits and hyphens\n\
-         hint: name the provider, such as `acme` or `acme-billing`"
+        "creating the plugin {0:?}: the name must consist of lower-case letters, digits and hyphens\n\
+         hint: use the provider's name, such as `acme` or `acme-billing`"
     )]
     Name(String),
     /// `--like` names an unknown template.
-    #[error("making a plugin like {like:?}: there is none to start from\nhint: start from one of {}", known.join(", "))]
+    #[error("creating a plugin like {like:?}: there is no such template\nhint: start from one of {}", known.join(", "))]
     Model {
         /// The requested template.
         like: String,
@@ -84,7 +84,7 @@ pub enum ScaffoldError {
         known: Vec<&'static str>,
     },
     /// The target path already exists.
-    #[error("making the plugin in {}: it is there already\nhint: remove it, or choose another name", .0.display())]
+    #[error("creating the plugin in {}: the path already exists\nhint: remove it, or choose another name", .0.display())]
     Exists(PathBuf),
     /// A file could not be written.
     #[error("writing {}: {source}\nhint: check that this user may write there", path.display())]
@@ -217,7 +217,11 @@ fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
     for vector in &mut two {
         vector["provider"] = name.into();
         vector["scheme"] = name.into();
-        vector["notes"] = format!("{}'s: replace it by the provider's own", model.name).into();
+        vector["notes"] = format!(
+            "copied from {}: replace it with an example from your provider",
+            model.name
+        )
+        .into();
     }
     pretty(&Value::Array(two))
 }
@@ -226,7 +230,8 @@ fn renamed_vectors(model: &PluginTemplate, name: &str) -> String {
 fn own_vectors(name: &str) -> String {
     const SECRET: &str = "a secret of this file alone";
     let body = r#"{"id":"evt_1","type":"order.paid","customer":"c-1"}"#;
-    let key = Key::decode(KeyForm::Raw, SECRET.as_bytes(), false).expect("it is long enough");
+    let key = Key::decode(KeyForm::Raw, SECRET.as_bytes(), false)
+        .expect("the example secret is long enough");
     let mac = crypto::sign(
         Mac::Hmac(Hash::Sha256),
         &key,
@@ -238,7 +243,7 @@ fn own_vectors(name: &str) -> String {
             "provider": name,
             "scheme": name,
             "provenance": "self-made",
-            "notes": "replace it by one that the provider published",
+            "notes": "replace this vector with an example that the provider published",
             "headers": { format!("X-{name}-Signature"): signature },
             "body": body,
             "secrets": [SECRET],
@@ -269,7 +274,7 @@ mod tests {
     fn what_cannot_be_made_is_told_and_nothing_is_written() {
         let at = tempfile::tempdir().unwrap();
         let new = at.path().join("new");
-        assert!(refused(&new, "Acme Inc", None).contains("is not lower-case letters"));
+        assert!(refused(&new, "Acme Inc", None).contains("must consist of lower-case letters"));
         let like = refused(&new, "acme", Some("gihub"));
         assert!(
             like.ends_with(
@@ -278,7 +283,7 @@ mod tests {
             "{like}"
         );
         assert!(!new.exists());
-        assert!(refused(at.path(), "acme", None).contains("it is there already"));
+        assert!(refused(at.path(), "acme", None).contains("the path already exists"));
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub struct RejectedPlugin {
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The file cannot be read.
-    #[error("it cannot be read: {0}")]
+    #[error("the file cannot be read: {0}")]
     Unreadable(#[from] std::io::Error),
     /// The file is not a valid plugin.
     #[error(transparent)]
@@ -65,8 +65,8 @@ pub enum LoadError {
     Preset(#[from] PresetError),
     /// The file's digest differs from the one that the operator pinned.
     #[error(
-        "its SHA-256 is {}, and `{name}` is pinned to {}\n\
-         hint: if you trust this file, write its digest at `plugins.pinned.{name}`",
+        "the file's SHA-256 is {}, but `{name}` is pinned to {}\n\
+         hint: if you trust this file, set `plugins.pinned.{name}` to its digest",
         HEXLOWER.encode(found), HEXLOWER.encode(pinned)
     )]
     Pinned {
@@ -78,10 +78,10 @@ pub enum LoadError {
         pinned: FileDigest,
     },
     /// The preset is based on a plugin whose file could not be loaded.
-    #[error("it stands on {}, which is refused\nhint: mend that file, or remove it", .0.display())]
+    #[error("the preset is based on {}, which could not be loaded\nhint: fix that file, or remove it", .0.display())]
     Beneath(PathBuf),
     /// Two files claim one name.
-    #[error("its manifest's name {0:?} is taken by another file")]
+    #[error("the manifest's name {0:?} is already used by another file")]
     NameTaken(String),
 }
 

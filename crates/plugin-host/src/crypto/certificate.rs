@@ -38,19 +38,19 @@ pub struct Certificate {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// The document is not a PEM certificate.
-    #[error("it is not a certificate as PEM")]
+    #[error("the document is not a PEM certificate")]
     NotPem,
     /// The data is not an X.509 certificate.
-    #[error("it is not an X.509 certificate")]
+    #[error("the data is not an X.509 certificate")]
     NotX509,
     /// The certificate's public key is unsupported or unsafe.
-    #[error("its key: {0}")]
+    #[error("the certificate's key cannot be used: {0}")]
     Key(#[from] PublicKeyError),
     /// The chain does not end in a pinned root. Contains the SHA-256 digest of the last certificate.
-    #[error("its chain ends in no root that is pinned: the last certificate's SHA-256 is {0}")]
+    #[error("the chain does not end in a pinned root: the last certificate's SHA-256 is {0}")]
     Root(String),
     /// A certificate lacks a required extension, so it was issued under the same root for a different purpose.
-    #[error("certificate {place} of its chain lacks the extension {extension}")]
+    #[error("certificate {place} of the chain lacks the extension {extension}")]
     Purpose {
         /// The certificate's position in the chain. The signing certificate is 1.
         place: usize,
@@ -58,7 +58,7 @@ pub enum CertificateError {
         extension: String,
     },
     /// The chain cannot be verified up to a trusted root.
-    #[error("nobody who is trusted vouches for it: {0}")]
+    #[error("the certificate chain is not trusted: {0}")]
     Chain(String),
 }
 

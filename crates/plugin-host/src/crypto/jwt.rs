@@ -81,19 +81,23 @@ pub enum JwtKeys<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
     /// The token is not three base64 parts with a JSON header, has a critical extension, or has an invalid timestamp.
-    #[error("it is no JSON Web Token that can be read")]
+    #[error("the token is not a well-formed JSON Web Token")]
     Malformed,
     /// The token uses an algorithm that the plugin does not allow.
-    #[error("it is signed with {0:?}, which the source does not take")]
+    #[error("the token is signed with {0:?}, which the source does not allow")]
     Algorithm(Algorithm),
     /// The signature matches none of the keys.
-    #[error("its signature fits no key")]
+    #[error("the token's signature matches none of the keys")]
     Signature,
     /// The token is authentic, but expired this many seconds ago.
-    #[error("its signature fits, and it expired {0} s ago by this clock")]
+    #[error(
+        "the token's signature is valid, but the token expired {0} s ago by the gateway's clock"
+    )]
     Expired(u64),
     /// The token is authentic, but only becomes valid in this many seconds.
-    #[error("its signature fits, and it begins {0} s ahead of this clock")]
+    #[error(
+        "the token's signature is valid, but the token starts {0} s ahead of the gateway's clock"
+    )]
     Early(u64),
 }
 

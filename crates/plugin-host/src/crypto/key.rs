@@ -113,31 +113,33 @@ impl KeyForm {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The secret is empty.
-    #[error("it is empty")]
+    #[error("the value is empty")]
     Empty,
     /// The secret contains only whitespace.
-    #[error("it holds only white space")]
+    #[error("the value contains only whitespace")]
     Blank,
     /// The secret is a template placeholder that was not expanded.
-    #[error("it is a placeholder that nothing has replaced, such as `${{NAME}}`")]
+    #[error("the value is an unexpanded placeholder, such as `${{NAME}}`")]
     Unexpanded,
     /// The secret is not valid hexadecimal.
-    #[error("it is not hexadecimal, which its form demands")]
+    #[error("the value is not hexadecimal, which its key form requires")]
     NotHex,
     /// The secret is not valid base64.
-    #[error("it is not base64, which its form demands")]
+    #[error("the value is not base64, which its key form requires")]
     NotBase64,
     /// The secret is not valid UTF-8.
-    #[error("it is not text, which its form demands")]
+    #[error("the value is not UTF-8 text, which its key form requires")]
     NotText,
     /// The value is not a public key in PEM format.
-    #[error("it is not a public key as PEM, which its form demands")]
+    #[error("the value is not a PEM public key, which its key form requires")]
     NotPem,
     /// The value is not a public key in JSON Web Key format.
-    #[error("it is not a public key as a JSON Web Key, which its form demands")]
+    #[error("the value is not a public JSON Web Key, which its key form requires")]
     NotJwk,
     /// The key is so short that it could be guessed.
-    #[error("its key has {length} bytes; fewer than {MIN_KEY} need `allow_weak_key = true`")]
+    #[error(
+        "the key has {length} bytes; keys shorter than {MIN_KEY} bytes need `allow_weak_key = true`"
+    )]
     TooShort {
         /// The decoded key's length in bytes.
         length: usize,

@@ -86,7 +86,7 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
         Mac::HmacMd5 => {
             use ::hmac::{Hmac, KeyInit as _, Mac as _};
             let mut context = Hmac::<md5::Md5>::new_from_slice(&key.bytes)
-                .expect("HMAC takes keys of any length");
+                .expect("HMAC accepts keys of any length");
             pieces.for_each(|piece| context.update(piece));
             context.finalize().into_bytes().to_vec()
         }
@@ -100,7 +100,7 @@ pub fn equal(a: &[u8], b: &[u8]) -> bool {
     static KEY: OnceLock<hmac::Key> = OnceLock::new();
     let key = KEY.get_or_init(|| {
         hmac::Key::generate(hmac::HMAC_SHA256, &ring::rand::SystemRandom::new())
-            .expect("the system has no random bytes")
+            .expect("the system's random number generator failed")
     });
     hmac::verify(key, a, hmac::sign(key, b).as_ref()).is_ok()
 }

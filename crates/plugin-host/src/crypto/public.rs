@@ -14,27 +14,27 @@ use super::{Hash, KeyError, KeyForm, spki};
 pub enum PublicKeyError {
     /// The bytes are not in any supported key format.
     #[error(
-        "its {length} bytes are no public key: neither the 32 of Ed25519, nor the 65 or 97 of an uncompressed \
-         point of P-256 or P-384, nor the DER of one of these or of RSA"
+        "the {length} bytes are not a public key: expected 32 bytes for Ed25519, 65 or 97 bytes for an \
+         uncompressed P-256 or P-384 point, or the DER encoding of such a key or of an RSA key"
     )]
     NoKey {
         /// The decoded length in bytes.
         length: usize,
     },
     /// The key is not a point on its curve, or is a point for which anyone can forge signatures.
-    #[error("it is not a {algorithm} key that anything could safely be verified with")]
+    #[error("the {algorithm} key is invalid or unsafe for verifying signatures")]
     Unsafe {
         /// The algorithm that the key's format indicates.
         algorithm: PublicAlgorithm,
     },
     /// An RSA key that is too weak or too large.
-    #[error("it is an RSA key of {bits} bits; 2048 to 8192 are taken")]
+    #[error("the RSA key has {bits} bits, but must have 2048 to 8192")]
     RsaSize {
         /// The modulus's length in bits.
         bits: usize,
     },
     /// The key is valid, but for a different algorithm than the plugin needs.
-    #[error("it is a key of {found}; the plugin verifies with {wanted}")]
+    #[error("the key is for {found}, but the plugin verifies with {wanted}")]
     Algorithm {
         /// The key's algorithm.
         found: PublicAlgorithm,
@@ -198,7 +198,7 @@ fn is_of_small_order(key: &[u8]) -> bool {
 fn is_on_curve(curve: &'static agreement::Algorithm, point: &[u8]) -> bool {
     let random = ring::rand::SystemRandom::new();
     let own = agreement::EphemeralPrivateKey::generate(curve, &random)
-        .expect("the system has no random bytes");
+        .expect("the system's random number generator failed");
     let point = agreement::UnparsedPublicKey::new(curve, point);
     agreement::agree_ephemeral(own, &point, |_| ()).is_ok()
 }

@@ -50,9 +50,9 @@ fn plain_values_are_held_to_their_form() {
     ];
     takes(r#"{"integer":[0,10]}"#, &["0", "10"], &number);
     let name = [
-        ("X Y", "no header's"),
-        ("X:", "no header's"),
-        ("Ünsigned", "no header's"),
+        ("X Y", "not a header name"),
+        ("X:", "not a header name"),
+        ("Ünsigned", "not a header name"),
     ];
     takes("\"header-name\"", &["X-Signature", "x_y"], &name);
     takes(
@@ -87,7 +87,7 @@ fn locators_are_held_to_their_kinds() {
         ("claim:/a", "header json element"),
         ("X-Id", "KIND:NAME"),
         ("header:", "name after"),
-        ("header:X Y", "no header's"),
+        ("header:X Y", "not a header name"),
         ("json:a", "begins with /"),
         ("element:0", "from 1"),
         ("header:X+json:/a", "a second locator"),
@@ -167,9 +167,9 @@ fn a_slip_after_the_first_locator_is_no_part_of_its_name() {
         ("json:/a+jsn:/b", "header json"),
         ("header:X|headr:Y", "header json"),
         ("json:/a|Header:Y", "header json"),
-        ("json:/a + json:/b", "a blank before it"),
-        ("json:/a |json:/b", "ends with a blank"),
-        ("json:/a ", "ends with a blank"),
+        ("json:/a + json:/b", "a space before it"),
+        ("json:/a |json:/b", "ends with a space"),
+        ("json:/a ", "ends with a space"),
     ];
     takes(both, &good, &bad);
     assert!(grammar(both).has_sound_alternative("header:X Y|json:/a"));
@@ -182,8 +182,8 @@ fn placeholders_are_known() {
     let good = ["{timestamp}.{body}", "{{{body}}}", "{header:X-Id}", "plain"];
     let bad = [
         ("{timstamp}.{body}", "body timestamp"),
-        ("{body", "without its other"),
-        ("body}", "without its other"),
+        ("{body", "unmatched brace"),
+        ("body}", "unmatched brace"),
         ("{}", "unknown placeholder"),
         ("{headr:X}", "kind of locator"),
     ];
@@ -201,10 +201,10 @@ fn placeholders_are_known() {
 fn lists_hold_values_of_one_form() {
     let methods = r#"{"list":{"of":{"enum":["GET","HEAD"]}}}"#;
     takes(methods, &["HEAD", "GET  HEAD"], &[("HEAD PUT", "GET HEAD")]);
-    takes(methods, &[], &[(r#"["GET"]"#, "write one text")]);
+    takes(methods, &[], &[(r#"["GET"]"#, "write one string")]);
     assert_eq!(
         grammar(methods).to_string(),
-        "with spaces between: GET | HEAD"
+        "space-separated list: GET | HEAD"
     );
 }
 

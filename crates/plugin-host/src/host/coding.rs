@@ -21,20 +21,21 @@ const RATIO_FROM: usize = 64 << 10;
 pub(crate) enum DecodeError {
     /// The decompressed body exceeds the size or ratio limit.
     #[error(
-        "its content coding stands for more than {limit} bytes; at most `server.max_body` is read, and {MAX_RATIO} times what was sent"
+        "decoding the Content-Encoding produces more than {limit} bytes; the limits are `server.max_body` \
+         and {MAX_RATIO} times the compressed size"
     )]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
     /// The body is not valid in the encoding that the header specifies.
-    #[error("its Content-Encoding is {coding}, and it is not coded so")]
+    #[error("the Content-Encoding is {coding}, but the body is not valid {coding} data")]
     Malformed {
         /// The name of the encoding.
         coding: &'static str,
     },
     /// The header specifies an unsupported encoding, or more than one.
-    #[error("its Content-Encoding is not just one of gzip, deflate and br")]
+    #[error("the Content-Encoding is not exactly one of gzip, deflate and br")]
     Unknown,
 }
 

@@ -51,7 +51,7 @@ fn verify(
     let message = detached.unwrap_or_default();
     let is_detached = !message.is_empty();
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("what a public key signs holds no secret".into()).into());
+        return Err(refused("a message for a public key must not contain a secret".into()).into());
     }
     // Charge for parsing the token, re-encoding a detached payload, and hashing it for each key.
     charge(context, 4 * token.len() + SIGNATURE)?;
@@ -125,11 +125,8 @@ fn verify(
 
 fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
     let one = |name: &String| {
-        JwsAlgorithm::named(name).ok_or_else(|| {
-            refused(format!(
-                "it verifies with {name:?}, which is no algorithm of a public key"
-            ))
-        })
+        JwsAlgorithm::named(name)
+            .ok_or_else(|| refused(format!("{name:?} is not a supported public-key algorithm")))
     };
     algorithms.iter().map(one).collect()
 }

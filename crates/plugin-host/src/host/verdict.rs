@@ -11,12 +11,12 @@ pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict
     let setup = &*call.setup;
     match verdict {
         wit::Verdict::Accept(_) if call.confirm.is_some() => Err(refused(
-            "it accepts an event and confirms a handshake".into(),
+            "the verdict accepts an event, but `confirm` was called for a handshake".into(),
         )),
         wit::Verdict::Accept(events) => match <[wit::Event; 1]>::try_from(events) {
             Ok([event]) => event_of(event, setup).map(Verdict::Accept),
             Err(events) => Err(refused(format!(
-                "it accepts {} events in one delivery, not one",
+                "the verdict accepts {} events, but must accept exactly one",
                 events.len()
             ))),
         },
@@ -49,13 +49,13 @@ fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault
     let answer = event.response.as_ref();
     if answer.is_some_and(|answer| macs(answer).next().is_some()) {
         return Err(refused(
-            "an event's answer holds a MAC; only a handshake's may".into(),
+            "the response to an event contains a MAC, which only a handshake response may".into(),
         ));
     }
     let status = event.response.as_ref().map(|response| response.status);
     if let Some(status) = status.filter(|status| !(200..=299).contains(status)) {
         return Err(refused(format!(
-            "it accepts an event with the status {status}, which is no 2xx"
+            "the response to an accepted event has the status {status}, which is not 2xx"
         )));
     }
     Ok(Event {
@@ -87,7 +87,7 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
     macs.peek()?;
     let Some(challenge) = &setup.challenge else {
         return Some(
-            "the answer to this handshake holds a MAC, and the source has no `sign_challenges`"
+            "the response to this handshake needs a MAC, but the source has no `sign_challenges`"
                 .into(),
         );
     };
@@ -107,7 +107,7 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
         let (least, most) = challenge.length;
         let of = &challenge.characters;
         format!(
-            "a challenge is not {least} to {most} of {of}, as the provider's are: it is not signed"
+            "the challenge was not signed: the provider's challenges are {least} to {most} characters from {of}"
         )
     })
 }
@@ -134,7 +134,9 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
     let url = before_secret_and_url(request).and(setup.public_url.as_ref());
     if matches!(mac, Mac::Plain(_)) && url.is_none() {
         return Err(refused(
-            "a challenge is signed by an HMAC, or by a plain digest of it, the secret and `public_url`".into(),
+            "a challenge must be signed with an HMAC, or with a plain digest of the challenge, \
+             the secret and `public_url`"
+                .into(),
         ));
     }
     let key = verify::keys(setup, name)?.first();
@@ -155,7 +157,7 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
     const MAX: usize = 4096;
     if !(200..=599).contains(&response.status) {
         return Err(refused(format!(
-            "a response has the status {}",
+            "the response has the status {}, which is not in 200 to 599",
             response.status
         )));
     }
@@ -176,7 +178,7 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
         .sum();
     match body.len() + headers {
         size if size > MAX => Err(refused(format!(
-            "a response has {size} bytes; it may have {MAX}"
+            "the response has {size} bytes; the limit is {MAX}"
         ))),
         _ => Ok(Response {
             status: Some(response.status),
@@ -202,7 +204,7 @@ fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
         return Ok(());
     }
     Err(refused(format!(
-        "a response has the header \"{}\", with a name or value that it must not have",
+        "the response header \"{}\" has an invalid or forbidden name or value",
         shorten(name)
     )))
 }
@@ -325,7 +327,7 @@ mod tests {
         let refused = refused.iter().map(|text| literal(text)).chain([with_body]);
         for message in refused {
             let reason = reason(challenged(message, true));
-            assert!(reason.contains("it is not signed"), "{reason}");
+            assert!(reason.contains("the challenge was not signed"), "{reason}");
         }
     }
 
@@ -356,7 +358,7 @@ mod tests {
         }
         for status in [199, 300, 404, 500] {
             let fault = verdict(accepting(status)).unwrap_err().to_string();
-            assert!(fault.contains("which is no 2xx"), "{fault}");
+            assert!(fault.contains("which is not 2xx"), "{fault}");
         }
     }
 }

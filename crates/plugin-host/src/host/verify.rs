@@ -100,10 +100,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
     fn unknown(name: &str) -> wasmtime::Error {
         let name = &name[..name.floor_char_boundary(64)];
-        refused(format!(
-            "it verifies with {name:?}, which this gateway has not by that name"
-        ))
-        .into()
+        refused(format!("this gateway has no algorithm named {name:?}")).into()
     }
     to.func_wrap(
         "verify-mac-by-name",
@@ -210,7 +207,7 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
         }
     };
     if !message.iter().all(is_verified) {
-        return Err(refused("it names as content what was not verified".into()).into());
+        return Err(refused("`content` was given data that was not verified".into()).into());
     }
     let digest = state.content.get_or_insert_with(Sha256::new);
     for part in &parts {
@@ -253,18 +250,14 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
             target: LOG_TARGET,
              source = setup.label,
             left_out = line.left_out,
-            "refused: what is signed could have been signed as a challenge"
+            "refused: the signed message could have been signed as a handshake challenge"
         );
     }
     true
 }
 
 pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
-    let unknown = || {
-        refused(format!(
-            "it names the secret {secret:?}, which the source does not have"
-        ))
-    };
+    let unknown = || refused(format!("the source has no secret named {secret:?}"));
     setup.keys.get(secret).ok_or_else(unknown)
 }
 
@@ -290,7 +283,7 @@ fn verify_mac(
 ) -> wasmtime::Result<bool> {
     let names_secret = message.iter().any(|s| matches!(s, wit::Segment::Secret(_)));
     if names_secret != matches!(mac, Mac::Plain(_)) {
-        let what = "plain digests hash a secret, and only they do";
+        let what = "the message must contain a secret for a plain digest, but not for an HMAC";
         return Err(refused(what.to_owned()).into());
     }
     let call = SegmentInputs::of(context, message);
@@ -329,11 +322,7 @@ fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSe
 }
 
 fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
-    let unknown = || {
-        refused(format!(
-            "it names the public key {name:?}, which the source does not have"
-        ))
-    };
+    let unknown = || refused(format!("the source has no public key named {name:?}"));
     setup.keys.public(name).ok_or_else(unknown)
 }
 
@@ -412,7 +401,7 @@ fn verify_signature(
     signature: &wit::Signature,
 ) -> wasmtime::Result<bool> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("what a public key signs holds no secret".into()).into());
+        return Err(refused("a message for a public key must not contain a secret".into()).into());
     }
     let call = SegmentInputs::of(context, message);
     charge(context, key_length(&key))?;
@@ -462,7 +451,7 @@ fn verify_jwt(
     charge(context, key_length(&key) + 2 * token.len() + SIGNATURE)?;
     let (name, fitting) = match key {
         _ if symmetric > 0 && symmetric < algorithms.len() => {
-            let what = "it takes a token under a secret or a public key, whichever fits";
+            let what = "`verify-jwt` was given both shared-secret and public-key algorithms";
             return Err(refused(what.into()).into());
         }
         wit::Key::Named(name) if symmetric > 0 => {
@@ -523,7 +512,9 @@ fn public_pieces(
     mut take: impl FnMut(&[u8]),
 ) -> wasmtime::Result<()> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("a public digest holds no secret".into()).into());
+        return Err(
+            refused("the input of `digest` or `crc32` must not contain a secret".into()).into(),
+        );
     }
     let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
@@ -593,7 +584,8 @@ impl SegmentInputs {
             wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
             wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
             wit::Segment::ExternalUrl => {
-                let none = "it verifies the external URL, but the source has no `public_url`";
+                let none =
+                    "the message includes the external URL, but the source has no `public_url`";
                 bytes(
                     self.url
                         .as_deref()

@@ -224,7 +224,7 @@ impl KeyCache {
         let (result, bytes, keep) = if lane.has_room(wanted, read.1, now) {
             read
         } else {
-            let full = "this source's keys by URL hold too much already".into();
+            let full = "this source's cache of fetched keys is full".into();
             (Err(FetchError::Unavailable(full)), 0, KEEP_FAILED)
         };
         self.keep(&slot, wanted, before, (result, bytes, keep));
@@ -299,7 +299,7 @@ impl KeyCache {
         match kind {
             DocumentKind::KeySet => KeySet::read(body)
                 .map(KeyDocument::KeySet)
-                .ok_or_else(|| "it is not a JSON Web Key Set".into()),
+                .ok_or_else(|| "the document is not a JSON Web Key Set".into()),
             DocumentKind::Certificate(spec) => {
                 let certificate = Certificate::read(body).map_err(|error| error.to_string())?;
                 let patterns: Vec<_> = spec
@@ -309,7 +309,7 @@ impl KeyCache {
                     .collect();
                 let is_meant = |name: &&String| patterns.iter().any(|p| p.matches(name));
                 let name = certificate.names.iter().find(is_meant);
-                let other = || format!("it is for {}", certificate.names.join(", "));
+                let other = || format!("the certificate is for {}", certificate.names.join(", "));
                 let name = name.ok_or_else(other)?.to_owned();
                 if spec.chain {
                     let now = self.clock.wall_ms();

@@ -113,18 +113,18 @@ pub(super) struct HostAndPath {
 /// Extracts the host and path of a URL. Fails with a reason if the URL is not of a form that may be fetched.
 pub(super) fn of_url(url: &str) -> Result<HostAndPath, &'static str> {
     if url.len() > MAX_URL {
-        return Err("its URL is longer than 2048 bytes");
+        return Err("the URL is longer than 2048 bytes");
     }
-    let uri: Uri = url.parse().map_err(|_| "its URL is none")?;
+    let uri: Uri = url.parse().map_err(|_| "the URL is invalid")?;
     if uri.scheme_str() != Some("https") {
-        return Err("its URL is not https");
+        return Err("the URL is not https");
     }
-    let authority = uri.authority().ok_or("its URL has no host")?;
+    let authority = uri.authority().ok_or("the URL has no host")?;
     if authority.as_str().contains('@') {
-        return Err("its URL names a user");
+        return Err("the URL contains a user name");
     }
     if uri.port_u16().is_some_and(|port| port != 443) || authority.as_str().ends_with(':') {
-        return Err("its URL names a port other than 443");
+        return Err("the URL has a port other than 443");
     }
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     Ok(HostAndPath {

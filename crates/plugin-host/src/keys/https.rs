@@ -32,7 +32,8 @@ pub struct HttpsFetcher {
 impl HttpsFetcher {
     /// Creates a client that trusts `roots`. Hosts in `addresses` resolve to the given address instead of through DNS.
     pub fn new(roots: RootCertStore, addresses: HashMap<String, SocketAddr>) -> Self {
-        let rejection = "it has no public address; `fetch.addresses` names private endpoints";
+        let rejection =
+            "the host has no public address; list private endpoints in `fetch.addresses`";
         let options = ClientOptions {
             tls: tls::client_config(roots),
             https_only: true,
@@ -47,7 +48,8 @@ impl HttpsFetcher {
     }
 
     async fn ask(&self, url: &str) -> Result<FetchedDocument, FetchError> {
-        let refused = |error: http::Error| FetchError::Refused(format!("its URL is none: {error}"));
+        let refused =
+            |error: http::Error| FetchError::Refused(format!("the URL is invalid: {error}"));
         let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
         let request = Request::get(url).header(header::USER_AGENT, agent);
         let request = request.body(Empty::new()).map_err(refused)?;
@@ -66,9 +68,9 @@ impl HttpsFetcher {
         let body =
             body.map_err(
                 |error| match error.downcast_ref::<http_body_util::LengthLimitError>() {
-                    Some(_) => {
-                        FetchError::Refused(format!("it is larger than {MAX_DOCUMENT} bytes"))
-                    }
+                    Some(_) => FetchError::Refused(format!(
+                        "the document is larger than {MAX_DOCUMENT} bytes"
+                    )),
                     None => unavailable(error.as_ref()),
                 },
             )?;
@@ -82,7 +84,7 @@ impl HttpsFetcher {
 impl DocumentFetcher for HttpsFetcher {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         Box::pin(async move {
-            let late = |_| FetchError::Unavailable(format!("no answer within {WHOLE:?}"));
+            let late = |_| FetchError::Unavailable(format!("no response within {WHOLE:?}"));
             tokio::time::timeout(WHOLE, self.ask(url))
                 .await
                 .map_err(late)?
@@ -91,7 +93,7 @@ impl DocumentFetcher for HttpsFetcher {
 }
 
 fn no_success(status: StatusCode) -> FetchError {
-    let what = format!("its host answered {status}");
+    let what = format!("the host responded with {status}");
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {
             FetchError::Unavailable(what)

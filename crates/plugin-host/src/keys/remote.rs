@@ -79,7 +79,7 @@ impl RemoteKeys {
                 if matches!(&*document, KeyDocument::Certificate(found) if !found.is_valid_at(now))
                 {
                     return Err(KeyLookupError::Refused(
-                        "its certificate is not valid now".into(),
+                        "the certificate has expired or is not valid yet".into(),
                     ));
                 }
                 document
@@ -121,7 +121,7 @@ impl RemoteKeys {
             return Err(KeyLookupError::Unavailable(reason.clone()));
         }
         Err(KeyLookupError::Refused(
-            "the key set has no key of that id".into(),
+            "the key set has no key with that id".into(),
         ))
     }
 
@@ -145,7 +145,7 @@ impl RemoteKeys {
             false => place.host,
         };
         let reason = format!(
-            "`key_hosts` does not approve of {:?}",
+            "`key_hosts` does not allow {:?}",
             what.escape_debug().to_string()
         );
         Err(KeyLookupError::Refused(reason))
@@ -166,7 +166,7 @@ impl RemoteKeys {
         match &self.origin {
             KeyOrigin::Keys(keys, lane) => {
                 let Some(_place) = lane.place().await else {
-                    let full = "too many requests are on their way for this source";
+                    let full = "too many requests are in flight for this source";
                     return Err(FetchError::Unavailable(full.into()));
                 };
                 keys.fetch.get(url).await.map(|_| ())

@@ -243,20 +243,20 @@ async fn a_certificate_must_be_meant_valid_and_where_the_manifest_says_so_vouche
     assert_eq!(certificate_at(&vouched, "/good.pem").await, Ok(()));
     let reason = refused(certificate_at(&vouched, "/stranger.pem").await);
     assert!(
-        reason.contains("nobody who is trusted vouches for it"),
+        reason.contains("the certificate chain is not trusted"),
         "{reason}"
     );
     let (plain, _) = remote(&server, false);
     assert_eq!(certificate_at(&plain, "/stranger.pem").await, Ok(()));
     let reason = refused(certificate_at(&plain, "/old.pem").await);
-    assert_eq!(reason, "its certificate is not valid now");
+    assert_eq!(reason, "the certificate has expired or is not valid yet");
     let reason = refused(certificate_at(&plain, "/other.pem").await);
     assert!(
-        reason.starts_with("it is for www.eu.sender.example"),
+        reason.starts_with("the certificate is for www.eu.sender.example"),
         "{reason}"
     );
     let reason = refused(certificate_at(&plain, "/text.pem").await);
-    assert_eq!(reason, "it is not a certificate as PEM");
+    assert_eq!(reason, "the document is not a PEM certificate");
 }
 
 #[tokio::test]
@@ -277,13 +277,13 @@ async fn a_refusal_is_remembered_and_a_failure_for_less_long() {
     );
     let (remote, clock) = remote(&server, false);
     let reason = refused(certificate_at(&remote, "/none").await);
-    assert_eq!(reason, "its host answered 404 Not Found");
+    assert_eq!(reason, "the host responded with 404 Not Found");
     let reason = refused(certificate_at(&remote, "/moved").await);
-    assert_eq!(reason, "its host answered 302 Found");
+    assert_eq!(reason, "the host responded with 302 Found");
     let reason = refused(certificate_at(&remote, "/large").await);
-    assert_eq!(reason, "it is larger than 262144 bytes");
+    assert_eq!(reason, "the document is larger than 262144 bytes");
     let reason = unavailable(certificate_at(&remote, "/broken").await);
-    assert_eq!(reason, "its host answered 500 Internal Server Error");
+    assert_eq!(reason, "the host responded with 500 Internal Server Error");
     assert_eq!(server.asked(), 4);
     clock.advance(KEEP_FAILED);
     refused(certificate_at(&remote, "/none").await);
@@ -326,7 +326,7 @@ struct Refusing(String);
 
 impl DocumentFetcher for Refusing {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
-        let refused = FetchError::Refused("its host answered 404 Not Found".into());
+        let refused = FetchError::Refused("the host responded with 404 Not Found".into());
         let body = Bytes::from(self.0.clone());
         let max_age = None;
         let good = url.ends_with("/good.pem");
@@ -502,7 +502,7 @@ async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
     assert!(!narrow.is_approved(&url("/other")));
     assert!(!narrow.is_approved(&url("/certs/a?b")));
     let reason = refused(narrow.certificate(&url("/other"), NOW).map(|_| ()));
-    let whole = r#"`key_hosts` does not approve of "keys.provider.example/other""#;
+    let whole = r#"`key_hosts` does not allow "keys.provider.example/other""#;
     assert_eq!(reason, whole);
     let narrower = remote("keys.provider.example/certs/a*", certs);
     assert!(narrower.is_approved(&url("/certs/a1")));
@@ -537,7 +537,7 @@ async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_
     assert!(remote.of_set(&at, "a").is_ok());
     let find = |id: &str| remote.of_set(&at, id).map(|_| ());
     let unknown = Err(KeyLookupError::Refused(
-        "the key set has no key of that id".into(),
+        "the key set has no key with that id".into(),
     ));
     assert_eq!(find("c"), unknown);
     assert_eq!(find("s"), unknown, "a symmetric key was taken");
@@ -630,7 +630,7 @@ async fn a_name_that_dns_leads_inside_is_not_connected_to() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(error.contains("it has no public address"), "{error}");
+    assert!(error.contains("the host has no public address"), "{error}");
 }
 
 #[tokio::test]
@@ -641,7 +641,7 @@ async fn confirming_asks_once_and_tells_what_came_of_it() {
     assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));
     assert_eq!(server.asked(), 1);
     let error = remote.confirm(&url("/confirm?Token=2")).await.unwrap_err();
-    assert_eq!(error.to_string(), "its host answered 404 Not Found");
+    assert_eq!(error.to_string(), "the host responded with 404 Not Found");
 }
 
 trait IntoRoots {

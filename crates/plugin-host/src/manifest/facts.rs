@@ -12,7 +12,7 @@ use crate::json;
 
 /// The error for an invalid entry in a manifest's `varying` or `content_headers`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("its manifest's `{field}` {problem}")]
+#[error("the manifest's `{field}` {problem}")]
 pub struct FactError {
     field: &'static str,
     problem: String,
@@ -25,14 +25,16 @@ impl Manifest {
         if let Some(at) = self.varying.iter().find(|at| !is_part(at)) {
             return Err(FactError {
                 field: "varying",
-                problem: format!("holds {at:?}, which is no JSON pointer to a part of the body"),
+                problem: format!(
+                    "contains {at:?}, which is not a JSON pointer to a part of the body"
+                ),
             });
         }
         let is_header = |name: &&String| http::HeaderName::try_from(name.as_str()).is_ok();
         if let Some(name) = self.content_headers.iter().find(|name| !is_header(name)) {
             return Err(FactError {
                 field: "content_headers",
-                problem: format!("holds {name:?}, which is no header's name"),
+                problem: format!("contains {name:?}, which is not a header name"),
             });
         }
         Ok(())
@@ -235,11 +237,14 @@ mod tests {
     #[test]
     fn facts_about_no_part_of_a_delivery_are_refused_with_their_field() {
         for (json, reason) in [
-            (r#","varying":["attempt"]"#, "`varying` holds \"attempt\""),
-            (r#","varying":[""]"#, "`varying` holds \"\""),
+            (
+                r#","varying":["attempt"]"#,
+                "`varying` contains \"attempt\"",
+            ),
+            (r#","varying":[""]"#, "`varying` contains \"\""),
             (
                 r#","content_headers":["X Y"]"#,
-                "`content_headers` holds \"X Y\"",
+                "`content_headers` contains \"X Y\"",
             ),
         ] {
             assert!(refused(json).contains(reason), "{json}: {}", refused(json));

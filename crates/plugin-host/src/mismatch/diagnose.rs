@@ -61,11 +61,12 @@ pub(crate) fn explain(
     let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
     let (body, other_body) = match (setup.signed_body, plain) {
         (SignedBody::Decoded, Some(plain)) => {
-            let what = "with `signed_body = \"wire\"`: of the bytes as sent";
+            let what = "with `signed_body = \"wire\"`: over the bytes as sent";
             (plain, Some((what, &*delivery.body)))
         }
         (_, plain) => {
-            let what = "with `signed_body = \"decoded\"`: of what its Content-Encoding stands for";
+            let what =
+                "with `signed_body = \"decoded\"`: over the body with its Content-Encoding decoded";
             (&*delivery.body, plain.map(|plain| (what, plain)))
         }
     };

@@ -103,7 +103,7 @@ impl<'a> MacRequest<'a> {
                 let bytes = encoding
                     .decode(part.as_bytes())
                     .filter(|bytes| bytes.len() >= 16)?;
-                let behind = name.map_or(String::new(), |name| format!(" behind \"{name}=\""));
+                let behind = name.map_or(String::new(), |name| format!(" after \"{name}=\""));
                 Some((
                     Some(format!("with the signature as {called}{behind}")),
                     bytes,
@@ -294,13 +294,13 @@ pub const BODIES: [(&str, BodyTransform); 15] = [
         spaced(body, JsonSpacing::Indented)
     }),
     (
-        "with the body's gzip undone, which no Content-Encoding names",
+        "with the body decompressed as gzip, although no Content-Encoding declares it",
         gunzipped,
     ),
     ("with the body's base64 decoded", |body| {
         BASE64.decode(body.trim_ascii()).ok()
     }),
-    ("with the body's letters beyond ASCII as \\uXXXX", escaped),
+    ("with the body's non-ASCII characters as \\uXXXX", escaped),
     ("with / as \\/ in the body", |body| {
         replaced(body, "/", "\\/")
     }),

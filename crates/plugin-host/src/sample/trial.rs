@@ -113,7 +113,7 @@ fn mistaken_for_handshake(
 
 /// Describes the problem if the source lacks the key that the plugin needs, or has a key of the wrong type.
 fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
-    let missing = |name: &str| format!("they verify with `secrets.{name}`, which is missing");
+    let missing = |name: &str| format!("these options need `secrets.{name}`, which is missing");
     match obstacle {
         SampleError::Token(name) => keyring.get(name)?.is_empty().then(|| missing(name)),
         SampleError::PublicKey(name, kinds) => {
@@ -124,7 +124,7 @@ fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
             let (has, needs) = (first.algorithm(), kinds.first()?);
             let fits = keys.iter().any(|key| kinds.contains(&key.algorithm()));
             (!fits).then(|| {
-                format!("they verify with a key of {needs}, but `secrets.{name}` is one of {has}")
+                format!("these options need an {needs} key, but `secrets.{name}` is an {has} key")
             })
         }
         _ => None,

@@ -169,7 +169,7 @@ fn a_form_of_very_many_fields_is_refused_as_its_senders_fault() {
     };
     assert_eq!(
         fault.to_string(),
-        "the delivery costs too much: a form or query of 400001 pairs; it may have 50000"
+        "the delivery exceeds a limit: a form or query has 400001 pairs; the limit is 50000"
     );
 }
 
@@ -197,7 +197,7 @@ fn the_elements_of_all_tables_count_together() {
     let fault = fault(Guest::new(TABLES));
     assert_eq!(
         fault.to_string(),
-        "the plugin asked for 1101 table elements, of which it may have 1024"
+        "the plugin requested 1101 table elements, but the limit is 1024"
     );
 }
 

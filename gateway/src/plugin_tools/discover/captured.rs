@@ -23,13 +23,13 @@ pub struct CapturedRequest {
 #[derive(Debug, thiserror::Error)]
 pub enum CapturedError {
     /// The request line or a header is malformed.
-    #[error("it is no HTTP request: {0}")]
+    #[error("the file is not an HTTP request: {0}")]
     Http(#[from] httparse::Error),
     /// The file ends before the empty line that terminates the headers.
-    #[error("its head does not end: there is no empty line before the body")]
+    #[error("the headers do not end: there is no empty line before the body")]
     Cut,
     /// The value of the named header is not UTF-8.
-    #[error("the value of its header {0} is no text")]
+    #[error("the value of the header {0} is not UTF-8")]
     NoText(String),
 }
 

@@ -196,11 +196,11 @@ fn a_preset_repeats_nothing_of_the_request_but_names() {
 #[test]
 fn what_is_no_request_says_why() {
     for (bytes, said) in [
-        (&b"{}\n"[..], "it is no HTTP request"),
-        (b"POST / HTTP/1.1\r\nHost: a", "its head does not end"),
+        (&b"{}\n"[..], "the file is not an HTTP request"),
+        (b"POST / HTTP/1.1\r\nHost: a", "the headers do not end"),
         (
             b"POST / HTTP/1.1\r\nX-A: \xff\r\n\r\n",
-            "the value of its header X-A is no text",
+            "the value of the header X-A is not UTF-8",
         ),
     ] {
         let error = CapturedRequest::parse(bytes).unwrap_err().to_string();

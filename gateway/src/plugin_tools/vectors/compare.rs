@@ -32,10 +32,10 @@ pub(super) fn describe(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Accept(Event { id: Some(id), .. }) => format!("accepted {id}"),
         Verdict::Accept(_) => "accepted, without an id".into(),
-        Verdict::Respond(response) => format!("answered {} bytes", response.body.len()),
+        Verdict::Respond(response) => format!("responded with {} bytes", response.body.len()),
         Verdict::Reject(rejection) => {
             format!(
-                "refused as {}: {}",
+                "rejected as {}: {}",
                 rejection.kind.as_str(),
                 rejection.reason
             )
@@ -47,8 +47,10 @@ pub(super) fn describe(verdict: &Verdict) -> String {
 pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> Option<String> {
     match (vector.expect, verdict) {
         (Expectation::Invalid, Verdict::Reject(_)) => None,
-        (Expectation::Invalid, _) => Some("it should have been refused".into()),
-        (Expectation::Valid, Verdict::Reject(_)) => Some("it is valid".into()),
+        (Expectation::Invalid, _) => Some("the request should have been rejected".into()),
+        (Expectation::Valid, Verdict::Reject(_)) => {
+            Some("the request should have been accepted".into())
+        }
         (Expectation::Valid, Verdict::Accept(event)) => accept_objection(vector, event, is_batch),
         (Expectation::Valid, Verdict::Respond(response)) => respond_objection(vector, response),
     }
@@ -58,7 +60,7 @@ pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> O
 /// of its items' ids, and the vector may specify any one of them.
 fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
     if vector.kind == VectorKind::Handshake {
-        return Some("a handshake should have been answered".into());
+        return Some("the request should have been treated as a handshake".into());
     }
     let expected = vector.event_id.as_ref()?;
     let is_it =
@@ -72,5 +74,5 @@ fn respond_objection(vector: &Vector, response: &Response) -> Option<String> {
     }
     let expected = vector.expected_response.as_ref()?;
     (response.body != expected.as_bytes())
-        .then(|| format!("the answer should have been {expected}"))
+        .then(|| format!("the response should have been {expected}"))
 }

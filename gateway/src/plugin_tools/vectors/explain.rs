@@ -33,7 +33,7 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
     let macs: Vec<_> = asked.iter().filter_map(MacRequest::of).collect();
     if macs.is_empty() {
         return vec![
-            "no MAC was asked for: it was refused before, or is verified otherwise".into(),
+            "the plugin checked no MAC: it rejected the request earlier, or verifies it in another way".into(),
         ];
     }
     let fitting = |tried: &MacRequest<'_>| {
@@ -47,13 +47,13 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
     found.dedup();
     if found.is_empty() {
         return vec![
-            "no other key form, hash, spelling or body that was tried fits: is it this secret, and this body \
-             to the byte?"
+            "no other key form, hash, encoding or body matches: check that the secret is correct and that \
+             the body is exact, byte for byte"
                 .into(),
         ];
     }
     let told = found.into_iter().take(MOST);
-    told.map(|changes| format!("it would fit {}", changes.join(", ")))
+    told.map(|changes| format!("the signature would match {}", changes.join(", ")))
         .collect()
 }
 
@@ -108,7 +108,7 @@ fn bodies(vector: &Vector) -> Vec<Variant<Cow<'_, [u8]>>> {
     let body = &*vector.body;
     let decoded = without_coding(&vector.headers, &vector.body).map(|decoded| {
         let what =
-            "with `signed_body = \"decoded\"`: of what the body's Content-Encoding stands for";
+            "with `signed_body = \"decoded\"`: over the body with its Content-Encoding decoded";
         (what, decoded.to_vec())
     });
     let others = BODIES
@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(
             tried(KeyForm::Raw, &text, &alone, vector),
             [
-                "with the signature as base64 behind \"sha256=\"",
+                "with the signature as base64 after \"sha256=\"",
                 "with the body's JSON without spaces"
             ]
         );

@@ -19,13 +19,13 @@ pub enum VectorsError {
         source: io::Error,
     },
     /// The directory contains no `.json` files.
-    #[error("{} holds no .json file\nhint: `hookgate record --out DIR` writes them", .0.display())]
+    #[error("{} contains no .json files\nhint: create them with `hookgate record --out DIR`", .0.display())]
     Empty(PathBuf),
     /// The file is not UTF-8.
     #[error("reading {}: {}", .0.display(), .1)]
     Encoding(PathBuf, NotUtf8),
     /// The file is not JSON, or does not have the expected structure.
-    #[error("reading {}: it is not {what}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
+    #[error("reading {}: the file is not {what}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,

@@ -158,7 +158,7 @@ impl TryFrom<RawVector> for Vector {
         Ok(Self {
             body: body(&fields)?,
             method: Method::from_bytes(fields.method.as_bytes())
-                .map_err(|_| format!("`method` is {:?}", fields.method))?,
+                .map_err(|_| format!("`method` {:?} is not an HTTP method", fields.method))?,
             headers: fields.headers.to_map()?,
             provider: fields.provider,
             scheme: fields.scheme,
@@ -181,7 +181,7 @@ pub(super) fn recorded(target: String) -> Result<RecordedTarget, &'static str> {
     let is_path = target.parse::<http::uri::PathAndQuery>().is_ok() && route(&target).is_some();
     let source = None;
     let recorded = is_path.then_some(RecordedTarget { target, source });
-    recorded.ok_or("`hookgate_target` is no path like /in/TENANT/SOURCE")
+    recorded.ok_or("`hookgate_target` is not a path like /in/TENANT/SOURCE")
 }
 
 fn body(fields: &RawVector) -> Result<Bytes, String> {
@@ -192,7 +192,7 @@ fn body(fields: &RawVector) -> Result<Bytes, String> {
             .map(Bytes::from)
             .map_err(|error| format!("`body_base64`: {error}")),
         (None, None, Some(repeat)) => Ok(repeat.text.repeat(repeat.times).into()),
-        _ => Err("it has more than one of `body`, `body_base64` and `body_repeat`".into()),
+        _ => Err("the vector has more than one of `body`, `body_base64` and `body_repeat`".into()),
     }
 }
 
@@ -207,7 +207,7 @@ impl OrderedMembers {
             let header = HeaderName::from_bytes(name.as_bytes());
             let value = HeaderValue::from_bytes(value.as_bytes());
             let (Ok(header), Ok(value)) = (header, value) else {
-                return Err(format!("the header {name:?} cannot be sent"));
+                return Err(format!("the header {name:?} has an invalid name or value"));
             };
             map.append(header, value);
         }

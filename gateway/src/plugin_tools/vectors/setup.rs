@@ -75,14 +75,14 @@ pub(super) fn setup(
     let hosts = hosts.filter_map(|host| HostPattern::new(host)).collect();
     let remote = vector.cert_pem.as_ref().map(|pem| {
         RemoteKeys::of_certificate(pem.as_bytes(), hosts)
-            .map_err(|error| format!("its certificate cannot be used: {error}"))
+            .map_err(|error| format!("the vector's certificate cannot be used: {error}"))
     });
     // Fail if a required option is missing. Otherwise an invalid vector would pass merely because the source is
     // misconfigured.
     let mut required = manifest.options.iter().filter(|spec| spec.required);
     if let Some(spec) = required.find(|spec| !options.contains_key(&spec.name)) {
         return Err(format!(
-            "its source has no option {:?}, which the manifest requires",
+            "the vector's source has no option {:?}, which the manifest requires",
             spec.name
         ));
     }
@@ -114,7 +114,7 @@ fn keyring(
     let is_public = |spec: &&SecretSpec| spec.kind == SecretKind::PublicKey;
     let named = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
     let form = |spec: &SecretSpec| named(spec).unwrap_or(spec.form);
-    let missing = "the manifest has no secret for the vector's";
+    let missing = "the vector has a secret or public key that the manifest does not declare";
     let mut keys = manifest.keyring();
     for value in secrets {
         let spec = manifest.secrets.first().ok_or(missing)?;
@@ -130,7 +130,7 @@ fn keyring(
     if let Some(value) = &vector.public_key {
         let spec = manifest.secrets.iter().find(is_public).ok_or(missing)?;
         let key = PublicKey::decode(form(spec), value.as_bytes(), spec.algorithm);
-        let key = key.map_err(|error| format!("its public key is none: {error}"))?;
+        let key = key.map_err(|error| format!("the vector's public key is invalid: {error}"))?;
         keys.add_public(&spec.name, key);
     }
     Ok(keys)
@@ -140,17 +140,17 @@ pub(super) fn key(form: KeyForm, value: &[u8], notes: &mut Vec<String>) -> Resul
     let decode = |value: &[u8], weak| Key::decode(form, value, weak);
     let key = match decode(value, false) {
         Err(error @ KeyError::TooShort { length }) => {
-            notes.push(format!("its key of {length} bytes is weak"));
+            notes.push(format!("the key is weak ({length} bytes)"));
             decode(value, true).map_err(|_| error)
         }
         // A source cannot have an empty key. Substitute another key, under which the delivery must be rejected too.
         Err(KeyError::Empty) => {
-            notes.push("another key stands in for its empty one".into());
+            notes.push("the empty key was replaced with another key".into());
             Key::decode(KeyForm::Sha256, b"a key that nothing is signed with", true)
         }
         key => key,
     };
-    key.map_err(|error| format!("its secret is no key: {error}"))
+    key.map_err(|error| format!("the vector's secret is not a valid key: {error}"))
 }
 
 pub(super) fn options(

@@ -76,7 +76,7 @@ fn a_valid_delivery_passes_when_it_is_accepted_with_its_id() {
     );
     assert_eq!(
         outcome(reject(), "valid", ""),
-        failed("refused as bad-signature: no; it is valid")
+        failed("rejected as bad-signature: no; the request should have been accepted")
     );
 }
 
@@ -84,11 +84,11 @@ fn a_valid_delivery_passes_when_it_is_accepted_with_its_id() {
 fn an_invalid_delivery_passes_when_it_is_refused_and_never_by_a_fault() {
     assert_eq!(
         outcome(reject(), "invalid", ""),
-        passed("refused as bad-signature: no")
+        passed("rejected as bad-signature: no")
     );
     assert_eq!(
         outcome(accept("e1", 0), "invalid", ""),
-        failed("accepted e1; it should have been refused")
+        failed("accepted e1; the request should have been rejected")
     );
     let fault = PluginFault::OutOfFuel { limit: 1 };
     assert_eq!(
@@ -107,11 +107,11 @@ fn signed_times_are_held_against_the_vectors_clock_alone() {
         )
     };
     assert!(!at(700_000).0);
-    assert_eq!(at(699_999), passed("refused as stale: signed 300 s ago"));
+    assert_eq!(at(699_999), passed("rejected as stale: signed 300 s ago"));
     assert!(!at(1_300_000).0);
     assert_eq!(
         at(1_300_001),
-        passed("refused as stale: signed 300 s ahead")
+        passed("rejected as stale: signed 300 s ahead")
     );
     assert_eq!(outcome(accept("e1", 0), "valid", ""), passed("accepted e1"));
 }
@@ -121,11 +121,11 @@ fn a_handshake_passes_when_it_is_answered_to_the_byte() {
     let handshake = r#","kind":"handshake","expected_response":"yes""#;
     assert_eq!(
         outcome(respond("yes"), "valid", handshake),
-        passed("answered 3 bytes")
+        passed("responded with 3 bytes")
     );
     assert_eq!(
         outcome(respond("no"), "valid", handshake),
-        failed("answered 2 bytes; the answer should have been yes")
+        failed("responded with 2 bytes; the response should have been yes")
     );
     assert!(!outcome(accept("e1", 0), "valid", handshake).0);
     assert!(outcome(respond("hello"), "valid", "").0);
@@ -176,13 +176,13 @@ fn weak_and_empty_keys_are_noted_and_a_secret_that_is_no_key_fails() {
     let weak = outcome(reject(), "invalid", r#","secrets":["00ff"]"#);
     assert_eq!(
         weak,
-        passed("refused as bad-signature: no; its key of 2 bytes is weak")
+        passed("rejected as bad-signature: no; the key is weak (2 bytes)")
     );
     let empty = outcome(reject(), "invalid", r#","secrets":[""]"#);
-    let note = "refused as bad-signature: no; another key stands in for its empty one";
+    let note = "rejected as bad-signature: no; the empty key was replaced with another key";
     assert_eq!(empty, passed(note));
     let no_key = outcome(reject(), "invalid", r#","secrets":["not hexadecimal"]"#);
-    let reason = "its secret is no key: it is not hexadecimal, which its form demands";
+    let reason = "the vector's secret is not a valid key: the value is not hexadecimal, which its key form requires";
     assert_eq!(no_key, failed(reason));
 }
 
@@ -193,7 +193,7 @@ fn a_delivery_refused_for_want_of_an_option_proves_nothing() {
     plugin.manifest.options = vec![serde_json::from_str(option).unwrap()];
     let line = run_one(&plugin, &vector("invalid", ""), "{}");
     assert!(!line.passed);
-    let reason = "its source has no option \"header\", which the manifest requires";
+    let reason = "the vector's source has no option \"header\", which the manifest requires";
     assert_eq!(line.what, reason);
     assert!(
         run_one(

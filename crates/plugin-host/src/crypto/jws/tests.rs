@@ -159,7 +159,7 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
     let made = Chain::Good.make();
     let other = Chain::Good.make();
     let expected = format!(
-        "its chain ends in no root that is pinned: the last certificate's SHA-256 is {}",
+        "the chain does not end in a pinned root: the last certificate's SHA-256 is {}",
         made.root
     );
     assert_eq!(made.refused(&other.pins()), expected);
@@ -169,7 +169,7 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
     let lacks = Chain::LacksPurpose.make();
     assert_eq!(
         lacks.refused(&lacks.pins()),
-        "certificate 1 of its chain lacks the extension 1.3.6.1.4.1.55555.1"
+        "certificate 1 of the chain lacks the extension 1.3.6.1.4.1.55555.1"
     );
     for broken in [
         Chain::IsOver,
@@ -179,7 +179,7 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
         let broken = broken.make();
         let said = broken.refused(&broken.pins());
         assert!(
-            said.starts_with("nobody who is trusted vouches for it: "),
+            said.starts_with("the certificate chain is not trusted: "),
             "{said}"
         );
     }
@@ -190,7 +190,10 @@ fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the
             root: made.root.clone(),
             key: key(),
         };
-        assert_eq!(cut.refused(&cut.pins()), "it is not an X.509 certificate");
+        assert_eq!(
+            cut.refused(&cut.pins()),
+            "the data is not an X.509 certificate"
+        );
     }
 }
 

@@ -465,12 +465,12 @@ fn a_secret_in_an_hmac_or_a_name_that_the_source_lacks_ends_the_delivery() {
     let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[0; 32]), VERIFY_MAC);
     assert_eq!(
         handled.unwrap_err().to_string(),
-        "the plugin's answer is refused: plain digests hash a secret, and only they do"
+        "the plugin violated its interface: the message must contain a secret for a plain digest, but not for an HMAC"
     );
     let (handled, _) = Probe::new().run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
     assert_eq!(
         handled.unwrap_err().to_string(),
-        "the plugin's answer is refused: it names the secret \"secret\", which the source does not have"
+        "the plugin violated its interface: the source has no secret named \"secret\""
     );
 }
 
@@ -531,18 +531,18 @@ fn secrets_as_public_keys_and_signed_secrets_end_the_delivery() {
     };
     assert_eq!(
         fault(with_keys(&[OLD]), 0, 1),
-        "the plugin's answer is refused: it names the public key \"secret\", which the source does not have"
+        "the plugin violated its interface: the source has no public key named \"secret\""
     );
     assert_eq!(
         fault(with_public_key("secret"), 0, 6),
-        "the plugin's answer is refused: what a public key signs holds no secret"
+        "the plugin violated its interface: a message for a public key must not contain a secret"
     );
 }
 
 #[test]
 fn a_public_key_is_never_the_key_of_a_mac_which_anybody_could_make() {
     let (handled, _) = with_public_key("secret").run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
-    let refused = "it names the secret \"secret\", which the source does not have";
+    let refused = "the source has no secret named \"secret\"";
     assert!(handled.unwrap_err().to_string().ends_with(refused));
 }
 
@@ -606,6 +606,6 @@ fn a_digest_is_public_and_takes_no_secret() {
     let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[]), call);
     assert_eq!(
         handled.unwrap_err().to_string(),
-        "the plugin's answer is refused: a public digest holds no secret"
+        "the plugin violated its interface: the input of `digest` or `crc32` must not contain a secret"
     );
 }
