@@ -1,8 +1,8 @@
-//! What an option's value has to look like, as the plugin's manifest says, so that a slip of the pen is found when a
-//! source is loaded and not by its first genuine delivery.
+//! Validates plugin options against the grammars in the plugin's manifest, so that a typo is detected when the source
+//! is loaded and not on its first real delivery.
 //!
-//! Looks at one value by itself: whether several options fit one another only the plugin knows, which is asked with an
-//! example. A value is never repeated in what is wrong with it. An empty value stands for none.
+//! Each value is checked in isolation. Only the plugin can detect options that contradict each other, and it is run on
+//! a sample delivery for that purpose. Error messages never repeat the value. An empty value counts as unset.
 
 use std::fmt;
 
@@ -10,24 +10,24 @@ use http::{HeaderName, Uri};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The form of an option's value.
+/// The syntax of an option's value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grammar {
     /// Any text.
     #[default]
     Text,
-    /// Text of so many bytes, from and to.
+    /// Text with this minimum and maximum length in bytes.
     Length(usize, usize),
     /// `true` or `false`.
     Boolean,
     /// One of these words.
     Enum(Vec<String>),
-    /// A whole number, from and to.
+    /// An integer with this minimum and maximum.
     Integer(u64, u64),
-    /// A header's name.
+    /// An HTTP header name.
     HeaderName,
-    /// A header's name, or one locator of these kinds.
+    /// An HTTP header name, or one locator of these kinds.
     HeaderOr(Vec<LocatorKind>),
     /// One ASCII character.
     Character,
@@ -37,69 +37,69 @@ pub enum Grammar {
     PointerValue,
     /// A URL that begins with `https://`.
     HttpsUrl,
-    /// Where in a delivery a value is.
+    /// A locator, which identifies a value in the request, such as `header:X-Id` or `json:/id`.
     Locator(Locators),
-    /// Conditions with spaces between: `method=NAME`, `body=TEXT`, or `[!]LOCATOR[=VALUE]` of these kinds.
+    /// Space-separated conditions: `method=NAME`, `body=TEXT`, or `[!]LOCATOR[=VALUE]` with a locator of these kinds.
     Condition(Vec<LocatorKind>),
-    /// Text with placeholders in braces; `{{` and `}}` are braces.
+    /// Text with placeholders in braces. `{{` and `}}` are literal braces.
     Template(Template),
-    /// Text with these placeholders, in which all other braces are its own: JSON, mostly.
+    /// A response body, usually JSON, with these placeholders. All other braces are literal.
     Answer(Vec<String>),
-    /// Values with spaces between them.
+    /// Space-separated values.
     List {
-        /// The form of each.
+        /// The grammar of each value.
         of: Box<Self>,
     },
-    /// A form that this gateway does not know: any text.
+    /// A grammar that this version of the gateway does not know. Any text is accepted.
     #[serde(untagged)]
     Unknown(Value),
 }
 
-/// Where values may be.
+/// The locators that an option accepts. A locator identifies a value in the request, as in `json:/id`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locators {
-    /// The kinds of places.
+    /// The allowed kinds of locator.
     pub kinds: Vec<LocatorKind>,
-    /// Whether several places may be named, with `+` between them.
+    /// Whether several locators may be joined with `+`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub several: bool,
-    /// Whether places may be named of which the first counts that holds something, with `|` between them.
+    /// Whether alternatives may be separated with `|`. The first locator that finds a value is used.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub either: bool,
-    /// Words that may stand in a place's stead.
+    /// Keywords that are allowed instead of a locator.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub words: Vec<String>,
 }
 
-/// A text's placeholders.
+/// The placeholders that a template may contain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Template {
-    /// Their names.
+    /// The names of the allowed placeholders.
     pub placeholders: Vec<String>,
-    /// The kinds of locators that are placeholders too.
+    /// The kinds of locator that may also be used as placeholders.
     #[serde(default)]
     pub locators: Vec<LocatorKind>,
 }
 
-/// A kind of place in a delivery.
+/// The part of a request that a locator refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LocatorKind {
-    /// A header, by its name.
+    /// A header, selected by name.
     Header,
-    /// A value in a JSON body, by its pointer.
+    /// A value in a JSON body, selected by JSON pointer.
     Json,
-    /// A value in each element of a list in it, as `/LIST/*/FIELD`.
+    /// One field of every element of an array in a JSON body, written as `/LIST/*/FIELD`.
     JsonEach,
-    /// A parameter of the query, by its name.
+    /// A query parameter, selected by name.
     Query,
-    /// A field of a form, by its name.
+    /// A form field, selected by name.
     Form,
-    /// An element NAME=VALUE of the signature's header, by its name.
+    /// A `NAME=VALUE` element of the signature header, selected by name.
     Signature,
-    /// An element of the signature's header, by its place from 1.
+    /// An element of the signature header, selected by position, starting at 1.
     Element,
-    /// A claim of a token, by its pointer.
+    /// A claim of a JSON Web Token, selected by JSON pointer.
     Claim,
 }
 
@@ -129,12 +129,13 @@ impl LocatorKind {
     }
 }
 
-/// What is wrong with a value.
+/// The reason why an option's value is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrammarError {
-    /// What, without the value.
+    /// A description of the problem. It does not contain the value.
     pub what: String,
-    /// What was written in the place of one of some words, what those are called, and the words.
+    /// Input for a "did you mean" hint: the unknown word, a plural noun for the valid words (such as "values"), and the
+    /// valid words.
     pub near: Option<(String, &'static str, Vec<String>)>,
 }
 
@@ -164,29 +165,31 @@ fn unknown<T>(
 }
 
 impl Grammar {
-    /// Checks a value.
+    /// Checks `value` against this grammar. An empty value is always valid.
     pub fn check(&self, value: &str) -> Result<(), GrammarError> {
         match self {
             _ if value.is_empty() => Ok(()),
             Self::Text | Self::Unknown(_) => Ok(()),
             Self::Length(from, to) if (*from..=*to).contains(&value.len()) => Ok(()),
-            Self::Length(from, to) if from == to => wrong(format!("it must have {from} bytes")),
-            Self::Length(from, to) => wrong(format!("it must have {from} to {to} bytes")),
+            Self::Length(from, to) if from == to => {
+                wrong(format!("the value must be {from} bytes long"))
+            }
+            Self::Length(from, to) => wrong(format!("the value must be {from} to {to} bytes long")),
             Self::Boolean => {
                 let known = ["true", "false"].map(str::to_owned);
-                one_of(value, &known, "it is neither `true` nor `false`")
+                one_of(value, &known, "the value is neither `true` nor `false`")
             }
-            Self::Enum(known) => {
-                one_of(value, known, "it is not one of the values that it can have")
-            }
+            Self::Enum(known) => one_of(value, known, "the value is not one of the allowed values"),
             Self::Integer(from, to) => match value.parse::<u64>() {
-                // A sign or a zero before it would be read by nobody else.
+                // Reject a sign or leading zeros, which other parsers of the value might not accept.
                 Ok(number) if value == number.to_string() && (from..=to).contains(&&number) => {
                     Ok(())
                 }
-                _ => wrong(format!("it must be a whole number from {from} to {to}")),
+                _ => wrong(format!(
+                    "the value must be a whole number from {from} to {to}"
+                )),
             },
-            // A colon and a blank are those of a header that was copied whole.
+            // A colon followed by a space indicates a pasted header line, not a locator.
             Self::HeaderOr(kinds)
                 if value.trim_end_matches(':').contains(':') && !value.contains(": ") =>
             {
@@ -194,11 +197,11 @@ impl Grammar {
             }
             Self::HeaderName | Self::HeaderOr(_) => header_name(value),
             Self::Character if value.len() == 1 && value.is_ascii() => Ok(()),
-            Self::Character => wrong("it must be one ASCII character"),
+            Self::Character => wrong("the value must be one ASCII character"),
             Self::Pointer => pointer(value),
             Self::PointerValue => match value.split_once('=') {
                 Some((at, _)) => pointer(at),
-                None => wrong("it must be POINTER=VALUE, as in /sub=acme"),
+                None => wrong("the value must be POINTER=VALUE, as in /sub=acme"),
             },
             Self::HttpsUrl => https_url(value),
             Self::Locator(locators) => locators.check(value),
@@ -206,7 +209,7 @@ impl Grammar {
             Self::Template(template) => template.check(value),
             Self::Answer(known) => answer(value, known),
             Self::List { .. } if serde_json::from_str::<Vec<Value>>(value).is_ok() => {
-                wrong("it is an array: write one text, with spaces between the values")
+                wrong("the value is an array: write one string, with spaces between the items")
             }
             Self::List { of } => value
                 .split_ascii_whitespace()
@@ -214,14 +217,14 @@ impl Grammar {
         }
     }
 
-    /// Returns whether a value has a part that fits and that can stand for the whole: one of several alternatives.
+    /// Returns whether `value` contains at least one valid locator among its `|`-separated alternatives.
     pub fn has_sound_alternative(&self, value: &str) -> bool {
         let is_sound = |one: &&str| !one.is_empty() && self.check(one).is_ok();
         matches!(self, Self::Locator(locators) if locators.either)
             && alternatives(value).iter().any(is_sound)
     }
 
-    /// Returns the names of the headers that a value names.
+    /// Returns the names of the headers that `value` refers to.
     pub fn headers(&self, value: &str) -> Vec<String> {
         let of = |text: &str| Some(text.strip_prefix("header:")?.to_owned());
         match self {
@@ -238,7 +241,7 @@ impl Grammar {
     }
 }
 
-/// As whoever inspects a plugin reads it; empty of any text.
+/// Describes the grammar for `hookgate plugin inspect`. The description is empty if any text is valid.
 impl fmt::Display for Grammar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
@@ -249,18 +252,18 @@ impl fmt::Display for Grammar {
             Self::Boolean => f.write_str("true or false"),
             Self::Enum(known) => f.write_str(&known.join(" | ")),
             Self::Integer(from, to) => write!(f, "a number from {from} to {to}"),
-            Self::HeaderName => f.write_str("a header's name"),
+            Self::HeaderName => f.write_str("a header name"),
             Self::HeaderOr(kinds) => {
                 write!(
                     f,
-                    "a header's name, or a locator: {}:",
+                    "a header name, or a locator: {}:",
                     names(kinds).join(":, ")
                 )
             }
             Self::Character => f.write_str("one character"),
             Self::Pointer => f.write_str("a JSON pointer"),
             Self::PointerValue => f.write_str("POINTER=VALUE"),
-            Self::HttpsUrl => f.write_str("a URL with https"),
+            Self::HttpsUrl => f.write_str("an https URL"),
             Self::Locator(locators) => {
                 let kinds = names(&locators.kinds).join(":, ");
                 write!(f, "a locator: {kinds}:")?;
@@ -278,8 +281,8 @@ impl fmt::Display for Grammar {
             }
             Self::Answer(known) => write!(f, "text with {{{}}}", known.join("}, {")),
             Self::List { of } => match of.to_string().as_str() {
-                "" => f.write_str("words with spaces between"),
-                of => write!(f, "with spaces between: {of}"),
+                "" => f.write_str("space-separated words"),
+                of => write!(f, "space-separated list: {of}"),
             },
         }
     }
@@ -295,9 +298,9 @@ fn one_of(value: &str, known: &[String], what: &str) -> Result<(), GrammarError>
 fn header_name(value: &str) -> Result<(), GrammarError> {
     match HeaderName::from_bytes(value.as_bytes()) {
         Ok(_) => Ok(()),
-        Err(_) => {
-            wrong("it is no header's name: letters, digits and signs such as - without blanks")
-        }
+        Err(_) => wrong(
+            "the value is not a header name: use letters, digits and symbols such as -, without spaces",
+        ),
     }
 }
 
@@ -317,7 +320,7 @@ fn https_url(value: &str) -> Result<(), GrammarError> {
     let is_https = |url: &Uri| url.scheme_str() == Some("https") && url.host().is_some();
     match url.is_some_and(|url| is_https(&url)) {
         true => Ok(()),
-        false => wrong("it must be a URL that begins with https:// and a host"),
+        false => wrong("the value must be a URL that begins with https:// and a host"),
     }
 }
 
@@ -329,7 +332,7 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         return unknown_kind(kind, kinds);
     };
     if name.is_empty() {
-        return wrong("a locator has a name after its colon, as in header:X-Id or json:/id");
+        return wrong("a locator needs a name after its colon, as in header:X-Id or json:/id");
     }
     one_name(name, kinds)?;
     match known {
@@ -339,12 +342,13 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
         LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
-            _ => wrong("element: has a place after it, counted from 1"),
+            _ => wrong("element: must be followed by a position, counted from 1"),
         },
     }
 }
 
-/// Checks that a locator's name holds no slip that a plugin would take for a part of it, and find nothing by.
+/// Checks a locator's name for typos, such as stray spaces or a misspelled second locator. The plugin would treat such
+/// text as part of the name and find nothing.
 fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let parts = name.split(['+', '|']).skip(1);
     for (word, _) in parts.filter_map(|part| part.trim_start().split_once(':')) {
@@ -354,7 +358,8 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         });
         if near.contains(&Some(word)) {
             return wrong(
-                "it holds a second locator that is not taken as one: there is a blank before it, or this option takes no such + or |",
+                "the value contains a second locator that would be read as part of the first: \
+                 either there is a space before it, or this option does not allow that + or |",
             );
         }
         if near.iter().any(Option::is_some) {
@@ -363,13 +368,13 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     }
     match name.trim() == name {
         true => Ok(()),
-        false => wrong("a locator's name begins or ends with a blank"),
+        false => wrong("a locator's name begins or ends with a space"),
     }
 }
 
 fn unknown_kind(given: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
-    let what = "it holds a kind of locator that there is not here";
+    let what = "the value contains a kind of locator that this option does not support";
     unknown(what, given, "kinds", names)
 }
 
@@ -378,7 +383,9 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         let is_method = !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase());
         return match is_method {
             true => Ok(()),
-            false => wrong("method= has a method's name after it in capitals, as in method=GET"),
+            false => {
+                wrong("method= must be followed by an HTTP method in capitals, as in method=GET")
+            }
         };
     }
     if text.starts_with("body=") {
@@ -387,12 +394,13 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let text = text.strip_prefix('!').unwrap_or(text);
     let at = text.split_once('=').map_or(text, |(at, _)| at);
     if at.ends_with('!') {
-        return wrong("the ! stands before the locator, as in !json:/type=order");
+        return wrong("the ! must come before the locator, as in !json:/type=order");
     }
     locator(at, kinds)
 }
 
-/// Cuts an option's value at those of these characters after which a part begins: others stand within a name.
+/// Splits `value` at each separator (`is_between`) that is followed by the start of a new part (`begins`). Other
+/// separator characters remain inside their part.
 fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bool) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut from = 0;
@@ -406,23 +414,24 @@ fn cut(value: &str, is_between: impl Fn(u8) -> bool, begins: impl Fn(&str) -> bo
     parts
 }
 
-/// Returns whether a text begins as a locator does.
+/// Returns whether `text` starts with a locator kind and a colon.
 fn begins_locator(text: &str) -> bool {
     let kind = text.split_once(':').map(|(kind, _)| kind);
     kind.is_some_and(|kind| LocatorKind::ALL.iter().any(|known| known.name() == kind))
 }
 
-/// Returns the places with `|` between them.
+/// Splits `value` into its `|`-separated locators.
 pub(super) fn alternatives(value: &str) -> Vec<&str> {
     cut(value, |byte| byte == b'|', begins_locator)
 }
 
-/// Returns the places with `+` between them.
+/// Splits `value` into its `+`-separated locators.
 fn joined(value: &str) -> Vec<&str> {
     cut(value, |byte| byte == b'+', begins_locator)
 }
 
-/// Returns the conditions with spaces between them. A word that begins none belongs to the value before it.
+/// Splits `value` into its space-separated conditions. A word that does not start a condition belongs to the preceding
+/// condition.
 pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
     let begins = |text: &str| {
         text.starts_with("method=")
@@ -434,7 +443,7 @@ pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| !part.is_empty())
 }
 
-/// Lists all places that a value names, whether all of them count or the first that holds something.
+/// Returns all locators in `value`, whether they are separated by `|` or by `+`.
 pub(super) fn places(value: &str) -> impl Iterator<Item = &str> {
     alternatives(value).into_iter().flat_map(joined)
 }
@@ -443,7 +452,9 @@ fn each(name: &str) -> Result<(), GrammarError> {
     pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),
-        _ => wrong("json-each: names one field of one list's elements, as /LIST/*/FIELD"),
+        _ => wrong(
+            "json-each: must name one field of the elements of one array, as in /LIST/*/FIELD",
+        ),
     }
 }
 
@@ -480,7 +491,7 @@ impl Template {
             let named = after.split_once('}').filter(|_| brace == "{");
             let Some((name, after)) = named else {
                 return wrong(
-                    "it holds a brace without its other; {{ and }} are braces of its own",
+                    "the value contains an unmatched brace; write {{ or }} for a literal brace",
                 );
             };
             self.placeholder(name)?;
@@ -498,7 +509,7 @@ impl Template {
         }
         let known = self.placeholders.clone();
         unknown(
-            "it holds an unknown placeholder",
+            "the value contains an unknown placeholder",
             name,
             "placeholders",
             known,
@@ -506,10 +517,11 @@ impl Template {
     }
 }
 
-/// Checks what looks like a placeholder: a word in braces, which no JSON holds.
+/// Checks the placeholders of a response template. Any single word in braces is treated as a placeholder, because that
+/// is never JSON syntax.
 fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     if value.len() > 4000 {
-        return wrong("it must have 4000 bytes at most");
+        return wrong("the value must be at most 4000 bytes long");
     }
     let is_word = |name: &&str| {
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -519,7 +531,7 @@ fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     let words = words.filter_map(|piece| Some(piece.split_once('}')?.0));
     for name in words.filter(is_word) {
         if !known.iter().any(|known| known == name) {
-            let what = "it holds an unknown placeholder";
+            let what = "the value contains an unknown placeholder";
             return unknown(what, name, "placeholders", known.to_vec());
         }
     }

@@ -1,4 +1,4 @@
-//! A plugin's verdict, read within what the protocol allows.
+//! Validates a plugin's verdict and converts it from the WIT types.
 
 use super::{CallState, LOG_BYTES, refused, verify, wit};
 use crate::crypto::{self, Mac, MessagePart};
@@ -6,17 +6,17 @@ use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::encoding::Encoding;
 use crate::{PluginFault, SourceSetup};
 
-/// Reads a verdict, within what the protocol allows.
+/// Converts a plugin's verdict. Returns a fault if the verdict breaks the rules of the plugin interface.
 pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict, PluginFault> {
     let setup = &*call.setup;
     match verdict {
         wit::Verdict::Accept(_) if call.confirm.is_some() => Err(refused(
-            "it accepts an event and confirms a handshake".into(),
+            "the verdict accepts an event, but `confirm` was called for a handshake".into(),
         )),
         wit::Verdict::Accept(events) => match <[wit::Event; 1]>::try_from(events) {
             Ok([event]) => event_of(event, setup).map(Verdict::Accept),
             Err(events) => Err(refused(format!(
-                "it accepts {} events in one delivery, not one",
+                "the verdict accepts {} events, but must accept exactly one",
                 events.len()
             ))),
         },
@@ -43,19 +43,19 @@ fn shorten(reason: &str) -> String {
         .to_string()
 }
 
-/// Checks that an accepted event is answered with a 2xx: it is in the queue, and any other status, which duplicates would
-/// get too, would have the provider send it again and again.
+/// Converts an accepted event, and checks that its response has a 2xx status. The event will be queued, and duplicates
+/// get the same response, so any other status would make the provider retry indefinitely.
 fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
     let answer = event.response.as_ref();
     if answer.is_some_and(|answer| macs(answer).next().is_some()) {
         return Err(refused(
-            "an event's answer holds a MAC; only a handshake's may".into(),
+            "the response to an event contains a MAC, which only a handshake response may".into(),
         ));
     }
     let status = event.response.as_ref().map(|response| response.status);
     if let Some(status) = status.filter(|status| !(200..=299).contains(status)) {
         return Err(refused(format!(
-            "it accepts an event with the status {status}, which is no 2xx"
+            "the response to an accepted event has the status {status}, which is not 2xx"
         )));
     }
     Ok(Event {
@@ -80,13 +80,14 @@ fn macs(response: &wit::Response) -> impl Iterator<Item = &wit::MacRequest> {
     })
 }
 
-/// Returns why the handshake is not answered: who asks chooses what is signed, so it must be of no other use.
+/// Returns the reason, if any, why the host must not sign this handshake's challenge. The sender chooses the challenge,
+/// so its MAC must be useless for forging a delivery.
 fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
     let mut macs = macs(response).peekable();
     macs.peek()?;
     let Some(challenge) = &setup.challenge else {
         return Some(
-            "the answer to this handshake holds a MAC, and the source has no `sign_challenges`"
+            "the response to this handshake needs a MAC, but the source has no `sign_challenges`"
                 .into(),
         );
     };
@@ -106,12 +107,13 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
         let (least, most) = challenge.length;
         let of = &challenge.characters;
         format!(
-            "a challenge is not {least} to {most} of {of}, as the provider's are: it is not signed"
+            "the challenge was not signed: the provider's challenges are {least} to {most} characters from {of}"
         )
     })
 }
 
-/// Returns the challenge of a plain digest that goes on with its secret and the URL; `None` of anything else.
+/// If `request` is a plain digest of a challenge, the secret and the URL, in that order, returns the challenge's
+/// segments.
 fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
     let [
         challenge @ ..,
@@ -125,14 +127,16 @@ fn before_secret_and_url(request: &wit::MacRequest) -> Option<&[wit::Segment]> {
     (is_plain && *name == request.secret).then_some(challenge)
 }
 
-/// Returns the MAC under the secret's first active value, as text.
+/// Computes and encodes the requested MAC, using the secret's first active value.
 fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, PluginFault> {
     let name = &request.secret;
     let mac = Mac::from(request.algorithm);
     let url = before_secret_and_url(request).and(setup.public_url.as_ref());
     if matches!(mac, Mac::Plain(_)) && url.is_none() {
         return Err(refused(
-            "a challenge is signed by an HMAC, or by a plain digest of it, the secret and `public_url`".into(),
+            "a challenge must be signed with an HMAC, or with a plain digest of the challenge, \
+             the secret and `public_url`"
+                .into(),
         ));
     }
     let key = verify::keys(setup, name)?.first();
@@ -147,12 +151,13 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
     Ok(Encoding::from(request.encoding).encode(&mac))
 }
 
-/// Returns what a response may be: small enough to be kept with a claim, and nothing that changes the connection.
+/// Validates and builds a response. It must be small enough to be stored in the event's deduplication record, and must
+/// not have headers that affect the connection.
 fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
     const MAX: usize = 4096;
     if !(200..=599).contains(&response.status) {
         return Err(refused(format!(
-            "a response has the status {}",
+            "the response has the status {}, which is not in 200 to 599",
             response.status
         )));
     }
@@ -173,7 +178,7 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
         .sum();
     match body.len() + headers {
         size if size > MAX => Err(refused(format!(
-            "a response has {size} bytes; it may have {MAX}"
+            "the response has {size} bytes; the limit is {MAX}"
         ))),
         _ => Ok(Response {
             status: Some(response.status),
@@ -199,7 +204,7 @@ fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
         return Ok(());
     }
     Err(refused(format!(
-        "a response has the header \"{}\", with a name or value that it must not have",
+        "the response header \"{}\" has an invalid or forbidden name or value",
         shorten(name)
     )))
 }
@@ -288,7 +293,7 @@ mod tests {
         vec![wit::Segment::Literal(text.as_bytes().into())]
     }
 
-    /// HMAC-SHA256 of a token that Zoom documents, under a secret of a validator's tests.
+    /// The challenge comes from Zoom's documentation, and the secret from the tests of a webhook validator.
     #[test]
     fn a_challenge_is_signed_where_the_source_allows_it() {
         let answered = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
@@ -322,7 +327,7 @@ mod tests {
         let refused = refused.iter().map(|text| literal(text)).chain([with_body]);
         for message in refused {
             let reason = reason(challenged(message, true));
-            assert!(reason.contains("it is not signed"), "{reason}");
+            assert!(reason.contains("the challenge was not signed"), "{reason}");
         }
     }
 
@@ -353,7 +358,7 @@ mod tests {
         }
         for status in [199, 300, 404, 500] {
             let fault = verdict(accepting(status)).unwrap_err().to_string();
-            assert!(fault.contains("which is no 2xx"), "{fault}");
+            assert!(fault.contains("which is not 2xx"), "{fault}");
         }
     }
 }

@@ -1,5 +1,7 @@
-//! Verification on the host's side: the plugin names keys and says what was signed; the host fills in, computes
-//! and compares. Everything is charged before it is done.
+//! The host functions that verify signatures and tokens and compute digests.
+//!
+//! The plugin names a key and describes the signed message as a list of segments. The host resolves the segments,
+//! computes the signature and compares it. Fuel is charged before each step.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -92,15 +94,13 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
     )
 }
 
-/// Adds the functions for algorithms that the interface's enums, which cannot grow, have not.
+/// Registers the functions that select an algorithm by name. They exist because the enums of the WIT interface cannot
+/// be extended.
 fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
     fn unknown(name: &str) -> wasmtime::Error {
         let name = &name[..name.floor_char_boundary(64)];
-        refused(format!(
-            "it verifies with {name:?}, which this gateway has not by that name"
-        ))
-        .into()
+        refused(format!("this gateway has no algorithm named {name:?}")).into()
     }
     to.func_wrap(
         "verify-mac-by-name",
@@ -152,7 +152,7 @@ fn is_body(segment: &wit::Segment) -> bool {
     matches!(segment, wit::Segment::Body | wit::Segment::BodyDigest(_))
 }
 
-/// Keeps what a verification that fitted covered.
+/// Records `message` as verified if `fits` is true. Returns `fits`.
 pub(super) fn covered(
     context: &mut CallContext<'_>,
     fits: bool,
@@ -166,7 +166,7 @@ pub(super) fn covered(
     fits
 }
 
-/// Keeps what a token that fitted covered: the body too, where that is the token or what it claims.
+/// Records the payload of a verified token. The body also counts as verified if it equals the token or its payload.
 pub(super) fn signed_token(
     context: &mut CallContext<'_>,
     token: &[u8],
@@ -179,7 +179,7 @@ pub(super) fn signed_token(
     call.fitted.push(message);
 }
 
-/// Takes what a plugin names into the delivery's content, if all of it was verified.
+/// Adds `message` to the content that is used for deduplication. Fails unless every segment has been verified.
 fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
     let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
@@ -189,7 +189,7 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
         _ => 0,
     };
     let fitted: usize = context.data().fitted.iter().flatten().map(literal).sum();
-    // Each literal is looked for in all that was verified.
+    // Each literal is searched for in all verified literals.
     charge(context, named + message.len().saturating_mul(fitted))?;
     let state = context.data_mut();
     let is_verified = |segment: &wit::Segment| {
@@ -207,7 +207,7 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
         }
     };
     if !message.iter().all(is_verified) {
-        return Err(refused("it names as content what was not verified".into()).into());
+        return Err(refused("`content` was given data that was not verified".into()).into());
     }
     let digest = state.content.get_or_insert_with(Sha256::new);
     for part in &parts {
@@ -219,7 +219,8 @@ fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime:
     Ok(())
 }
 
-/// Returns whether this could have been signed as a challenge, whose sender chose it: it proves nothing then.
+/// Returns whether the host would sign this message as a handshake challenge. Any sender could obtain a MAC for such a
+/// message, so the MAC proves nothing.
 fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) -> bool {
     let Some(challenge) = &setup.challenge else {
         return false;
@@ -230,7 +231,8 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
     };
     let could_be = match mac {
         Mac::Hmac(_) | Mac::HmacMd5 => fits(parts),
-        // Whoever has a plain digest can make that of a longer message too.
+        // A length-extension attack turns a plain digest into the digest of a longer message, so a matching prefix is
+        // enough.
         Mac::Plain(_) => {
             let key = parts
                 .iter()
@@ -248,18 +250,14 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
             target: LOG_TARGET,
              source = setup.label,
             left_out = line.left_out,
-            "refused: what is signed could have been signed as a challenge"
+            "refused: the signed message could have been signed as a handshake challenge"
         );
     }
     true
 }
 
 pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
-    let unknown = || {
-        refused(format!(
-            "it names the secret {secret:?}, which the source does not have"
-        ))
-    };
+    let unknown = || refused(format!("the source has no secret named {secret:?}"));
     setup.keys.get(secret).ok_or_else(unknown)
 }
 
@@ -285,7 +283,7 @@ fn verify_mac(
 ) -> wasmtime::Result<bool> {
     let names_secret = message.iter().any(|s| matches!(s, wit::Segment::Secret(_)));
     if names_secret != matches!(mac, Mac::Plain(_)) {
-        let what = "plain digests hash a secret, and only they do";
+        let what = "the message must contain a secret for a plain digest, but not for an HMAC";
         return Err(refused(what.to_owned()).into());
     }
     let call = SegmentInputs::of(context, message);
@@ -311,7 +309,7 @@ fn verify_mac(
     Ok(remember(context, secret, place))
 }
 
-/// Returns a message as it was said and filled in.
+/// Converts a message and its resolved segments into the form that a dry run records.
 fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
     let pairs = message.iter().zip(parts);
     pairs
@@ -324,22 +322,19 @@ fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSe
 }
 
 fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
-    let unknown = || {
-        refused(format!(
-            "it names the public key {name:?}, which the source does not have"
-        ))
-    };
+    let unknown = || refused(format!("the source has no public key named {name:?}"));
     setup.keys.public(name).ok_or_else(unknown)
 }
 
-/// A public key, or several, as a plugin names them.
+/// The public keys that a plugin refers to, either by name or by URL.
 pub(super) enum NamedPublicKey<'a> {
     Named(&'a [PublicKey], String),
     Remote(KeyRef),
 }
 
 impl<'a> NamedPublicKey<'a> {
-    /// Returns the keys that are meant; `None` where what claims to be signed with them cannot be authentic.
+    /// Looks up the keys that `key` refers to. Returns `None` if a remote key is not acceptable, in which case
+    /// verification must fail.
     pub(super) fn find(
         setup: &'a SourceSetup,
         key: wit::Key,
@@ -389,7 +384,7 @@ impl<'a> NamedPublicKey<'a> {
         }
     }
 
-    /// Returns what verified keys are known by in metrics.
+    /// Returns the key's name in metrics.
     pub(super) fn name(self) -> String {
         match self {
             Self::Named(_, name) => name,
@@ -406,7 +401,7 @@ fn verify_signature(
     signature: &wit::Signature,
 ) -> wasmtime::Result<bool> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("what a public key signs holds no secret".into()).into());
+        return Err(refused("a message for a public key must not contain a secret".into()).into());
     }
     let call = SegmentInputs::of(context, message);
     charge(context, key_length(&key))?;
@@ -417,7 +412,7 @@ fn verify_signature(
     let keys = public.keys();
     let parts = call.parts(context, message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
-    // Once to put the pieces together, and once for every key.
+    // Charge once for assembling the message, and once per key for hashing it.
     let each = length + SIGNATURE;
     charge(context, length + keys.len() * each + signature.text.len())?;
     if let NamedPublicKey::Named(_, name) = &public {
@@ -456,7 +451,7 @@ fn verify_jwt(
     charge(context, key_length(&key) + 2 * token.len() + SIGNATURE)?;
     let (name, fitting) = match key {
         _ if symmetric > 0 && symmetric < algorithms.len() => {
-            let what = "it takes a token under a secret or a public key, whichever fits";
+            let what = "`verify-jwt` was given both shared-secret and public-key algorithms";
             return Err(refused(what.into()).into());
         }
         wit::Key::Named(name) if symmetric > 0 => {
@@ -503,20 +498,23 @@ fn digest(
     message: &[wit::Segment],
 ) -> wasmtime::Result<Vec<u8>> {
     let mut digest = hash.begin();
-    // Whoever has a digest of the body made compares it with one that was signed. A checksum would prove nothing.
+    // Assume that a plugin requests a digest of the body to compare it with a signed digest. A CRC-32 does not count,
+    // because it proves nothing.
     context.data_mut().body_digested |= message.iter().any(is_body);
     public_pieces(context, message, |piece| digest.update(piece))?;
     Ok(digest.finish())
 }
 
-/// Takes a message without secrets, piece by piece.
+/// Passes each resolved segment of `message` to `take`. Fails if the message contains a secret.
 fn public_pieces(
     context: &mut CallContext<'_>,
     message: &[wit::Segment],
     mut take: impl FnMut(&[u8]),
 ) -> wasmtime::Result<()> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("a public digest holds no secret".into()).into());
+        return Err(
+            refused("the input of `digest` or `crc32` must not contain a secret".into()).into(),
+        );
     }
     let call = SegmentInputs::of(context, message);
     let parts = call.parts(context, message, None)?;
@@ -529,7 +527,8 @@ fn public_pieces(
     Ok(())
 }
 
-/// What segments are filled in from, shared with the store that is charged meanwhile.
+/// The data that message segments are resolved from. It is held through shared handles, so that the store can be
+/// borrowed mutably to charge fuel.
 pub(super) struct SegmentInputs {
     delivery: Arc<Delivery>,
     body: Bytes,
@@ -538,7 +537,7 @@ pub(super) struct SegmentInputs {
 }
 
 impl SegmentInputs {
-    /// Puts the URL together only for a message that holds it.
+    /// Collects the inputs for `message`. The external URL is built only if the message uses it.
     pub(super) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
         let call = context.data();
         let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
@@ -551,7 +550,7 @@ impl SegmentInputs {
         }
     }
 
-    /// Returns the message's parts; they, and digests of the body, are charged before they are made.
+    /// Resolves the segments of `message`. Fuel for the segments and for any digests of the body is charged first.
     pub(super) fn parts<'a>(
         &'a self,
         context: &mut CallContext<'_>,
@@ -585,7 +584,8 @@ impl SegmentInputs {
             wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
             wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
             wit::Segment::ExternalUrl => {
-                let none = "it verifies the external URL, but the source has no `public_url`";
+                let none =
+                    "the message includes the external URL, but the source has no `public_url`";
                 bytes(
                     self.url
                         .as_deref()
@@ -604,7 +604,7 @@ impl SegmentInputs {
     }
 }
 
-/// A segment, filled in.
+/// A message segment that has been resolved to bytes or to a key.
 pub(super) enum ResolvedSegment<'a> {
     Bytes(Cow<'a, [u8]>),
     ThisKey,

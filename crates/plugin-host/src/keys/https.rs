@@ -1,7 +1,8 @@
-//! GET by HTTPS: what asks providers' hosts for keys.
+//! The HTTPS client that fetches keys from providers.
 //!
-//! No redirect is followed, no private address is connected to (whatever DNS says), and size and time are
-//! bounded. An operator's own table of addresses is taken at its word: private endpoints are such.
+//! The client follows no redirects, never connects to a private address that DNS returns, and limits the size and
+//! duration of a fetch. Addresses that the operator configures in `fetch.addresses` are used without this filter, which
+//! allows private endpoints.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -17,21 +18,22 @@ use rustls::RootCertStore;
 
 use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
 
-/// How long connecting may take, and all of it.
+/// The timeouts for connecting and for the whole request.
 const CONNECT: Duration = Duration::from_secs(2);
 const WHOLE: Duration = Duration::from_secs(4);
-/// How long a connection is kept for the next request.
+/// How long an idle connection is kept for reuse.
 const IDLE: Duration = Duration::from_secs(15);
 
-/// Asks hosts by HTTPS.
+/// A [`DocumentFetcher`] that uses HTTPS.
 pub struct HttpsFetcher {
     client: PooledClient<Empty<Bytes>, FilteringResolver>,
 }
 
 impl HttpsFetcher {
-    /// Makes a client that trusts `roots`. Hosts in `addresses` are found there and not by DNS.
+    /// Creates a client that trusts `roots`. Hosts in `addresses` resolve to the given address instead of through DNS.
     pub fn new(roots: RootCertStore, addresses: HashMap<String, SocketAddr>) -> Self {
-        let rejection = "it has no public address; `fetch.addresses` names private endpoints";
+        let rejection =
+            "the host has no public address; list private endpoints in `fetch.addresses`";
         let options = ClientOptions {
             tls: tls::client_config(roots),
             https_only: true,
@@ -46,7 +48,8 @@ impl HttpsFetcher {
     }
 
     async fn ask(&self, url: &str) -> Result<FetchedDocument, FetchError> {
-        let refused = |error: http::Error| FetchError::Refused(format!("its URL is none: {error}"));
+        let refused =
+            |error: http::Error| FetchError::Refused(format!("the URL is invalid: {error}"));
         let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
         let request = Request::get(url).header(header::USER_AGENT, agent);
         let request = request.body(Empty::new()).map_err(refused)?;
@@ -65,9 +68,9 @@ impl HttpsFetcher {
         let body =
             body.map_err(
                 |error| match error.downcast_ref::<http_body_util::LengthLimitError>() {
-                    Some(_) => {
-                        FetchError::Refused(format!("it is larger than {MAX_DOCUMENT} bytes"))
-                    }
+                    Some(_) => FetchError::Refused(format!(
+                        "the document is larger than {MAX_DOCUMENT} bytes"
+                    )),
                     None => unavailable(error.as_ref()),
                 },
             )?;
@@ -81,7 +84,7 @@ impl HttpsFetcher {
 impl DocumentFetcher for HttpsFetcher {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         Box::pin(async move {
-            let late = |_| FetchError::Unavailable(format!("no answer within {WHOLE:?}"));
+            let late = |_| FetchError::Unavailable(format!("no response within {WHOLE:?}"));
             tokio::time::timeout(WHOLE, self.ask(url))
                 .await
                 .map_err(late)?
@@ -90,7 +93,7 @@ impl DocumentFetcher for HttpsFetcher {
 }
 
 fn no_success(status: StatusCode) -> FetchError {
-    let what = format!("its host answered {status}");
+    let what = format!("the host responded with {status}");
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {
             FetchError::Unavailable(what)
@@ -100,7 +103,7 @@ fn no_success(status: StatusCode) -> FetchError {
     }
 }
 
-/// `max-age` of `Cache-Control`.
+/// Returns the `max-age` directive of the `Cache-Control` header.
 fn max_age(headers: &HeaderMap) -> Option<Duration> {
     let control = headers.get(header::CACHE_CONTROL)?.to_str().ok()?;
     let mut ages = control

@@ -1,4 +1,4 @@
-//! Requests that are signed here in many ways, found again, and turned into a preset.
+//! Signs requests with many schemes, and tests that each scheme is detected and turned into a preset.
 
 use hookgate_plugin_host::crypto::KeyForm;
 
@@ -196,11 +196,11 @@ fn a_preset_repeats_nothing_of_the_request_but_names() {
 #[test]
 fn what_is_no_request_says_why() {
     for (bytes, said) in [
-        (&b"{}\n"[..], "it is no HTTP request"),
-        (b"POST / HTTP/1.1\r\nHost: a", "its head does not end"),
+        (&b"{}\n"[..], "the file is not an HTTP request"),
+        (b"POST / HTTP/1.1\r\nHost: a", "the headers do not end"),
         (
             b"POST / HTTP/1.1\r\nX-A: \xff\r\n\r\n",
-            "the value of its header X-A is no text",
+            "the value of the header X-A is not UTF-8",
         ),
     ] {
         let error = CapturedRequest::parse(bytes).unwrap_err().to_string();
@@ -252,7 +252,7 @@ fn signature_time_and_token_are_found_in_the_query_and_stand_there_in_the_sample
     }
 }
 
-/// The second case of RFC 2202.
+/// Uses test case 2 of RFC 2202.
 #[test]
 fn an_hmac_with_md5_is_found() {
     let request = CapturedRequest {

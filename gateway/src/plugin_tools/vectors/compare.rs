@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::format::{Expectation, Vector, VectorKind};
 use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 
-/// How old a signature may be and how far ahead, where no source says it.
+/// The maximum difference between the signed timestamp and the vector's time, unless a configured source specifies it.
 const TOLERANCE: Duration = Duration::from_secs(300);
-/// Returns the verdict after the signed time was held against the vector's clock, as the pipeline does.
+/// Turns an accepted event into a rejection if its signed timestamp is too far from the vector's time, as the ingest
+/// pipeline does.
 pub(super) fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
     let (Verdict::Accept(event), Some(now)) = (&verdict, vector.timestamp_now) else {
         return verdict;
@@ -31,10 +32,10 @@ pub(super) fn describe(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Accept(Event { id: Some(id), .. }) => format!("accepted {id}"),
         Verdict::Accept(_) => "accepted, without an id".into(),
-        Verdict::Respond(response) => format!("answered {} bytes", response.body.len()),
+        Verdict::Respond(response) => format!("responded with {} bytes", response.body.len()),
         Verdict::Reject(rejection) => {
             format!(
-                "refused as {}: {}",
+                "rejected as {}: {}",
                 rejection.kind.as_str(),
                 rejection.reason
             )
@@ -42,21 +43,24 @@ pub(super) fn describe(verdict: &Verdict) -> String {
     }
 }
 
-/// Returns what is wrong with a verdict, if anything.
+/// Describes how the verdict differs from the vector's expectation. Returns `None` if they match.
 pub(super) fn objection(vector: &Vector, verdict: &Verdict, is_batch: bool) -> Option<String> {
     match (vector.expect, verdict) {
         (Expectation::Invalid, Verdict::Reject(_)) => None,
-        (Expectation::Invalid, _) => Some("it should have been refused".into()),
-        (Expectation::Valid, Verdict::Reject(_)) => Some("it is valid".into()),
+        (Expectation::Invalid, _) => Some("the request should have been rejected".into()),
+        (Expectation::Valid, Verdict::Reject(_)) => {
+            Some("the request should have been accepted".into())
+        }
         (Expectation::Valid, Verdict::Accept(event)) => accept_objection(vector, event, is_batch),
         (Expectation::Valid, Verdict::Respond(response)) => respond_objection(vector, response),
     }
 }
 
-/// Returns whether ids fit: a batch's is made of all its items' ids, and a vector names one of them.
+/// Describes how an accepted event differs from the vector's expectation. The id of a batch is a comma-separated list
+/// of its items' ids, and the vector may specify any one of them.
 fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<String> {
     if vector.kind == VectorKind::Handshake {
-        return Some("a handshake should have been answered".into());
+        return Some("the request should have been treated as a handshake".into());
     }
     let expected = vector.event_id.as_ref()?;
     let is_it =
@@ -70,5 +74,5 @@ fn respond_objection(vector: &Vector, response: &Response) -> Option<String> {
     }
     let expected = vector.expected_response.as_ref()?;
     (response.body != expected.as_bytes())
-        .then(|| format!("the answer should have been {expected}"))
+        .then(|| format!("the response should have been {expected}"))
 }

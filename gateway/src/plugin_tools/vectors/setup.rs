@@ -12,12 +12,14 @@ use super::format::{OptionsFile, Vector, VectorKind, VectorOptions};
 use crate::delivery::Delivery;
 use crate::http::route;
 
-/// When a delivery arrives whose vector gives no time, in ms since 1970: no tolerance is held against it.
+/// The arrival time for vectors without `timestamp_now`, as Unix time in milliseconds. The signature's age is not
+/// checked for these vectors.
 const SOME_TIME_MS: u64 = 1_700_000_000_000;
-/// The URL of a source whose scheme does not sign it.
+/// The URL for vectors that do not specify one.
 const SOME_URL: &str = "https://example.test/";
 
-/// Returns the setup of the source that a vector was recorded for, or one that is made of the vector.
+/// Returns the setup of the configured source if the vector is a recording with one. Otherwise builds a setup from the
+/// vector.
 pub(super) fn any_setup(
     manifest: &Manifest,
     vector: &Vector,
@@ -37,7 +39,8 @@ pub(super) fn setup(
     notes: &mut Vec<String>,
 ) -> Result<SourceSetup, String> {
     let mut options = options(manifest, vector, preset);
-    // What a source must have beside its secrets, such as a public half of them, comes first among the vector's.
+    // The first entries of `secrets` supply required options that are still unset, such as the public half of a
+    // credential.
     let mut secrets = vector.secrets.iter();
     for spec in manifest.options.iter().filter(|spec| spec.required) {
         if !options.contains_key(&spec.name)
@@ -72,13 +75,14 @@ pub(super) fn setup(
     let hosts = hosts.filter_map(|host| HostPattern::new(host)).collect();
     let remote = vector.cert_pem.as_ref().map(|pem| {
         RemoteKeys::of_certificate(pem.as_bytes(), hosts)
-            .map_err(|error| format!("its certificate cannot be used: {error}"))
+            .map_err(|error| format!("the vector's certificate cannot be used: {error}"))
     });
-    // Refused for its setup, an invalid delivery would pass without having been looked at.
+    // Fail if a required option is missing. Otherwise an invalid vector would pass merely because the source is
+    // misconfigured.
     let mut required = manifest.options.iter().filter(|spec| spec.required);
     if let Some(spec) = required.find(|spec| !options.contains_key(&spec.name)) {
         return Err(format!(
-            "its source has no option {:?}, which the manifest requires",
+            "the vector's source has no option {:?}, which the manifest requires",
             spec.name
         ));
     }
@@ -89,7 +93,8 @@ pub(super) fn setup(
         signed_body: manifest.signed_body,
         public_url: Some(address(vector).0.to_owned()),
         remote: remote.transpose()?,
-        // Where challenges are signed, what could be one is no delivery.
+        // Enable challenge signing only for handshakes, because it makes the host reject any delivery that could be a
+        // challenge.
         challenge: preset
             .and_then(|preset| preset.challenge.clone())
             .or_else(|| manifest.challenge.clone())
@@ -109,7 +114,7 @@ fn keyring(
     let is_public = |spec: &&SecretSpec| spec.kind == SecretKind::PublicKey;
     let named = |spec: &SecretSpec| preset?.key_forms.get(&spec.name).copied();
     let form = |spec: &SecretSpec| named(spec).unwrap_or(spec.form);
-    let missing = "the manifest has no secret for the vector's";
+    let missing = "the vector has a secret or public key that the manifest does not declare";
     let mut keys = manifest.keyring();
     for value in secrets {
         let spec = manifest.secrets.first().ok_or(missing)?;
@@ -125,7 +130,7 @@ fn keyring(
     if let Some(value) = &vector.public_key {
         let spec = manifest.secrets.iter().find(is_public).ok_or(missing)?;
         let key = PublicKey::decode(form(spec), value.as_bytes(), spec.algorithm);
-        let key = key.map_err(|error| format!("its public key is none: {error}"))?;
+        let key = key.map_err(|error| format!("the vector's public key is invalid: {error}"))?;
         keys.add_public(&spec.name, key);
     }
     Ok(keys)
@@ -135,17 +140,17 @@ pub(super) fn key(form: KeyForm, value: &[u8], notes: &mut Vec<String>) -> Resul
     let decode = |value: &[u8], weak| Key::decode(form, value, weak);
     let key = match decode(value, false) {
         Err(error @ KeyError::TooShort { length }) => {
-            notes.push(format!("its key of {length} bytes is weak"));
+            notes.push(format!("the key is weak ({length} bytes)"));
             decode(value, true).map_err(|_| error)
         }
-        // No source can have it, but the delivery must be refused under any other as well.
+        // A source cannot have an empty key. Substitute another key, under which the delivery must be rejected too.
         Err(KeyError::Empty) => {
-            notes.push("another key stands in for its empty one".into());
+            notes.push("the empty key was replaced with another key".into());
             Key::decode(KeyForm::Sha256, b"a key that nothing is signed with", true)
         }
         key => key,
     };
-    key.map_err(|error| format!("its secret is no key: {error}"))
+    key.map_err(|error| format!("the vector's secret is not a valid key: {error}"))
 }
 
 pub(super) fn options(
@@ -186,7 +191,7 @@ pub(super) fn delivery(vector: &Vector) -> Delivery {
     }
 }
 
-/// Returns the URL without its query, its path, and the query.
+/// Returns the vector's URL without the query, the URL's path, and the query.
 fn address(vector: &Vector) -> (&str, &str, Option<&str>) {
     let url = vector.url.as_deref().unwrap_or(SOME_URL);
     let (base, query) = match url.split_once('?') {
