@@ -2,27 +2,27 @@
 
 pub use hookgate_process::failpoint::{here, setup};
 
-/// Before a batch's transaction begins.
+/// Before the embedded database starts the transaction for a batch.
 pub const BEFORE_COMMIT: &str = "before-commit";
-/// With the batch written, but not committed.
+/// After a batch is written, but before its transaction is committed.
 pub const INSIDE_COMMIT: &str = "inside-commit";
-/// With the batch durable, but nobody told.
+/// After a batch is durably committed, but before its callers are notified.
 pub const AFTER_COMMIT: &str = "after-commit";
-/// With an event identified, before the claim store is asked for it.
+/// After an event is identified, but before its claim is requested from the claim store.
 pub const BEFORE_CLAIM: &str = "before-claim";
-/// With its claim held, before a message is made.
+/// After the claim is acquired, but before the queue message is built.
 pub const AFTER_CLAIM: &str = "after-claim";
-/// With the message made, before it is handed to the queue's client.
+/// After the message is built, but before it is passed to the queue's client.
 pub const BEFORE_SEND: &str = "before-send";
-/// With the message confirmed, but nobody told.
+/// After the queue has confirmed the message, but before the waiting deliveries are notified.
 pub const AFTER_SEND: &str = "after-send";
-/// With the sender told, before the claim is settled.
+/// After the waiting deliveries are notified, but before the claim is settled.
 pub const BEFORE_SETTLE: &str = "before-settle";
-/// With the claim settled.
+/// After the claim is settled.
 pub const AFTER_SETTLE: &str = "after-settle";
-/// With nothing sent, before the claim is given up.
+/// Before the claim of an event that was not sent is released.
 pub const BEFORE_RELEASE: &str = "before-release";
-/// With the outcome known to the connection, but no byte of the answer sent.
+/// After the outcome is known, but before any byte of the response is sent.
 pub const BEFORE_ANSWER: &str = "before-answer";
-/// With some bytes of the answer sent.
+/// After part of the response is sent.
 pub const INSIDE_ANSWER: &str = "inside-answer";

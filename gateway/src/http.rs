@@ -1,4 +1,5 @@
-//! The listeners: accept, serve, drain. Only this module and its children name hyper.
+//! The HTTP server for all of the gateway's listeners. It accepts connections, serves their requests, and drains
+//! them at shutdown. Within this crate, only this module and its submodules use hyper.
 
 mod activity;
 pub mod admin;
@@ -38,40 +39,43 @@ use peers::PeerConnections;
 pub use budget::MemoryAccount;
 pub use ingress::{Ingress, route};
 
-/// Streams that an HTTP/2 connection may have at once.
+/// The maximum number of concurrent streams on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
-/// What an HTTP/2 client may send ahead of what is read, in bytes: beside the memory budget, so it is small. All
-/// bodies are read at once, and half of it on its way is enough for 2 MB/s over 100 ms.
+/// The HTTP/2 flow control window of a connection, in bytes. It is small because buffered data is not charged to the
+/// memory budget. All bodies are read immediately, and half of this window in transit is enough for 2 MB/s at a
+/// round-trip time of 100 ms.
 const CONNECTION_WINDOW: u32 = 512 << 10;
-/// The same for one stream, so that one that is not read leaves room for others.
+/// The HTTP/2 flow control window of one stream, in bytes. It is smaller than the connection's window, so that a stream
+/// that is not being read cannot block the others.
 const STREAM_WINDOW: u32 = 256 << 10;
 
-/// What a connection may cost.
+/// The size, time and concurrency limits of a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// The largest body, in bytes.
+    /// The maximum size of a request body, in bytes.
     pub max_body: usize,
-    /// The largest head of a request, in bytes.
+    /// The maximum size of a request head (the request line and headers), in bytes.
     pub max_header_bytes: usize,
-    /// The most headers of a request.
+    /// The maximum number of headers in a request.
     pub max_headers: usize,
-    /// How long a head may take to arrive.
+    /// The time limit for receiving a request head.
     pub header_timeout: Duration,
-    /// How long a connection is kept on which nothing is asked.
+    /// How long a connection without requests stays open.
     pub idle_timeout: Duration,
-    /// How long a body may take to arrive, counted from its head.
+    /// The time limit for receiving a request body, measured from the end of the headers.
     pub body_timeout: Duration,
-    /// How fast a body has to arrive after its grace, in bytes a second; 0 for at any rate.
+    /// The minimum rate at which a body must arrive, in bytes per second. 0 disables the limit.
     pub min_body_rate: usize,
-    /// How long a body may take beyond what that rate allows for the bytes that are there.
+    /// The extra time that a body may take in addition to the time allowed by `min_body_rate`.
     pub body_grace: Duration,
-    /// The most connections at once; more wait to be accepted.
+    /// The maximum number of open connections. Further connections wait to be accepted.
     pub max_connections: usize,
-    /// The most connections of one address at once; more are closed. 0 for no such limit.
+    /// The maximum number of open connections from one IP address. Further connections are closed. 0 disables the
+    /// limit.
     pub max_connections_per_address: usize,
-    /// The most requests in flight at once.
+    /// The maximum number of requests in flight.
     pub max_requests: usize,
-    /// What all deliveries may hold at once, in bytes.
+    /// The maximum memory that all deliveries in flight may use together, in bytes.
     pub memory_budget: usize,
 }
 
@@ -82,7 +86,7 @@ impl Default for ConnectionLimits {
             max_header_bytes: 32 << 10,
             max_headers: 100,
             header_timeout: Duration::from_secs(15),
-            // Load balancers keep their side for 60 s, and send on it until its end.
+            // Load balancers reuse an idle connection for up to 60 s, so the gateway must keep it open for longer.
             idle_timeout: Duration::from_secs(75),
             body_timeout: Duration::from_secs(10),
             min_body_rate: 1 << 10,
@@ -95,7 +99,7 @@ impl Default for ConnectionLimits {
     }
 }
 
-/// Why there is no listener.
+/// The error returned when a listener cannot bind to its address.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {address}: {reason}\nhint: {}", hint(reason, *.address, .key))]
 pub struct ListenError {
@@ -120,7 +124,7 @@ fn hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
     }
 }
 
-/// Opens a listener at the address that the configuration has at this key.
+/// Binds a listener to `address`. `key` is the configuration key that error messages refer to.
 pub async fn listen(address: SocketAddr, key: &'static str) -> Result<TcpListener, ListenError> {
     TcpListener::bind(address)
         .await
@@ -131,8 +135,8 @@ pub async fn listen(address: SocketAddr, key: &'static str) -> Result<TcpListene
         })
 }
 
-/// Says with an answer that the connection ends with it, where a body was left unread: what is left of that could not
-/// be told from the next request. HTTP/2 tells its streams apart.
+/// Adds `Connection: close` to an HTTP/1 response if the request body was not fully read. The rest of the body could
+/// otherwise be mistaken for the next request. HTTP/2 does not need this, because its streams are separate.
 fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Response<B> {
     if is_unread && version <= Version::HTTP_11 {
         let close = HeaderValue::from_static("close");
@@ -141,17 +145,17 @@ fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Res
     answer
 }
 
-/// Answers requests of one listener.
+/// Handles the requests of one listener.
 ///
 /// # Cancel safety
 ///
-/// The future of [`RequestHandler::handle`] is dropped at any `await` if the client closes its connection or resets its stream.
-/// A handler gives work that must be finished to a task or thread that outlives the request.
+/// The future of [`RequestHandler::handle`] can be dropped at any `await` if the client closes its connection or resets
+/// its stream. A handler must move work that has to complete to a task or thread that outlives the request.
 pub trait RequestHandler: Send + Sync + 'static {
-    /// The body of its answers.
+    /// The type of the response body.
     type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;
 
-    /// Answers a request of a connection, which has this part of what is bounded.
+    /// Responds to a request. `connection` tracks how much of the memory budget the request's connection uses.
     fn handle(
         self: &Arc<Self>,
         request: Request<Incoming>,
@@ -159,7 +163,7 @@ pub trait RequestHandler: Send + Sync + 'static {
     ) -> impl Future<Output = Response<Self::Body>> + Send;
 }
 
-/// Accepts connections until `stop` resolves, then closes idle ones and waits for the others.
+/// Accepts connections until `stop` resolves. Then closes the idle connections and waits for the others to finish.
 pub async fn serve<H: RequestHandler>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -185,7 +189,7 @@ pub async fn serve<H: RequestHandler>(
     loop {
         let accepted = async {
             let (stream, from) = listener.accept().await?;
-            // Closed without a word: an answer would cost what the limit is to save.
+            // Close the connection without a response, which would use the resources that this limit protects.
             let Some(of_peer) = peers.place(from.ip()) else {
                 telemetry.connection_refused();
                 connection_log::tell_crowded(from, &server.limits, &telemetry);
@@ -215,7 +219,7 @@ pub async fn serve<H: RequestHandler>(
                 });
             }
             Ok(None) => {}
-            // Out of file descriptors, mostly: others must close theirs first.
+            // The usual cause is a lack of file descriptors, so wait for other connections to close.
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 sleep(Duration::from_millis(50)).await;
@@ -231,7 +235,8 @@ fn http1(limits: &ConnectionLimits) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
-        // It would count the quiet before a head too: see `activity`.
+        // hyper's timeout would also count the idle time before a request. The `activity` module enforces the limit
+        // instead.
         .header_read_timeout(None)
         .max_headers(limits.max_headers)
         .max_buf_size(limits.max_header_bytes.max(8 << 10));
@@ -245,11 +250,11 @@ fn http2(limits: &ConnectionLimits) -> http2::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(header_bytes)
-        // What a client may send ahead of what is read, for all of a connection's streams.
+        // Limits the unread data that a client may send across all streams of a connection.
         .initial_connection_window_size(CONNECTION_WINDOW)
         .initial_stream_window_size(STREAM_WINDOW)
         .max_send_buf_size(64 << 10)
-        // A client that opens and resets streams faster than they are taken is cut off (CVE-2023-44487).
+        // Disconnects a client that opens and resets streams faster than the server accepts them (CVE-2023-44487).
         .max_pending_accept_reset_streams(20)
         .max_local_error_reset_streams(100)
         .keep_alive_interval(limits.header_timeout)
@@ -257,13 +262,13 @@ fn http2(limits: &ConnectionLimits) -> http2::Builder<TokioExecutor> {
     builder
 }
 
-/// What every connection of a listener is served with.
+/// The settings and state that all connections of a listener share.
 struct ConnectionServer {
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
     tls: Option<TlsAcceptor>,
     limits: ConnectionLimits,
-    /// A permit for each connection that there may be.
+    /// One permit for each allowed connection.
     places: Arc<Semaphore>,
     connections: Arc<ConnectionRegistry>,
 }
@@ -271,14 +276,14 @@ struct ConnectionServer {
 type ConnectionError = Box<dyn Error + Send + Sync>;
 
 impl ConnectionServer {
-    /// Returns the place of one more connection. Where there is none, the longest idle make room.
+    /// Waits for a connection permit. If none is free, closes the connections that have been idle longest.
     async fn place(&self) -> OwnedSemaphorePermit {
         loop {
             if let Ok(free) = Arc::clone(&self.places).try_acquire_owned() {
                 return free;
             }
             self.connections.make_room();
-            // Others may be idle by then.
+            // Retry after a short wait, because more connections may have become idle by then.
             let _ = timeout(Duration::from_millis(50), self.places.acquire()).await;
         }
     }
@@ -291,7 +296,7 @@ impl ConnectionServer {
         mut ended: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         let header_timeout = self.limits.header_timeout;
-        // An answer is one small write: waiting to fill a packet only delays it.
+        // A response is one small write, so Nagle's algorithm would only delay it.
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else {
             let mut first = [0];
@@ -305,7 +310,7 @@ impl ConnectionServer {
                 .requests(stream, activity, is_http2, handler, ended)
                 .await;
         };
-        // Apart: it is large, and connections in clear have none.
+        // Boxed because the TLS state is large, and plaintext connections should not pay for it.
         let accepting = Box::pin(tls.accept(stream));
         let stream = Box::new(timeout(header_timeout, accepting).await??);
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
@@ -341,7 +346,7 @@ impl ConnectionServer {
         }
     }
 
-    /// Resolves once a connection is not worth keeping.
+    /// Resolves when the connection should be closed, and returns the reason.
     async fn over(&self, activity: &ConnectionActivity) -> CloseReason {
         let limits = &self.limits;
         activity
@@ -349,7 +354,7 @@ impl ConnectionServer {
             .await
     }
 
-    /// Serves a connection for as long as it is used, and as the listener lasts.
+    /// Serves a connection until the client closes it, it times out, or the listener shuts down.
     async fn keep<C: GracefulConnection<Error = hyper::Error>>(
         &self,
         mut connection: Pin<&mut C>,
@@ -367,7 +372,8 @@ impl ConnectionServer {
         }
         connection.as_mut().graceful_shutdown();
         activity.rests();
-        // What is at work is finished. Told to go, a client that is there closes at once.
+        // Let requests in flight finish. A responsive client then closes the connection immediately, and any other
+        // client times out.
         tokio::select! {
             over = connection => Ok(over?),
             _ = activity.over(header_timeout, header_timeout) => Ok(()),
@@ -375,7 +381,7 @@ impl ConnectionServer {
     }
 }
 
-/// Returns whether a connection in clear begins with HTTP/2's preface (RFC 9113, 3.4). Nothing is taken from it.
+/// Returns whether a plaintext connection starts with the HTTP/2 preface (RFC 9113, section 3.4). Consumes no data.
 async fn begins_http2(stream: &TcpStream) -> std::io::Result<bool> {
     const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     let mut seen = [0; PREFACE.len()];
@@ -385,7 +391,7 @@ async fn begins_http2(stream: &TcpStream) -> std::io::Result<bool> {
         if length == PREFACE.len() || length == 0 || !PREFACE.starts_with(&seen[..length]) {
             return Ok(seen == PREFACE);
         }
-        // Peeking does not wait for more than there is: look again once there may be more.
+        // `peek` returns immediately while any data is buffered, so sleep to avoid spinning until more arrives.
         if length == before {
             sleep(Duration::from_millis(5)).await;
         }

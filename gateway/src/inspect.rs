@@ -1,7 +1,8 @@
-//! The seam by which `check` and a running gateway inspect a live store or queue, and its findings for the operator.
+//! The trait through which `hookgate check` and a running gateway inspect a claim store or queue, and the findings that
+//! it returns.
 //!
-//! Every backend answers it, also one that has nothing to tell: a new one cannot be forgotten. A finding says what was
-//! found and what to do about it; which findings refuse a start is decided elsewhere.
+//! Every backend must implement the trait, even if it has nothing to report, so that a new backend cannot be
+//! overlooked. A finding describes a problem and how to fix it. The caller decides which findings prevent a start.
 
 use std::fmt;
 use std::future::Future;
@@ -9,17 +10,16 @@ use std::time::Duration;
 
 use hookgate_net::aws::CallFailure;
 
-/// A store or a queue that can be looked at while it is in use.
+/// A claim store or queue that can be inspected while it is in use.
 pub trait Inspect: Send + Sync {
-    /// Looks at it. That it cannot be reached is a finding too, one that may pass.
+    /// Inspects the backend. An unreachable backend is reported as a temporary finding.
     ///
-    /// # What this does not do
-    ///
-    /// It changes nothing that lasts: what it tries out, it takes back, or makes so that it is refused.
+    /// An inspection makes no lasting change. Any test write is either undone or designed so that the backend rejects
+    /// it.
     ///
     /// # Cancel safety
     ///
-    /// A look that is not waited for leaves at most a probe that lapses by itself.
+    /// A cancelled inspection leaves behind at most a test record that expires by itself.
     fn inspect(&self) -> impl Future<Output = Inspection> + Send;
 }
 
@@ -28,7 +28,7 @@ pub trait Inspect: Send + Sync {
 pub struct Inspection {
     /// The findings for the operator.
     pub findings: Vec<Finding>,
-    /// The queue's limits; `None` if the backend is no queue, does not tell, or could not be asked.
+    /// The queue's limits. `None` if the backend is not a queue, does not report limits, or could not be queried.
     pub queue: Option<QueueFacts>,
 }
 
@@ -46,67 +46,68 @@ impl From<Vec<Finding>> for Inspection {
 pub struct QueueFacts {
     /// The retention of the queue and of its dead-letter queue.
     pub retention: Retention,
-    /// The most bytes of a message.
+    /// The maximum size of a message, in bytes.
     pub max_message: usize,
 }
 
 /// The time for which a queue keeps a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// The queue itself.
+    /// The retention period of the main queue.
     pub queue: Duration,
-    /// Its dead-letter queue, where the clock starts anew; `None` where there is no such queue.
+    /// The retention period of the dead-letter queue, which starts again when a message moves there. `None` if there is
+    /// no dead-letter queue.
     pub dead_letters: Option<Duration>,
 }
 
 impl Retention {
-    /// Returns both together.
+    /// Returns the sum of both retention periods.
     pub fn total(self) -> Duration {
         self.queue + self.dead_letters.unwrap_or_default()
     }
 }
 
-/// The gravity of a finding.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FindingSeverity {
-    /// Good to know.
+    /// Information that requires no action.
     Note,
-    /// It works, with a consequence.
+    /// The backend works, but with a drawback that the operator should know about.
     Warning,
-    /// Events would be lost, doubled or refused.
+    /// Events would be lost, duplicated or rejected.
     Error,
 }
 
-/// Something about a live backend.
+/// A problem or fact that an inspection found in a backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// The finding's gravity.
+    /// The severity of the finding.
     pub gravity: FindingSeverity,
     /// The description for the operator.
     pub what: String,
-    /// The remedy; empty if the operator need do nothing.
+    /// Advice on how to fix the problem. Empty if no action is needed.
     pub hint: String,
-    /// True if the trouble may pass by itself, as an outage does.
+    /// Whether the problem may be temporary, such as an outage.
     pub passes: bool,
 }
 
 impl Finding {
-    /// Events would be lost, doubled or refused.
+    /// Creates an error, for a problem that would cause events to be lost, duplicated or rejected.
     pub fn error(what: impl Into<String>) -> Self {
         Self::new(FindingSeverity::Error, what)
     }
 
-    /// It works, with a consequence.
+    /// Creates a warning, for a backend that works but has a drawback.
     pub fn warning(what: impl Into<String>) -> Self {
         Self::new(FindingSeverity::Warning, what)
     }
 
-    /// Good to know.
+    /// Creates an informational note.
     pub fn note(what: impl Into<String>) -> Self {
         Self::new(FindingSeverity::Note, what)
     }
 
-    /// Something of that gravity.
+    /// Creates a finding with the given severity and no hint.
     pub fn new(gravity: FindingSeverity, what: impl Into<String>) -> Self {
         Self {
             gravity,
@@ -116,21 +117,21 @@ impl Finding {
         }
     }
 
-    /// With what to do about it.
+    /// Adds advice on how to fix the problem.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
         self
     }
 
-    /// Makes it one that may pass by itself.
+    /// Marks the problem as possibly temporary.
     #[must_use]
     pub fn passing(mut self) -> Self {
         self.passes = true;
         self
     }
 
-    /// Returns whether it is an error.
+    /// Returns whether the finding's severity is [`FindingSeverity::Error`].
     pub fn is_error(&self) -> bool {
         self.gravity == FindingSeverity::Error
     }
@@ -146,7 +147,8 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Returns what could not be done, and what to do about it.
+/// Creates an error finding, with a hint, for a failed AWS call. `what` names the attempted action and follows
+/// "cannot".
 pub fn aws_call_failed(what: &str, failure: &CallFailure) -> Finding {
     let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
     match failure.passes() {

@@ -1,6 +1,6 @@
-//! What became of a delivery, and the one table that maps it to an answer.
+//! The possible results of a delivery, and their mapping to HTTP responses.
 //!
-//! Senders see fixed texts that hold no internal name, no reason and no expected value.
+//! Error responses have fixed texts that reveal no internal names, detailed reasons or expected values.
 
 use std::collections::BTreeMap;
 
@@ -10,53 +10,54 @@ use hookgate_plugin_host::Manifest;
 use crate::delivery::{RejectKind, Response};
 use crate::telemetry::OutcomeLabel;
 
-/// What became of a delivery.
+/// The result of processing a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Its message is in the queue, durably.
+    /// The event's message is durably stored in the queue.
     Accepted(Response),
-    /// Its event was accepted before, with this answer.
+    /// The event was accepted earlier. Contains the response that the first delivery received.
     Duplicate(Response),
-    /// Another delivery of its event is still at work.
+    /// Another delivery of the same event is still being processed.
     InFlight,
-    /// A handshake.
+    /// The request was a handshake, in which the provider verifies the URL, and not an event.
     Handshake(Response),
-    /// Refused by the plugin, or by the source's policy about time and ids.
+    /// The plugin rejected the delivery, or it violated the source's policy on timestamps or event ids.
     Rejected(RejectKind),
-    /// No such tenant or source: one case for both.
+    /// The tenant or the source does not exist. The two cases get the same response.
     UnknownSource,
-    /// A method that no source takes.
+    /// Sources do not accept the request's HTTP method.
     Method,
-    /// A body, or a message made of it, above the limits.
+    /// The body, or the queue message built from it, exceeds the size limit.
     TooLarge,
-    /// A body that did not arrive in time.
+    /// The body did not arrive in time.
     TooSlow,
-    /// The queue is too deep, or too much is at work: the sender is told to come again in so many seconds.
+    /// The queue is too deep or too many events are in flight, so the sender should retry later.
     Overloaded {
-        /// In how many.
+        /// The value of the `Retry-After` header, in seconds.
         retry_after: u64,
     },
-    /// The memory budget is spent; a store, queue, secret or plugin is unavailable; the gateway drains.
+    /// The gateway cannot process the delivery now: the memory budget is exhausted, a store, queue, secret or plugin is
+    /// unavailable, or the gateway is draining.
     Unavailable,
-    /// The plugin failed in a way that a retry may not.
+    /// The plugin failed for a temporary reason, so a retry may succeed.
     PluginSlow,
-    /// The plugin failed.
+    /// The plugin failed for a reason that is not known to be temporary.
     PluginFault,
 }
 
-/// An answer, ready to be written.
+/// The response to a delivery, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpResponse {
-    /// The status.
+    /// The status code.
     pub status: u16,
-    /// Headers beside the content's and the delivery's.
+    /// The response headers, except for `Content-Length` and `hookgate-delivery`, which are added later.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The response body.
     pub body: Bytes,
 }
 
 impl Outcome {
-    /// Returns the outcome in metrics.
+    /// Returns the value of the `outcome` label in metrics.
     pub fn label(&self) -> OutcomeLabel {
         match self {
             Self::Accepted(_) => OutcomeLabel::Accepted,
@@ -72,7 +73,7 @@ impl Outcome {
         }
     }
 
-    /// Returns what a delivery of the same event, which waited for this outcome, ends as.
+    /// Returns the outcome for another delivery of the same event that was waiting for this one.
     #[must_use]
     pub fn shared(self) -> Self {
         match self {
@@ -81,8 +82,10 @@ impl Outcome {
         }
     }
 
-    /// Returns the answer. The table's status is used for a temporary outcome only where the provider retries on
-    /// it; a provider that takes it as final (some take any 4xx so) gets 503, or another that it does retry on.
+    /// Builds the HTTP response.
+    ///
+    /// A temporary failure gets its usual status only if the provider retries on that status, according to `manifest`.
+    /// Some providers treat every 4xx status as final. They get 503 instead, or another status that they retry on.
     pub fn answer(self, manifest: Option<&Manifest>) -> HttpResponse {
         let temporary = |status: u16| {
             let is_retried = |status: &u16| manifest.is_none_or(|it| it.retries_on(*status));
@@ -147,7 +150,8 @@ impl Outcome {
 }
 
 impl HttpResponse {
-    /// Asks for Basic credentials in a 401, if a source's options take them: some senders send them only then.
+    /// Adds a `WWW-Authenticate` challenge to a 401 response if the source uses Basic authentication. Some senders send
+    /// their credentials only after such a challenge.
     #[must_use]
     pub fn asking_for(mut self, options: &BTreeMap<String, String>) -> Self {
         let is_basic = |prefix: &String| prefix.trim().eq_ignore_ascii_case("basic");
@@ -171,8 +175,8 @@ fn rejected(kind: RejectKind) -> HttpResponse {
     }
 }
 
-/// Returns a stored answer again. A status that was asked for is kept, also for duplicates; its body is empty where
-/// the status allows none.
+/// Converts a plugin's or a stored response into an HTTP response. `status` applies only if the response has no status
+/// of its own, even for a duplicate. The body is dropped for status 204.
 fn replay(response: Response, status: u16) -> HttpResponse {
     let status = response.status.unwrap_or(status);
     let body = if status == 204 {

@@ -1,12 +1,12 @@
-//! Whether this gateway is of use, and what its operator should know: told by what looks after it, asked by health
-//! checks. Knows no listener.
+//! Holds the gateway's readiness and its current problems. The monitor and the reloader write this state, and health
+//! checks read it. This module does not depend on any listener.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
-/// Whether the gateway wants deliveries; shared by the listeners.
+/// Whether the gateway is ready for deliveries, and the problems that `/readyz` reports.
 #[derive(Debug, Default)]
 pub struct Readiness {
     wanted: AtomicBool,
@@ -15,52 +15,52 @@ pub struct Readiness {
     refused: ArcSwapOption<String>,
 }
 
-/// What an operator should know of a gateway that may be of no use.
+/// A list of current problems to report to the operator.
 #[derive(Debug, Default)]
 pub struct HealthProblems {
-    /// Each in a sentence.
+    /// One message for each problem.
     pub all: Vec<String>,
-    /// Whether they make deliveries useless here, while another gateway may take them.
+    /// Whether the problems make this gateway not ready, so that deliveries should go to another gateway.
     pub is_grave: bool,
 }
 
 impl Readiness {
-    /// Sets whether deliveries are wanted.
+    /// Sets whether the gateway is serving. This is false during startup and while draining.
     pub fn set(&self, ready: bool) {
         self.wanted.store(ready, Ordering::SeqCst);
     }
 
-    /// Sets what is in trouble.
+    /// Replaces the list of problems with the backends and their clocks.
     pub fn trouble(&self, troubles: HealthProblems) {
         self.troubles.store(Arc::new(troubles));
     }
 
-    /// Returns what is in trouble.
+    /// Returns the problems with the backends and their clocks.
     pub fn troubles(&self) -> Arc<HealthProblems> {
         self.troubles.load_full()
     }
 
-    /// Sets what cannot be renewed from AWS.
+    /// Replaces the list of problems with refreshing the configuration or secrets from AWS.
     pub fn refresh_trouble(&self, troubles: HealthProblems) {
         self.refresh.store(Arc::new(troubles));
     }
 
-    /// Returns what cannot be renewed from AWS.
+    /// Returns the problems with refreshing the configuration or secrets from AWS.
     pub fn refresh_troubles(&self) -> Arc<HealthProblems> {
         self.refresh.load_full()
     }
 
-    /// Sets what is wrong with the files as they are now, while what was before them holds.
+    /// Sets the reason why the latest configuration change was rejected, or clears it with `None`.
     pub fn refuse(&self, why: Option<String>) {
         self.refused.store(why.map(Arc::new));
     }
 
-    /// Returns what is wrong with the files.
+    /// Returns the reason why the latest configuration change was rejected, if it was.
     pub fn refused(&self) -> Option<Arc<String>> {
         self.refused.load_full()
     }
 
-    /// Returns whether deliveries are wanted.
+    /// Returns whether the gateway is ready: it is serving and has no problem that affects readiness.
     pub fn get(&self) -> bool {
         let is_grave = self.troubles.load().is_grave || self.refresh.load().is_grave;
         self.wanted.load(Ordering::SeqCst) && !is_grave

@@ -1,7 +1,8 @@
-//! The newest refusals of each source, kept in memory for its operator.
+//! Keeps the most recent rejected deliveries of each source in memory, so that operators can inspect them.
 //!
-//! Anybody can cause a refusal, so everything here is bounded: how many are kept, how large each is, and how much is
-//! hashed. Where room is made, whoever has the most gives way: a flood pushes out its own kind and source.
+//! Anyone can cause a rejection, so the number of records, the size of each record and the amount of hashed data are
+//! all limited. Records are evicted from the source and kind that have the most, so a flood displaces only its own
+//! records.
 
 mod request;
 
@@ -21,61 +22,62 @@ use crate::tenants::Source;
 
 pub use request::RedactedRequest;
 
-/// The most refusals that are kept of one source, and of all requests that name none.
+/// The maximum number of records per source. Requests that match no source count as one source.
 const OF_ONE: usize = 50;
-/// The most that are kept in all.
+/// The maximum number of records in total.
 const OF_ALL: usize = 2000;
-/// The bytes that are kept of a reason.
+/// The maximum length of a stored reason, in bytes.
 const MAX_REASON: usize = 1024;
 
-/// The requests that are kept in a second, and at once, beside those that are explained: to redact and hash each of a flood
-/// would take time from other sources.
+/// The rate and burst size at which request details are stored for rejections that were not diagnosed. Redacting and
+/// hashing every request of a flood would take CPU time from other sources.
 const DETAILED: Quota = match (NonZeroU32::new(1000), NonZeroU32::new(5000)) {
     (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
     _ => unreachable!(),
 };
-/// The largest body whose sender waits for its digest, in bytes.
+/// The maximum size of a body that is hashed before the response is sent, in bytes.
 const SMALL_BODY: usize = 16 << 10;
-/// The KiB of larger bodies that are hashed in a second, and at once.
+/// The rate and burst size for hashing bodies larger than `SMALL_BODY`, in KiB per second.
 const HASHED: Quota = match NonZeroU32::new(16 << 10) {
     Some(kib) => Quota::per_second(kib),
     None => unreachable!(),
 };
 
-/// A refused delivery, without a secret and without its body.
+/// The record of a rejected delivery. It contains neither secrets nor the request body.
 #[derive(Debug, Serialize)]
 pub struct RejectedDelivery {
-    /// The id that its sender was told.
+    /// The delivery's id, which the sender received in the `hookgate-delivery` header.
     pub delivery: Uuid,
-    /// When it came, in ms since 1970.
+    /// When the delivery arrived, in milliseconds since the Unix epoch.
     pub received_at: u64,
-    /// `tenant/source`; `None` where its path names none.
+    /// The source as `tenant/source`, or `None` if the path matched no source.
     pub source: Option<String>,
-    /// The status of its answer.
+    /// The HTTP status of the response.
     pub status: u16,
-    /// Why it was refused.
+    /// The reason for the rejection.
     #[serde(flatten)]
     pub cause: RejectCause,
-    /// `None` in a flood, and of a copy that gave its request up to wait for another delivery of its event.
+    /// The redacted request. It is `None` during a flood, and for a duplicate that dropped its request while it waited
+    /// for another delivery of the same event.
     pub request: Option<RedactedRequest>,
 }
 
-/// Why a delivery was refused.
+/// The reason why a delivery was rejected.
 #[derive(Debug, Serialize)]
 pub struct RejectCause {
     kind: &'static str,
     reason: String,
-    /// `None` where too many came to look for it.
+    /// Diagnostic hints, or `None` if the diagnosis was skipped because there were too many rejections.
     explanation: Option<RejectHints>,
 }
 
 impl RejectCause {
-    /// Makes a cause that its reason tells all of.
+    /// Creates a cause whose reason needs no further diagnosis.
     pub fn new(kind: &'static str, reason: &str) -> Self {
         Self::explained(kind, reason, Some(RejectHints::default()))
     }
 
-    /// Makes a cause with its clues, if they were looked for.
+    /// Creates a cause with diagnostic hints. `explanation` is `None` if the diagnosis was skipped.
     pub fn explained(kind: &'static str, reason: &str, explanation: Option<RejectHints>) -> Self {
         Self {
             kind,
@@ -84,37 +86,37 @@ impl RejectCause {
         }
     }
 
-    /// Returns what refusals share that take one another's place.
+    /// Returns the key that groups records for eviction: the kind, and whether the rejection was diagnosed.
     fn class(&self) -> (&'static str, bool) {
         (self.kind, self.explanation.is_some())
     }
 }
 
-/// What is known of a refusal beside the plugin's reason.
+/// Diagnostic details about a rejection, in addition to the reason that the plugin gave.
 #[derive(Debug, Default, Serialize)]
 pub struct RejectHints {
-    /// The URL or the path that the signature was tried with.
+    /// The URL or path that the signature was checked against.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// What would have to be otherwise for the delivery to pass.
+    /// The change that would make the delivery pass verification.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub would_fit: Option<String>,
-    /// What is odd about the source's secrets.
+    /// A likely mistake in the source's secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub odd_secret: Option<String>,
-    /// Why the body's content coding was not undone.
+    /// The reason why the body's `Content-Encoding` was not decoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encoding: Option<String>,
-    /// The delivery's headers that could hold a signature or a token, by name.
+    /// The names of the delivery's headers that could contain a signature or a token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_headers: Option<String>,
-    /// The route of a source whose names an unknown path holds.
+    /// For an unknown path, the correct path of a source whose tenant and name appear in it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub near: Option<String>,
 }
 
 impl RejectedDelivery {
-    /// Makes the record of the delivery with this id and time of arrival.
+    /// Creates the record of a delivery from its id, its arrival time and the details of the rejection.
     pub fn new(
         (delivery, received_at): (Uuid, u64),
         source: Option<&Source>,
@@ -134,13 +136,14 @@ impl RejectedDelivery {
         }
     }
 
-    /// Returns its place in time: ids are made in order, and tell apart those of one millisecond.
+    /// Returns a key that sorts the newest record first. Delivery ids are generated in order, so they break ties within
+    /// a millisecond.
     fn age(&self) -> Reverse<(u64, Uuid)> {
         Reverse((self.received_at, self.delivery))
     }
 }
 
-/// The refusals that are kept. They outlast a reload of the configuration, but not the process.
+/// The recent rejections of all sources. They survive a configuration reload, but not a restart.
 pub struct RejectLog {
     kept: Mutex<RejectBuffers>,
     detailed: DefaultDirectRateLimiter,
@@ -149,7 +152,7 @@ pub struct RejectLog {
 
 #[derive(Default)]
 struct RejectBuffers {
-    /// Oldest first; none is empty.
+    /// The records of each source, oldest first. A source without records has no entry.
     by_source: HashMap<Option<String>, VecDeque<Arc<RejectedDelivery>>>,
     count: usize,
 }
@@ -165,7 +168,7 @@ impl Default for RejectLog {
 }
 
 impl RejectLog {
-    /// Keeps the refusal of a delivery that was read whole.
+    /// Records the rejection of a delivery whose body was fully read.
     #[cold]
     pub fn keep_read(
         &self,
@@ -191,20 +194,21 @@ impl RejectLog {
         self.lock().add(reject);
     }
 
-    /// Keeps a refusal whose body is not at hand.
+    /// Records a rejection for which the request body is not available.
     #[cold]
     pub fn keep(&self, reject: RejectedDelivery) {
         self.lock().add(Arc::new(reject));
     }
 
-    /// Returns all that are kept, the newest first.
+    /// Returns all records, newest first.
     pub fn newest(&self) -> Vec<Arc<RejectedDelivery>> {
         let mut all: Vec<_> = self.lock().by_source.values().flatten().cloned().collect();
         all.sort_by_key(|reject| reject.age());
         all
     }
 
-    /// Gives a refusal its body's digest: a large body's on another thread, and only while few come.
+    /// Adds the body's digest to a record. A large body is hashed on another thread, and is skipped if the rate limit
+    /// is exceeded.
     fn hash(&self, reject: &Arc<RejectedDelivery>, body: &Bytes) {
         let (reject, body) = (Arc::clone(reject), body.clone());
         let size = body.len();
@@ -248,9 +252,10 @@ impl RejectBuffers {
     }
 }
 
-/// Drops the oldest of the commonest class. Explained refusals are a class apart: a flood leaves some of them.
+/// Evicts the oldest record of the most common class. Diagnosed rejections form separate classes, so some of them
+/// survive a flood.
 fn make_room(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
-    // Each class with the place of its oldest, and its count.
+    // Each entry has a class, the index of its oldest record, and its number of records.
     let mut classes = Vec::new();
     for (place, reject) in kept.iter().enumerate() {
         let class = reject.cause.class();

@@ -1,7 +1,8 @@
-//! The running gateway: started in stages, looked after and changed while it serves, drained when it is told to stop.
+//! Runs a gateway: starts it in stages, monitors and reloads it while it serves, and drains it at shutdown.
 //!
-//! Knows all parts and puts them together; the parts know nothing of it. Output and exit codes are the caller's: the
-//! command line, or another program that runs a gateway by [`Service`] or tries a configuration by [`check()`].
+//! This module assembles all other components, and none of them depends on it. Output and exit codes are left to the
+//! caller. The caller is the command line, or another program that runs a gateway with [`Service`] or validates a
+//! configuration with [`check()`].
 
 pub(crate) mod backends;
 mod change;
@@ -47,32 +48,34 @@ use start::{GatewayParts, ProblemPolicy, StartInputs, StartStage};
 
 pub use check::{CheckScope, check};
 
-/// The time that running events have to finish once no more are accepted. An unsettled claim is safe.
+/// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
+/// unsettled after that is safe to abandon.
 const DRAIN: Duration = Duration::from_secs(30);
 
-/// The time that reading and compiling files may still take at the end, so that a hung disk cannot keep the process.
+/// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
+/// exit.
 const ENDING: Duration = Duration::from_secs(5);
 
-/// The configuration and plugins in force. A reload swaps them whole.
+/// The configuration and plugins that are currently in use. A reload replaces them together.
 struct ActiveConfig {
-    /// The configuration.
+    /// The parsed configuration.
     pub loaded: LoadedConfig,
-    /// The plugins.
+    /// The loaded plugins.
     pub registry: Registry,
-    /// The fetcher of keys by URL.
+    /// The cache of verification keys that are fetched from URLs.
     pub keys: Option<Arc<KeyCache>>,
 }
 
-/// The reason that a gateway does not serve, or did not stop in order.
+/// The reason why a gateway failed to start or did not shut down cleanly.
 #[derive(Debug, thiserror::Error)]
 pub enum ServiceError {
-    /// The configuration does not fit.
+    /// The configuration has errors.
     #[error("{0}")]
     Configuration(Problems),
-    /// Something else went wrong.
+    /// Any other failure, such as a backend or a listener that could not be opened.
     #[error("{0}")]
     Failed(String),
-    /// A second signal ended the drain before the deliveries at work had finished.
+    /// A second signal interrupted the drain before the deliveries in flight had finished.
     #[error("ended by a second signal")]
     Hurried,
 }
@@ -83,48 +86,49 @@ impl ServiceError {
     }
 }
 
-/// Where a gateway listens.
+/// The addresses of a gateway's listeners.
 #[derive(Debug)]
 pub struct Addresses {
-    /// For providers.
+    /// The address of the listener that receives deliveries from providers.
     pub ingress: String,
-    /// For operators.
+    /// The address of the admin listener.
     pub admin: String,
-    /// True if the listener for providers speaks TLS.
+    /// Whether the listener that receives deliveries uses TLS.
     pub is_tls: bool,
-    /// The URL for consumers, where there is a listener for them.
+    /// The URL of the SQS-compatible listener for consumers, if one is configured.
     pub queue: Option<String>,
 }
 
-/// A started gateway that does not listen yet.
+/// A gateway that has been initialized but is not listening yet.
 ///
 /// ```no_run
 /// use hookgate::service::Service;
 ///
 /// let service = Service::start("hookgate.toml".as_ref())?;
 /// service.serve(|at| println!("deliveries go to {}", at.ingress))?;
-/// # Ok::<(), hookgate::service::Refusal>(())
+/// # Ok::<(), hookgate::service::ServiceError>(())
 /// ```
 ///
 /// # Limits
 ///
-/// A service acts for its whole process: it switches core dumps off, raises the limit on open files, and handles SIGTERM,
-/// SIGINT and SIGHUP. It blocks on a runtime of its own, so call it from a plain thread: in an asynchronous task it panics.
+/// A service affects the whole process: it disables core dumps, raises the limit on open files, and handles SIGTERM,
+/// SIGINT and SIGHUP. It blocks on its own Tokio runtime, so call it from an ordinary thread. It panics if called from
+/// an asynchronous task.
 pub struct Service {
     runtime: Runtime,
     live: Arc<ArcSwap<ActiveConfig>>,
     tls: Option<TlsAcceptor>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
-    /// The findings of the first look at the live backends.
+    /// The findings from inspecting the backends at startup.
     look: BackendFindings,
     reload: Arc<Reloader>,
     access: AdminAccess,
     consumers: ConsumerListenerConfig,
 }
 
-/// A start refuses what is wrong with the configuration; a plugin or a source that is of no use keeps no other from
-/// working, and is told.
+/// The policy for starting a gateway. Errors in the configuration abort the start. A broken plugin or source is only
+/// logged, so that the others still work.
 struct ServePolicy;
 
 impl ProblemPolicy for ServePolicy {
@@ -165,10 +169,10 @@ fn log(problems: &Problems) {
     }
 }
 
-/// Returns the parts to start on, and why an object in S3 was refused, if it was.
+/// Assembles the gateway's parts at startup. If a configuration in S3 was rejected, also returns the reason.
 ///
-/// A restart takes no object that a running gateway would refuse: the last good copy goes before one that cannot be
-/// read, has errors, or breaks sources.
+/// A restart must not accept a configuration that a running gateway would reject. If the S3 object cannot be read, has
+/// errors or breaks sources, the gateway starts with its last good copy instead.
 fn first_parts(
     file: &Path,
     given: &StartInputs<'_>,
@@ -196,7 +200,7 @@ fn first_parts(
             return Ok((old, text.and(Some(why))));
         }
         if let (Ok(_), Some(text)) = (&new, text) {
-            // Once more, since the copy's turn may have fetched newer secrets.
+            // Assemble the new configuration again, because trying the copy may have fetched newer secrets.
             fetched.hold(text);
             return Ok((
                 start::assemble(file, given, fetched, &mut ServePolicy)?,
@@ -208,9 +212,9 @@ fn first_parts(
 }
 
 impl Service {
-    /// Takes all stages of a start but the listeners.
+    /// Runs all startup stages and opens the backends, but does not open the listeners.
     pub fn start(file: &Path) -> Result<Self, ServiceError> {
-        // Before any secret is read.
+        // This must happen before any secret is read.
         process_limits::shield();
         let clock: SharedClock = Arc::new(SystemClock);
         let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
@@ -240,7 +244,7 @@ impl Service {
             let look = opened.look().await;
             Ok((opened, look))
         })?;
-        // An error that no retry can mend refuses the start; any other may pass.
+        // Only a permanent error aborts the start. A temporary error, such as an outage, becomes a warning.
         let problems = monitor::problems(&parts.loaded, &look, |found| !found.passes);
         if problems.has_errors() {
             return Err(ServiceError::Configuration(problems));
@@ -279,7 +283,7 @@ impl Service {
         })
     }
 
-    /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` once all listeners are open.
+    /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` with the addresses once all listeners are open.
     pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
@@ -321,7 +325,7 @@ impl Service {
             .serve_on([ingress, admin], limits, access, signals)
             .await;
         reload.abort();
-        // Told twice, it waits for nobody.
+        // After a second signal, exit without waiting for consumers.
         let waits = !matches!(served, Err(ServiceError::Hurried));
         if let Some(consumers) = consumers.filter(|_| waits) {
             consumers.stop().await;
@@ -389,7 +393,7 @@ impl Service {
         let drained = tokio::select! {
             drained = drained => drained,
             () = signals.next() => {
-                // Never closed, or a disk that hangs would keep the process.
+                // Leak the gateway, because closing its database on a hung disk would prevent the exit.
                 std::mem::forget(Arc::clone(&self.gateway));
                 return Err(ServiceError::Hurried);
             }
@@ -401,14 +405,14 @@ impl Service {
     }
 }
 
-/// Returns where a listener is.
+/// Returns the local address of a listener as text.
 fn at(listener: &TcpListener) -> String {
     listener
         .local_addr()
         .map_or_else(|_| "?".into(), |address| address.to_string())
 }
 
-/// Resolves once the sender is gone.
+/// Resolves when the channel's sender has been dropped.
 async fn closed(mut channel: watch::Receiver<()>) {
     while channel.changed().await.is_ok() {}
 }

@@ -1,6 +1,8 @@
-//! Every metric and every event of the log, as typed functions: no metric's name stands anywhere else.
+//! The gateway's metrics and log rate limits. Other modules record metrics through typed methods, so metric names
+//! appear only in this module and its submodules.
 //!
-//! What a delivery touches is looked up once, when its source is made, and then costs one atomic addition.
+//! The counters that every delivery updates are looked up once, when the source is created. Each update then costs one
+//! atomic addition.
 
 mod consumers;
 mod labels;
@@ -34,11 +36,11 @@ pub use labels::{OutcomeLabel, Step};
 pub use log_limit::LogLimiter;
 pub use source::{SourceMetrics, unstable_ids_of};
 
-/// From when on an answer is a slow one: more than one in a hundred is a 99th percentile above it, which can be
-/// alarmed on where histograms cannot.
+/// Responses that take longer than this are counted as slow. If more than 1% are slow, the 99th percentile is above
+/// this value. That allows a latency alarm in monitoring systems that cannot alarm on histograms.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// All metrics.
+/// All of the gateway's metrics, and the rate limiters of its log.
 pub struct Telemetry {
     registry: Registry,
     deliveries: Family<DeliveryLabels, Counter>,
@@ -79,22 +81,22 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// An event was sent without a claim.
+    /// Counts an event that was sent to the queue without a claim.
     pub fn unclaimed(&self, source: &SourceMetrics) {
         self.unclaimed.get_or_create(&source.labels()).inc();
     }
 
-    /// An event was asked for once more.
+    /// Counts a known event that was sent to the queue again because its redelivery was requested.
     pub fn redelivered(&self, source: &SourceMetrics) {
         self.redelivered.get_or_create(&source.labels()).inc();
     }
 
-    /// A body came under another id shortly before.
+    /// Counts an event whose body recently arrived with a different id.
     pub fn unstable_id(&self, source: &SourceMetrics) {
         self.unstable_ids.get_or_create(&source.labels()).inc();
     }
 
-    /// The queue holds so many messages.
+    /// Records the number of messages in the queue.
     pub fn queue_depth(&self, depth: QueueDepth) {
         let states = [
             ("visible", depth.visible),
@@ -109,26 +111,26 @@ impl Telemetry {
         }
     }
 
-    /// Returns whose new events are taken, as a number, and whether the depth that says so is stale.
+    /// Records the backpressure level, and whether the queue depth that it is based on is stale.
     pub fn pressure(&self, level: i64, is_stale: bool) {
         self.pressure.set(level);
         self.depth_stale.set(i64::from(is_stale));
     }
 
-    /// A backend's clock is so many seconds ahead.
+    /// Records by how many seconds a backend's clock is ahead of the local clock.
     pub fn clock_skew(&self, backend: &'static str, ahead: f64) {
         self.skew
             .get_or_create(&BackendLabels { backend })
             .set(ahead);
     }
 
-    /// The claim TTL lacks so much.
+    /// Records by how much the claim TTL is too short for the queue's retention.
     pub fn claim_ttl_missing(&self, lacks: Duration) {
         let seconds = i64::try_from(lacks.as_secs()).unwrap_or(i64::MAX);
         self.ttl_missing.set(seconds);
     }
 
-    /// Returns the counters of a source.
+    /// Creates the metrics handle of a source.
     pub fn source(&self, tenant: &Name, source: &Name) -> SourceMetrics {
         let (tenant, source) = (tenant.to_string(), source.to_string());
         let counter = |outcome: OutcomeLabel| {
@@ -150,28 +152,29 @@ impl Telemetry {
         }
     }
 
-    /// Logs what came of deliveries, once a minute. Never ends.
+    /// Logs a summary of delivery outcomes once a minute. Never returns.
     pub async fn sum_up(&self) {
         log_limit::sum_up(&self.lines).await;
     }
 
-    /// Returns a place of lines of its own, for what is said of strangers' deliveries elsewhere.
+    /// Creates a separate rate limiter for log lines that other components write about unauthenticated deliveries.
     pub fn place(&self) -> LogLimiter {
         LogLimiter::of(&self.lines)
     }
 
-    /// Counts a connection that was ended before it made a request. Returns the right to log it.
+    /// Counts a connection that was closed before it sent a valid request. Returns a permit if a log line may be
+    /// written.
     pub fn connection_line(&self, kind: &'static str) -> Option<LogPermit> {
         self.connection_lines.line(kind)
     }
 
-    /// A step of a source's delivery took this long.
+    /// Records the duration of one processing step of a delivery.
     pub fn step(&self, source: &SourceMetrics, step: Step, took: Duration) {
         self.steps[step as usize].observe(took.as_secs_f64());
         source.step(step, took);
     }
 
-    /// A delivery was refused.
+    /// Counts a rejected delivery.
     pub fn rejected(&self, source: &SourceMetrics, reason: &'static str) {
         let labels = RejectLabels {
             tenant: source.tenant.clone(),
@@ -181,7 +184,7 @@ impl Telemetry {
         self.rejected.get_or_create(&labels).inc();
     }
 
-    /// A plugin did not finish a call.
+    /// Counts a plugin call that failed to complete.
     pub fn plugin_fault(&self, plugin: &str, kind: &'static str) {
         self.faults
             .get_or_create(&FaultLabels {
@@ -191,27 +194,27 @@ impl Telemetry {
             .inc();
     }
 
-    /// An answer took this long, from the head of the request on.
+    /// Counts a response as slow if it took more than one second from the arrival of the request headers.
     pub fn answered(&self, took: Duration) {
         if took > SLOW {
             self.slow_answers.inc();
         }
     }
 
-    /// The configuration and the plugins changed: whether that took effect.
+    /// Counts a reload of the configuration and plugins. `taken` is true if the reload was applied.
     pub fn reloaded(&self, taken: bool) {
         let result = if taken { "taken" } else { "refused" };
         self.reloads.get_or_create(&ResultLabels { result }).inc();
         self.reload_refused.set(i64::from(!taken));
     }
 
-    /// Sets how much cannot be renewed from AWS.
+    /// Records the number of current problems with refreshing the configuration or secrets from AWS.
     pub fn refresh_troubles(&self, count: usize) {
         self.refresh_troubles
             .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
-    /// A secret's value matched.
+    /// Counts a delivery that was verified with the value at index `place` of the named secret.
     pub fn key_matched(&self, source: &SourceMetrics, secret: &str, place: usize) {
         let labels = KeyLabels {
             tenant: source.tenant.clone(),
@@ -222,12 +225,12 @@ impl Telemetry {
         self.keys.get_or_create(&labels).inc();
     }
 
-    /// An event's id is that of another content.
+    /// Counts an event whose id was seen before with different content.
     pub fn same_id(&self, source: &SourceMetrics) {
         self.same_id.get_or_create(&source.labels()).inc();
     }
 
-    /// A signature was this old, in ms; negative from the future.
+    /// Records the age of a signature in milliseconds. The age is negative if the timestamp is in the future.
     pub fn signed_age(&self, ms: i64) {
         #[allow(
             clippy::cast_precision_loss,
@@ -236,51 +239,52 @@ impl Telemetry {
         self.age.observe(ms as f64 / 1000.0);
     }
 
-    /// Counts a delivery that named no source. Returns the right to log it.
+    /// Counts a request whose path matches no source. Returns a permit if a log line may be written.
     pub fn unroutable(&self) -> Option<LogPermit> {
         self.unroutable.inc();
         self.lines.unroutable();
         self.unroutable_lines.line()
     }
 
-    /// A claim was settled, and fewer replicas confirmed it than were to.
+    /// Counts a claim that was settled, but was confirmed by fewer replicas than required.
     pub fn unreplicated(&self) {
         self.unreplicated.inc();
     }
 
-    /// A claim could not be settled in all the time it had.
+    /// Counts an accepted event whose claim could not be settled (marked as accepted) before the retries ran out.
     pub fn unsettled(&self) {
         self.unsettled.inc();
     }
 
-    /// Events being worked on, and bytes that deliveries hold.
+    /// Records the number of events in flight and the bytes of memory that deliveries use.
     pub fn load(&self, running: usize, bytes: usize) {
         let signed = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.running.set(signed(running));
         self.bytes.set(signed(bytes));
     }
 
-    /// Open connections.
+    /// Returns the gauge of open connections.
     pub fn connections(&self) -> &Gauge {
         &self.connections
     }
 
-    /// A connection was closed because its address has as many as it may.
+    /// Counts a connection that was closed because its IP address had reached the connection limit.
     pub fn connection_refused(&self) {
         self.connections_refused.inc();
     }
 
-    /// So many sources cannot work, and so many lack an option that keeps others from being believed.
+    /// Records how many sources are unavailable, and how many lack an option that is needed to reject forged
+    /// deliveries.
     pub fn sources(&self, unavailable: usize, forgeable: usize) {
         let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         self.sources_unavailable.set(gauge(unavailable));
         self.sources_forgeable.set(gauge(forgeable));
     }
 
-    /// Returns all metrics as Prometheus and OpenMetrics read them.
+    /// Encodes all metrics in the OpenMetrics text format, which Prometheus reads.
     pub fn encode(&self) -> String {
         let mut text = String::new();
-        // A string takes whatever is written to it.
+        // Writing to a `String` cannot fail.
         let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry);
         text
     }
@@ -299,7 +303,7 @@ impl FetchObserver for Telemetry {
     }
 }
 
-/// Telemetry that all parts share.
+/// The telemetry handle that all components of a gateway share.
 pub type SharedTelemetry = Arc<Telemetry>;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What unit tests share: a moment, a plugin that says what it is told to, and a source of it.
+//! Fixtures for unit tests: a fixed time, a fake plugin, and a source that uses the plugin.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
@@ -13,10 +13,10 @@ use crate::tenants::{
     Source, SourcePolicy,
 };
 
-/// A moment on a day in November 2023, in ms since 1970.
+/// A fixed time in November 2023, in milliseconds since the Unix epoch.
 pub(crate) const NOON: u64 = 1_700_000_000_000;
 
-/// A plugin that says what it is told to, and notes what it is asked.
+/// A plugin that returns a preset result and records its calls.
 pub(crate) struct FakePlugin {
     pub(crate) manifest: Manifest,
     answer: Mutex<Result<Verdict, PluginFault>>,
@@ -24,7 +24,7 @@ pub(crate) struct FakePlugin {
 }
 
 impl FakePlugin {
-    /// Makes one of this manifest's JSON.
+    /// Creates a plugin that has the given JSON manifest and returns `answer` from every call.
     pub(crate) fn of(manifest: &str, answer: Result<Verdict, PluginFault>) -> Self {
         Self {
             manifest: Manifest::parse(manifest).unwrap(),
@@ -33,17 +33,17 @@ impl FakePlugin {
         }
     }
 
-    /// Sets what it says from now on.
+    /// Sets the result of all later calls.
     pub(crate) fn says(&self, answer: Result<Verdict, PluginFault>) {
         *self.answer.lock().unwrap() = answer;
     }
 
-    /// Drops what it was asked.
+    /// Clears the recorded calls.
     pub(crate) fn forget(&self) {
         self.asked.lock().unwrap().clear();
     }
 
-    /// Returns all that it was asked.
+    /// Returns the arguments of all recorded calls.
     pub(crate) fn asked(&self) -> Vec<(Arc<Delivery>, Arc<SourceSetup>)> {
         self.asked.lock().unwrap().clone()
     }
@@ -82,7 +82,7 @@ pub(crate) fn event(id: &str) -> Event {
     }
 }
 
-/// Returns a policy with the defaults that matter.
+/// Returns a source policy with default values for tests.
 pub(crate) fn policy() -> SourcePolicy {
     SourcePolicy {
         ordering: Ordering::Key,
@@ -102,7 +102,7 @@ pub(crate) fn policy() -> SourcePolicy {
     }
 }
 
-/// Returns the tenant's source `s`.
+/// Returns a working source named `s` for the given tenant.
 pub(crate) fn source(
     tenant: &str,
     plugin: &Arc<FakePlugin>,

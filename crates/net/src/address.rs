@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 use hyper_util::client::legacy::connect::dns::Name;
 use tower_service::Service;
 
-/// Returns whether an address is one of the public internet.
+/// Returns whether an address belongs to the public internet.
 pub fn is_public(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_public_v4(address),
@@ -20,7 +20,8 @@ pub fn is_public(address: IpAddr) -> bool {
     }
 }
 
-/// Returns where a listener on all addresses is reached from this machine.
+/// Returns the address at which this machine can connect to a listener. An unspecified address, such as `0.0.0.0`,
+/// becomes the loopback address.
 pub fn connectable(listener: SocketAddr) -> SocketAddr {
     let address = match listener {
         SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
@@ -60,11 +61,11 @@ fn is_public_v6(address: Ipv6Addr) -> bool {
         is_public_v4(Ipv4Addr::new(a, b, c, d))
     };
     match segments {
-        // Translated (RFC 6052) and 6to4 (RFC 3056): what is behind decides.
+        // NAT64 (RFC 6052) and 6to4 (RFC 3056) addresses are public if the IPv4 address that they embed is.
         [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => inner(high, low),
         // Documentation (RFC 9637).
         [0x3fff, 0..0x1000, ..] => false,
-        // All of the global unicast addresses but Teredo, documentation and the like.
+        // Global unicast addresses are public, except for Teredo, documentation and similar special ranges.
         [first, second, ..] => {
             first & 0xe000 == 0x2000 && !(first == 0x2001 && (second < 0x200 || second == 0xdb8))
         }

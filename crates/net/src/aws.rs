@@ -1,8 +1,11 @@
-//! What the clients of AWS share: configuration, connections, and what an error says of the request.
+//! Configuration, connections and error classification for AWS clients.
 //!
-//! The SDK never retries by itself: the protocol's retries compare tokens and look at leases. A request whose
-//! connection is closed must not arrive later than the timeout, so unacknowledged bytes are given up by then
-//! (TCP_USER_TIMEOUT); the SDK's own connections offer no such bound, which is why there are others here.
+//! The SDK's automatic retries are disabled, because only the caller knows whether a retry is safe. For example, the
+//! gateway first compares claim tokens and checks leases.
+//!
+//! A request whose connection was closed must not reach AWS later than the timeout. Data that is still unacknowledged
+//! by then is therefore discarded (`TCP_USER_TIMEOUT`). The SDK's default HTTP client has no such limit, so
+//! [`AwsHttpClient`] replaces it.
 
 pub mod blocking;
 mod connector;
@@ -23,22 +26,23 @@ use aws_config::{BehaviorVersion, Region, SdkConfig};
 pub use connector::{AwsHttpClient, SkewMonitor};
 pub use error::{CallFailure, failure, is_throttle};
 
-/// How long any call waits for its answer. Claims, settlements and sends have tighter bounds of their own.
+/// The lower bound of the SDK's operation timeout. Callers apply shorter timeouts to time-critical calls.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Where AWS is.
+/// The region and endpoint that AWS clients use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AwsSettings {
-    /// The region; none takes the environment's.
+    /// The region. If `None`, the region is read from the environment.
     pub region: Option<String>,
-    /// The endpoint of all services, for stand-ins; none takes AWS's own.
+    /// An endpoint for all services, such as the URL of an emulator. If `None`, the SDK chooses the endpoints.
     pub endpoint: Option<String>,
 }
 
-/// Returns the configuration of the clients of AWS: credentials from the environment, a profile, the container or the
+/// Loads the configuration for AWS clients. Credentials come from the environment, a profile, the container or the
 /// instance, in that order.
 pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConfig {
-    // Claims and sends are given up sooner, by who makes them; nothing else may wait for ever.
+    // Time-critical calls have shorter timeouts at their call sites. These limits keep all other calls from waiting
+    // forever.
     let timeouts = TimeoutConfig::builder()
         .connect_timeout(timeout)
         .operation_timeout(SILENCE.max(3 * timeout))

@@ -1,5 +1,5 @@
-//! Time as the protocol sees it: a wall clock for what is compared across processes, and a monotonic one for
-//! what this process measures. Both come from here alone, so that tests own them.
+//! Access to the time: a wall clock for timestamps that are compared between processes, and a monotonic clock for
+//! durations within a process. Code reads both through [`Clock`], so that tests can control them.
 
 pub mod skew;
 
@@ -7,29 +7,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The two clocks.
+/// A source of wall-clock time and monotonic time.
 ///
-/// # What this does not do
-///
-/// It does not correct the wall clock. [`skew`] measures how far it is from others', and [`Deadline`] holds what must not be
-/// stretched against both.
+/// The wall clock is never corrected. [`skew`] measures how far it differs from the clocks of other machines, and
+/// [`Deadline`] uses both clocks for time limits that must not be extended.
 pub trait Clock: Send + Sync {
-    /// Returns the ms since 1970. May jump in either direction.
+    /// Returns the milliseconds since the Unix epoch. The value may jump forward or backward.
     fn wall_ms(&self) -> u64;
 
-    /// Returns the time since some moment before. Never goes back; on Linux it counts on while the machine sleeps.
+    /// Returns the time since an arbitrary starting point. The value never decreases. On Linux, it includes the time
+    /// for which the machine was suspended.
     fn monotonic(&self) -> Duration;
 }
 
-/// A clock that all parts of a gateway share.
+/// A clock that the components of a process share.
 pub type SharedClock = Arc<dyn Clock>;
 
-/// Counts a duration in whole ms; one that is too long for that counts as the longest.
+/// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The machine's clocks.
+/// The operating system's clocks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 
@@ -42,7 +41,8 @@ impl Clock for SystemClock {
         u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Returns the time since the machine was started, its sleep included: a lease goes on at the store meanwhile.
+    /// Returns the time since boot. Time spent suspended counts, because leases on other machines keep expiring
+    /// meanwhile.
     #[cfg(target_os = "linux")]
     fn monotonic(&self) -> Duration {
         let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
@@ -57,7 +57,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Clocks that stand still until they are moved, each by itself.
+/// A clock for tests. Time changes only when the test changes it, and the wall clock can be set independently.
 #[derive(Debug, Default)]
 pub struct ManualClock {
     wall_ms: AtomicU64,
@@ -65,7 +65,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// Returns a clock that shows this wall time, in ms since 1970.
+    /// Creates a clock with this wall-clock time, in milliseconds since the Unix epoch.
     pub fn at(wall_ms: u64) -> Arc<Self> {
         Arc::new(Self {
             wall_ms: wall_ms.into(),
@@ -73,14 +73,14 @@ impl ManualClock {
         })
     }
 
-    /// Moves both clocks forward.
+    /// Advances both the wall clock and the monotonic clock.
     pub fn advance(&self, by: Duration) {
         let ms = u64::try_from(by.as_millis()).unwrap_or(u64::MAX);
         self.wall_ms.fetch_add(ms, Ordering::SeqCst);
         self.monotonic_ms.fetch_add(ms, Ordering::SeqCst);
     }
 
-    /// Sets the wall clock alone.
+    /// Sets the wall clock without changing the monotonic clock.
     pub fn set_wall(&self, wall_ms: u64) {
         self.wall_ms.store(wall_ms, Ordering::SeqCst);
     }
@@ -96,8 +96,10 @@ impl Clock for ManualClock {
     }
 }
 
-/// A span that is over as soon as either clock says so: a process that was stopped, or a machine that slept,
-/// must not believe that no time went by, and a wall clock that steps back must not lengthen it.
+/// A time limit that expires as soon as it has passed on either the wall clock or the monotonic clock.
+///
+/// The wall clock covers time that the monotonic clock may miss while the process or machine is suspended. The
+/// monotonic clock prevents a backward step of the wall clock from extending the limit.
 #[derive(Clone)]
 pub struct Deadline {
     clock: SharedClock,
@@ -107,7 +109,7 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// Begins now.
+    /// Creates a deadline that expires `length` from now.
     pub fn start(clock: &SharedClock, length: Duration) -> Self {
         Self {
             clock: Arc::clone(clock),
@@ -117,18 +119,18 @@ impl Deadline {
         }
     }
 
-    /// Returns what has passed on the clock that ran further.
+    /// Returns the time since the start, measured by whichever clock has advanced more.
     pub fn elapsed(&self) -> Duration {
         let wall = Duration::from_millis(self.clock.wall_ms().saturating_sub(self.wall_start));
         wall.max(self.clock.monotonic().saturating_sub(self.monotonic_start))
     }
 
-    /// Returns what is left; zero once it is over.
+    /// Returns the remaining time, or zero if the deadline has expired.
     pub fn left(&self) -> Duration {
         self.length.saturating_sub(self.elapsed())
     }
 
-    /// Returns whether it still runs. A span of 5 s still runs at 5.0 s.
+    /// Returns `true` until the deadline has expired. A deadline of 5 s has not yet expired after exactly 5 s.
     pub fn is_running(&self) -> bool {
         self.elapsed() <= self.length
     }
@@ -149,7 +151,7 @@ mod tests {
     fn a_lease_counts_from_the_moment_before_its_claim_was_sent() {
         let clock = ManualClock::at(NOON);
         let lease = span(&clock);
-        clock.advance(Duration::from_millis(900)); // the claim's answer
+        clock.advance(Duration::from_millis(900)); // The response to the claim arrives.
         assert_eq!(lease.left(), Duration::from_millis(4100));
         clock.advance(Duration::from_millis(4100));
         assert!(lease.is_running());

@@ -6,14 +6,14 @@
 #[cfg(all(feature = "failpoints", not(debug_assertions)))]
 compile_error!("fail points have no place in a release build: build without --features failpoints");
 
-/// Kills or stops the process if a test says so.
+/// Kills or stops the process if `FAILPOINTS` configures an action for the fail point `name`.
 #[cfg(feature = "failpoints")]
 pub fn here(name: &str) {
     use rustix::process::{Signal, getpid, kill_process};
     fail::eval(name, |argument| {
         if argument.as_deref() == Some("stop") {
-            // To this thread, which goes no further until it is continued. A signal to the process may be taken
-            // by another thread, and this one still come past the check that the stop is to fall before.
+            // Send the signal to this thread, so that the thread stops right here. If the signal were sent to the
+            // process, another thread could receive it while this thread runs past the fail point.
             let _ = nix::sys::signal::raise(nix::sys::signal::Signal::SIGSTOP);
             return;
         }
@@ -24,18 +24,18 @@ pub fn here(name: &str) {
     });
 }
 
-/// Reads what tests ask for from the environment.
+/// Reads the fail point configuration from the `FAILPOINTS` environment variable.
 #[cfg(feature = "failpoints")]
 pub fn setup() {
-    // Kept for as long as the process lives.
+    // Leak the scenario, so that the fail points stay active until the process exits.
     std::mem::forget(fail::FailScenario::setup());
 }
 
-/// Nothing, in a build without fail points.
+/// Does nothing, because the `failpoints` feature is disabled.
 #[cfg(not(feature = "failpoints"))]
 #[inline]
 pub fn here(_: &str) {}
 
-/// Nothing, in a build without fail points.
+/// Does nothing, because the `failpoints` feature is disabled.
 #[cfg(not(feature = "failpoints"))]
 pub fn setup() {}

@@ -1,4 +1,5 @@
-//! The commands `completions` and `man` of gateway and worker: both are made of a program's own commands.
+//! The `completions` and `man` commands of the gateway and the worker. Both generate their output from the program's
+//! clap definition.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -8,16 +9,16 @@ use clap::Command;
 use clap_complete::Shell;
 use clap_mangen::Man;
 
-/// Which shell.
+/// Arguments of the `completions` command.
 #[derive(Debug, clap::Args)]
 pub struct Completions {
-    /// The shell that is to know them
+    /// The shell to generate completions for
     #[arg(value_enum)]
     shell: Shell,
 }
 
 impl Completions {
-    /// Prints the shell's completions of a program. The error is one line.
+    /// Prints the completion script of `program` for the chosen shell. An error is a one-line message.
     pub fn run(&self, mut program: Command, out: &mut dyn Write) -> Result<(), String> {
         let (name, mut text) = (program.get_name().to_owned(), Vec::new());
         clap_complete::generate(self.shell, &mut program, name, &mut text);
@@ -26,21 +27,22 @@ impl Completions {
     }
 }
 
-/// Where the pages go.
+/// Arguments of the `man` command.
 #[derive(Debug, clap::Args)]
 pub struct Manual {
-    /// A directory for the pages of all commands; without it the first page is printed
+    /// Write the pages of all commands to this directory, instead of printing the main page
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 
 impl Manual {
-    /// Prints a program's first manual page, or writes all of them. The error is one line.
+    /// Prints the main manual page of `program`, or writes all pages to the `--out` directory. An error is a one-line
+    /// message.
     pub fn run(&self, program: Command, out: &mut dyn Write) -> Result<(), String> {
         let mut program = program.disable_help_subcommand(true);
         program.build();
         let (name, version) = (program.get_name(), program.get_version());
-        // The foot of each page.
+        // This text appears in the footer of each page.
         let source = format!("{name} {}", version.unwrap_or_default());
         let written = match &self.out {
             None => Man::new(program).render(out),
@@ -52,7 +54,7 @@ impl Manual {
     }
 }
 
-/// Writes a command's page and those of the commands below it, and says which.
+/// Writes the manual pages of a command and all its subcommands, and prints the path of each file.
 fn pages(
     command: &Command,
     name: &str,

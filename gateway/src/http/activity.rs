@@ -1,8 +1,9 @@
-//! What connections are at: requests at work, a head on its way, or nothing. Each may take another time, and where
-//! connections run out, the longest idle make room.
+//! Tracks the state of each connection: handling requests, receiving a request head, or idle. The last two states have
+//! separate timeouts. At the connection limit, the connections that have been idle longest are closed.
 //!
-//! hyper has one time for a head and for the quiet before it, and none for HTTP/2 clients that answer pings. Load
-//! balancers keep quiet connections for a minute and longer; a head takes no such time.
+//! hyper's own timeouts are not sufficient. It uses one timeout for both a request head and the idle time before it,
+//! and never closes an idle HTTP/2 connection that responds to pings. Load balancers keep idle connections for a minute
+//! or more, which is far too long to wait for a request head.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,8 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-/// How many idle connections make room at once, if they are no more than an eighth of all: to look for them costs as
-/// much for one as for many.
+/// The maximum number of idle connections to close in one batch. A batch is also limited to an eighth of the idle
+/// connections. Batching helps because finding one connection costs as much as finding many.
 const ROOM: usize = 32;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -26,47 +27,47 @@ fn now() -> Duration {
     START.elapsed()
 }
 
-/// What one connection is at.
+/// The current state of one connection.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionActivity {
-    /// Its requests at work.
+    /// The number of requests in flight.
     requests: AtomicUsize,
-    /// Whether a head has begun that is no request yet.
+    /// Whether part of a request head has arrived.
     head: AtomicBool,
-    /// The bytes that have come since the last head began.
+    /// The number of bytes received since the start of the last request head.
     head_bytes: AtomicUsize,
-    /// Since when there is a head, or nothing, in us.
+    /// When the connection became idle or started to receive a request head, in microseconds since `START`.
     since: AtomicU64,
     unwanted: Notify,
 }
 
-/// Why a connection is not worth keeping.
+/// The reason for closing a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseReason {
-    /// Nothing was asked for as long as that may be, or others need its place.
+    /// The idle timeout expired, or the listener needs capacity for a new connection.
     Idle,
-    /// A head takes too long.
+    /// A request head did not arrive within the header timeout.
     SlowHead,
 }
 
-/// One request at work.
+/// A guard that counts one request as in flight until it is dropped.
 pub(super) struct InFlightRequest(Arc<ConnectionActivity>);
 
 impl ConnectionActivity {
-    /// Begins a request. What came of its head until now was in time.
+    /// Records the start of a request, which also stops the header timeout.
     pub fn begins(self: &Arc<Self>) -> InFlightRequest {
         self.requests.fetch_add(1, Ordering::AcqRel);
         self.head.store(false, Ordering::Release);
         InFlightRequest(Arc::clone(self))
     }
 
-    /// Counts the quiet from now on.
+    /// Restarts the timer that the idle and header timeouts are measured by.
     pub fn rests(&self) {
         let now = u64::try_from(now().as_micros()).unwrap_or(u64::MAX);
         self.since.store(now, Ordering::Release);
     }
 
-    /// Returns how long it has been idle; `None` where it is not.
+    /// Returns how long the connection has been idle, or `None` if it is not idle.
     fn idle(&self) -> Option<Duration> {
         let is_idle =
             self.requests.load(Ordering::Acquire) == 0 && !self.head.load(Ordering::Acquire);
@@ -77,8 +78,8 @@ impl ConnectionActivity {
         now().saturating_sub(Duration::from_micros(self.since.load(Ordering::Acquire)))
     }
 
-    /// Resolves once the connection has been idle for so long, or others need its place; or once a head has taken longer
-    /// than it may. Looks now and then, so that a request costs nothing for it.
+    /// Resolves when the connection has been idle for `idle`, when a request head has taken longer than `head`, or when
+    /// the listener evicts the connection. The state is polled periodically, so that requests need not reset a timer.
     pub async fn over(&self, idle: Duration, head: Duration) -> CloseReason {
         let looks = async {
             loop {
@@ -96,7 +97,7 @@ impl ConnectionActivity {
                         Some(left) => left,
                     }
                 };
-                // A head may begin right after this look.
+                // Sleep no longer than the header timeout, because a request head may start right after this check.
                 sleep(left.min(head)).await;
             }
         };
@@ -106,7 +107,7 @@ impl ConnectionActivity {
         }
     }
 
-    /// Returns how many bytes have come of a head that became no request.
+    /// Returns how many bytes of an incomplete request head have arrived.
     pub fn head_bytes(&self) -> usize {
         self.head_bytes.load(Ordering::Relaxed)
     }
@@ -132,14 +133,14 @@ impl Drop for InFlightRequest {
     }
 }
 
-/// The connections of a listener.
+/// The open connections of a listener.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionRegistry {
     open: Mutex<HashMap<u64, Arc<ConnectionActivity>>>,
     next: AtomicU64,
 }
 
-/// One of them.
+/// A connection's entry in the registry. Dropping it removes the entry.
 pub(super) struct RegisteredConnection {
     pub activity: Arc<ConnectionActivity>,
     all: Arc<ConnectionRegistry>,
@@ -163,7 +164,7 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Has the longest idle connections closed, if any is idle.
+    /// Signals the connections that have been idle longest to close. Does nothing if no connection is idle.
     pub fn make_room(&self) {
         let all = self.all();
         let idle = all.values().filter_map(|open| Some((open.idle()?, open)));
@@ -184,7 +185,7 @@ impl Drop for RegisteredConnection {
     }
 }
 
-/// A stream of HTTP/1.1 that tells when bytes come that are no request yet.
+/// Wraps an HTTP/1.1 stream to detect when the bytes of a new request head start to arrive.
 pub(super) struct WatchedStream<S> {
     stream: S,
     activity: Arc<ConnectionActivity>,

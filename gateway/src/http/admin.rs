@@ -1,7 +1,10 @@
-//! The listener for operators: health, readiness, metrics, refusals, and a look into a queue that allows it.
-//! Meant for the loopback interface or a private network. It answers to addresses and to names that it knows, and to
-//! no web page: a page whose name was rebound to this address, or that guesses it, learns and changes nothing. Where a
-//! token is configured it tells no more without it than whether the gateway lives and is ready.
+//! The admin listener. It serves health, readiness, metrics, claims, recent rejections and, if the queue supports it,
+//! the queued events.
+//!
+//! The listener is meant for the loopback interface or a private network. Requests for events, claims and rejections
+//! must use an IP address or a known host name, and must not come from a web page. A page that guesses the address or
+//! uses DNS rebinding can therefore neither read nor change them. If a token is configured, a request without the token
+//! learns only whether the gateway is alive and ready.
 
 mod events;
 mod query;
@@ -30,23 +33,24 @@ use crate::store::claims;
 use events::EventQuery;
 use query::Query;
 
-/// Must be there for a claim to be forgotten.
+/// The header that a `POST` to `/claims/KEY` must have to make the gateway forget the claim.
 pub const FORGET_HEADER: &str = "hookgate-forget";
 
-/// How long the claim store may take for an operator.
+/// The timeout for claim store calls made by admin requests.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// The operators' listener.
+/// The request handler of the admin listener.
 pub struct AdminHandler<B> {
     gateway: Arc<Gateway<B>>,
     readiness: Arc<Readiness>,
     access: AdminAccess,
-    /// New at each start: whoever follows the queue learns by it that sequences may have begun anew.
+    /// A random id that changes at every start. It lets a client that follows the queue detect that sequence numbers
+    /// may have been reset.
     run: Uuid,
 }
 
 impl<B: Backend> AdminHandler<B> {
-    /// Makes a listener for this gateway.
+    /// Creates the admin handler for a gateway.
     pub fn new(gateway: Arc<Gateway<B>>, readiness: Arc<Readiness>, access: AdminAccess) -> Self {
         Self {
             gateway,
@@ -56,7 +60,8 @@ impl<B: Backend> AdminHandler<B> {
         }
     }
 
-    /// Returns whether the gateway is ready and, for who may know, why not.
+    /// Responds to `/readyz`. The response includes details only if `tells` is true, which means that the client is
+    /// authorized.
     fn readyz(&self, tells: bool) -> Response<Full<Bytes>> {
         let ready = self.readiness.get();
         let tenants = self.gateway.tenants.load();
@@ -131,7 +136,7 @@ impl<B: Backend> AdminHandler<B> {
 }
 
 impl<B: Backend> AdminHandler<B> {
-    /// Returns an event's claim, forgotten first where that is asked for.
+    /// Responds with an event's claim. If `forgets` is true, forgets the claim first.
     async fn claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
         let store = self.gateway.backend.store();
         let looked = timeout(LOOK, claims::look(store, key, forgets)).await;
@@ -164,7 +169,7 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
         let (head, body) = request.into_parts();
         let (version, is_unread) = (head.version, !body.is_end_stream());
         let answer = self.answer(head).await;
-        // No request of an operator has a body that matters.
+        // Admin requests have no meaningful body, so it is never read.
         closing(answer, version, is_unread)
     }
 }
@@ -190,7 +195,8 @@ impl<B: Backend> AdminHandler<B> {
         let request = Request::from_parts(head, ());
         if let Some(key) = request.uri().path().strip_prefix("/claims/") {
             let key = percent_decode_str(key).decode_utf8_lossy().into_owned();
-            // A browser sends such a header to no listener that does not ask for it first.
+            // The custom header prevents cross-site requests: a browser sends it only after a successful CORS
+            // preflight.
             let forgets =
                 request.method() == Method::POST && request.headers().contains_key(FORGET_HEADER);
             return self.claim(&key, forgets).await;
@@ -217,7 +223,8 @@ impl<B: Backend> AdminHandler<B> {
         }
     }
 
-    /// Answers a query that reads a disk or writes megabytes: not on the threads that answer providers.
+    /// Runs a query on the blocking thread pool. Queries may read from disk or produce megabytes of output, which must
+    /// not delay responses to providers.
     async fn blocking(
         self: &Arc<Self>,
         uri: &Uri,

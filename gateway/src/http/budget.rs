@@ -1,8 +1,9 @@
-//! What deliveries may hold of this process's memory: taken as bytes arrive, never for what a sender announces.
+//! Limits the memory that deliveries in flight may use. Memory is charged as bytes arrive, never for the length that a
+//! sender declares.
 //!
-//! The whole is bounded, and so is each source's and each connection's part of it: nobody can take what others
-//! need. The number of requests in flight is bounded beside their bytes, since a request without a body costs
-//! something too. Nothing here waits: what is not to be had now is refused, and the sender comes again.
+//! There is a total limit, a limit per source and a limit per connection, so that no sender can starve the others. The
+//! number of requests in flight is limited in the same way, because a request without a body also uses resources.
+//! Nothing waits for capacity: a request that exceeds a limit is rejected, and the sender retries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,12 +13,12 @@ use dashmap::DashMap;
 use super::ConnectionLimits;
 use crate::pressure::LocalLoad;
 
-/// A source may hold a quarter of the whole, so that two sources that are flooded leave half to the others.
+/// One source may use a quarter of the budget, so that two flooded sources leave half for the others.
 const OF_SOURCE: usize = 4;
-/// A connection may hold an eighth: half of a source's part.
+/// One connection may use an eighth of the budget, which is half of a source's limit.
 const OF_CONNECTION: usize = 8;
 
-/// How much of something is in use. Never more than is allowed at the time.
+/// A counter of bytes or requests in use. An increase fails if it would exceed the given limit.
 #[derive(Debug, Default)]
 struct Usage(AtomicUsize);
 
@@ -34,33 +35,34 @@ impl Usage {
     }
 }
 
-/// What a connection, a source or all of them hold.
+/// The bytes and requests currently charged to one connection, one source or the whole listener.
 #[derive(Debug, Default)]
 pub struct MemoryAccount {
     bytes: Usage,
     requests: Usage,
 }
 
-/// The most that may be held at each level.
+/// The maximum bytes and requests for one [`MemoryAccount`].
 #[derive(Debug, Clone, Copy)]
 struct BudgetLimits {
     bytes: usize,
     requests: usize,
 }
 
-/// The budget of a listener.
+/// The memory budget of a listener.
 pub(super) struct MemoryBudget {
-    /// All, a source's part and a connection's part.
+    /// The limits for the whole listener, for each source and for each connection, in that order.
     most: [BudgetLimits; 3],
     all: Arc<MemoryAccount>,
-    /// By `tenant/source`. Sources are few, and none is forgotten: coming and going would be a cost of each request.
+    /// The accounts by `tenant/source`. Entries are never removed: there are few sources, and inserting and removing
+    /// entries would slow down every request.
     sources: DashMap<String, Arc<MemoryAccount>>,
     load: Arc<LocalLoad>,
 }
 
 impl MemoryBudget {
     pub fn new(limits: &ConnectionLimits, load: Arc<LocalLoad>) -> Self {
-        // The largest delivery fits into every part, however small the budget is.
+        // Every limit allows at least one delivery of the maximum size, however small the budget is.
         let largest = limits.max_body.saturating_add(limits.max_header_bytes);
         let most = [1, OF_SOURCE, OF_CONNECTION].map(|part| BudgetLimits {
             bytes: (limits.memory_budget / part).max(largest),
@@ -74,8 +76,8 @@ impl MemoryBudget {
         }
     }
 
-    /// Returns the share of one more request of a source that exists, named `tenant/source`; `None` where there are too many in
-    /// flight.
+    /// Charges a new request to the budget. `source` is the `tenant/source` name of an existing source. Returns `None`
+    /// if too many requests are in flight.
     pub fn share(
         self: &Arc<Self>,
         source: &str,
@@ -94,11 +96,11 @@ impl MemoryBudget {
     }
 }
 
-/// A request's share of the budget. Ends with the request's work.
+/// The part of the budget that one request uses. It is released on drop, when the request has been processed.
 pub(super) struct BudgetShare {
     budget: Arc<MemoryBudget>,
     parts: [Arc<MemoryAccount>; 3],
-    /// At how many of the levels the request is counted: at all of them, unless it was refused.
+    /// The number of accounts in `parts` that count this request. All three do, unless the request was rejected.
     requests: usize,
     bytes: usize,
 }
@@ -114,12 +116,12 @@ impl BudgetShare {
         true
     }
 
-    /// Returns what it holds, in bytes.
+    /// Returns the number of bytes charged to this request.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Takes as many bytes as are missing to hold so many; `false` where they are not to be had.
+    /// Increases the request's share to `bytes` in total. Returns `false` if that would exceed a limit.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         for (level, part) in self.parts.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Requests from the command line: to a gateway's own listeners, or to a developer's application.
+//! The HTTP client of the command line. It sends requests to a gateway's listeners or to a developer's application.
 
 pub mod tls;
 
@@ -19,12 +19,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// A gateway's listeners, and where each is said to be.
+/// Identifies one of a gateway's listeners in error messages and hints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListenerKind {
-    /// Deliveries come in here.
+    /// The listener that receives deliveries.
     Ingress,
-    /// Health, metrics and the queue are here.
+    /// The listener that serves health, metrics and the queued events.
     Admin,
 }
 
@@ -46,51 +46,51 @@ impl fmt::Display for ListenerKind {
     }
 }
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// Nobody listens there.
+    /// The connection could not be established.
     #[error(
         "cannot reach {listener} at {address}: {reason}\n\
          hint: is the gateway running? {}", listener.hint()
     )]
     Connect {
-        /// Which.
+        /// The listener that the request was for.
         listener: ListenerKind,
-        /// Where.
+        /// The address of the listener.
         address: SocketAddr,
-        /// The system's word for it.
+        /// The error from the operating system.
         reason: io::Error,
     },
-    /// Not the answer of a gateway.
+    /// The connection was established, but no valid HTTP response arrived.
     #[error("{listener} at {address} did not answer: {reason}")]
     Answer {
-        /// Which.
+        /// The listener that the request was for.
         listener: ListenerKind,
-        /// Where.
+        /// The address of the listener.
         address: SocketAddr,
-        /// What came instead.
+        /// A description of the TLS or HTTP error.
         reason: String,
     },
 }
 
-/// An answer, read whole.
+/// A response whose body has been read completely.
 #[derive(Debug)]
 pub struct BufferedResponse {
-    /// The status.
+    /// The status code.
     pub status: StatusCode,
-    /// The headers.
+    /// The response headers.
     pub headers: HeaderMap,
-    /// The body.
+    /// The response body.
     pub body: Bytes,
 }
 
-/// Returns the status and body of a `GET` to an admin listener that wants no token.
+/// Sends a `GET` request without a token to the admin listener. Returns the status and body.
 pub async fn get(address: SocketAddr, target: &str) -> Result<(StatusCode, Bytes), ClientError> {
     get_as(None, address, target).await
 }
 
-/// Returns the status and body of a `GET` to the admin listener, with its token where it wants one.
+/// Sends a `GET` request to the admin listener, with `token` if given. Returns the status and body.
 pub async fn get_as(
     token: Option<&AdminToken>,
     address: SocketAddr,
@@ -108,7 +108,8 @@ fn with_token(request: request::Builder, token: Option<&AdminToken>) -> request:
     }
 }
 
-/// Returns the status and body of a `POST` to the admin listener, with a header that says what it is for.
+/// Sends a `POST` request to the admin listener, with `header` set to `yes` to confirm the action. Returns the status
+/// and body.
 pub async fn post_as(
     token: Option<&AdminToken>,
     address: SocketAddr,
@@ -120,19 +121,19 @@ pub async fn post_as(
     Ok((reply.status, reply.body))
 }
 
-/// Where a gateway or an application takes requests.
+/// The address of a gateway or an application.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
-    /// Its addresses, which are tried in turn: `localhost` has two. Never empty.
+    /// The socket addresses, which are tried in order. Never empty. For example, `localhost` can have two.
     pub addresses: Vec<SocketAddr>,
-    /// The name that it is asked by, with the port where one was named.
+    /// The host name to send in requests, with the port if the URL had one.
     pub authority: http::uri::Authority,
-    /// How it is spoken to by TLS, where it is.
+    /// The TLS configuration, or `None` for plain HTTP.
     pub tls: Option<Arc<ClientConfig>>,
 }
 
 impl From<SocketAddr> for Endpoint {
-    /// Returns a gateway in clear, which is asked by its address.
+    /// Creates a plain HTTP endpoint that uses the socket address as its host name.
     fn from(address: SocketAddr) -> Self {
         let authority = http::uri::Authority::try_from(address.to_string());
         Self {
@@ -143,13 +144,13 @@ impl From<SocketAddr> for Endpoint {
     }
 }
 
-/// Why a text leads nowhere.
+/// The reason why a URL cannot be used as an [`Endpoint`].
 #[derive(Debug, thiserror::Error)]
 pub enum UrlError {
-    /// It is no URL of HTTP, or has a user in it.
+    /// The text is not an HTTP or HTTPS URL, or contains a user name.
     #[error("it is no URL with http:// or https://, and without a user")]
     Form,
-    /// Its host has no address.
+    /// The host name could not be resolved.
     #[error("no address of `{0}` is found")]
     Host(String),
     /// TLS cannot be set up.
@@ -158,7 +159,8 @@ pub enum UrlError {
 }
 
 impl Endpoint {
-    /// Returns where a URL leads, and its path and query. `own` is a certificate that needs no authority.
+    /// Parses a URL and resolves its host. Returns the endpoint, and the URL's path and query. The certificate `own` is
+    /// trusted even if no certificate authority signed it.
     pub fn of_url(
         url: &str,
         own: Option<CertificateDer<'static>>,
@@ -193,7 +195,7 @@ impl Endpoint {
     }
 }
 
-/// Returns a host without the brackets of IPv6.
+/// Returns the host, without the brackets around an IPv6 address.
 fn host(authority: &http::uri::Authority) -> &str {
     authority
         .host()
@@ -208,7 +210,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Sends a delivery to where deliveries come in.
+/// Sends a webhook request to an endpoint and reads the whole response.
 pub async fn deliver(
     to: &Endpoint,
     method: &Method,
@@ -219,12 +221,13 @@ pub async fn deliver(
     let mut request = Request::builder().method(method).uri(target);
     for (name, value) in headers {
         request = match name == http::header::CONTENT_LENGTH {
-            // A body may have been edited, or have come in chunks beside a wrong length.
+            // Use the actual length. The body may have been edited, or may have arrived chunked with a wrong
+            // `Content-Length`.
             true => request.header(name, body.len()),
             false => request.header(name, value),
         };
     }
-    // Some providers sign it.
+    // Keep an existing `Host` header, because some providers sign it.
     if !headers.contains_key(http::header::HOST) {
         request = request.header("host", to.authority.as_str());
     }
@@ -295,7 +298,7 @@ async fn send(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let answer = sender.send_request(request.body(Full::new(body))?);
-    // A request that hyper queues just as the connection ends fails only once its sender is dropped.
+    // If the connection closes just as hyper queues the request, the request does not fail until the sender is dropped.
     drop(sender);
     let (head, body) = answer.await?.into_parts();
     Ok(BufferedResponse {

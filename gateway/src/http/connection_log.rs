@@ -1,6 +1,7 @@
-//! Lines about connections that the gateway ends before they have made a request: no source knows of those.
+//! Logs connections that the gateway closes before they have sent a valid request. These connections cannot be
+//! attributed to a source.
 //!
-//! A peer that only connects and leaves, as a load balancer's probe does, is refused nothing and leaves no line.
+//! A peer that connects and then disconnects, such as a load balancer's health check, is not logged as a rejection.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -8,15 +9,15 @@ use std::net::SocketAddr;
 use super::ConnectionLimits;
 use crate::telemetry::Telemetry;
 
-/// The target of these lines.
+/// The log target of this module.
 const HTTP: &str = "hookgate::http";
 
-/// A head that has begun and does not end.
+/// The error for a request head that started to arrive but was not completed in time.
 #[derive(Debug, thiserror::Error)]
 #[error("its head takes too long")]
 pub(super) struct HeaderTimeout;
 
-/// Logs a connection that is closed because its address has as many as it may.
+/// Logs a connection that was closed because its IP address has reached the connection limit.
 pub(super) fn tell_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetry: &Telemetry) {
     if let Some(line) = telemetry.connection_line("too-many-connections") {
         tracing::warn!(
@@ -27,7 +28,7 @@ pub(super) fn tell_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetr
     }
 }
 
-/// Logs the error that ended a connection, of whose last head `read` bytes had come.
+/// Logs the error that ended a connection. `read` is the number of bytes received of the last request head.
 pub(super) fn tell(
     error: &(dyn Error + 'static),
     from: SocketAddr,
@@ -68,7 +69,7 @@ pub(super) fn tell(
     }
 }
 
-/// Why a connection was refused.
+/// The reason why the gateway rejected a connection.
 #[derive(Clone, Copy)]
 enum CloseCause {
     LargeHead,
@@ -78,7 +79,8 @@ enum CloseCause {
 }
 
 impl CloseCause {
-    /// Returns `None` if the error refuses nothing: the peer has left.
+    /// Classifies a connection error. Returns `None` if it is not a rejection, for example because the peer
+    /// disconnected.
     fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         if let Some(error) = error.downcast_ref::<hyper::Error>() {
             return match error.is_parse_too_large() {

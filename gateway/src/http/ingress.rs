@@ -1,4 +1,5 @@
-//! Deliveries from the wire: route, admit, read. What is decided about them is the pipeline's.
+//! Receives deliveries over HTTP: finds the source, applies the limits and reads the body. The pipeline then decides
+//! whether to accept the delivery.
 
 mod early_reject;
 
@@ -25,14 +26,14 @@ use crate::telemetry::Step;
 use crate::tenants::Source;
 use early_reject::EarlyReject;
 
-/// The listener that providers call.
+/// The request handler of the listener that providers send webhooks to.
 pub struct Ingress<B> {
     gateway: Arc<Gateway<B>>,
     limits: ConnectionLimits,
     budget: Arc<MemoryBudget>,
 }
 
-/// Where a delivery goes: the parts of `/in/{tenant}/{source}[/rest]`.
+/// The parts of a delivery's path, `/in/{tenant}/{source}[/rest]`.
 struct DeliveryPath<'a> {
     tenant: &'a str,
     source: &'a str,
@@ -51,14 +52,14 @@ impl<'a> DeliveryPath<'a> {
     }
 }
 
-/// Returns the source that a path and query lead to, as TENANT/SOURCE, and the rest of the path.
+/// Splits a request target into the source, as `TENANT/SOURCE`, and the rest of the path. The query is ignored.
 pub fn route(target: &str) -> Option<(&str, &str)> {
     let path = target.split('?').next()?;
     let rest = DeliveryPath::of(path)?.rest;
     Some((source_of(path, rest), rest))
 }
 
-/// What providers deliver and try a URL with.
+/// The methods that providers use to deliver events or to verify a URL.
 const METHODS: [Method; 6] = [
     Method::POST,
     Method::PUT,
@@ -69,7 +70,7 @@ const METHODS: [Method; 6] = [
 ];
 
 impl<B: Backend> Ingress<B> {
-    /// Makes a listener for this gateway.
+    /// Creates the ingress handler for a gateway.
     pub fn new(gateway: Arc<Gateway<B>>, limits: ConnectionLimits) -> Self {
         let load = Arc::clone(gateway.pressure.load());
         let budget = Arc::new(MemoryBudget::new(&limits, load));
@@ -87,7 +88,7 @@ impl<B: Backend> Ingress<B> {
         Some((Arc::clone(source), route.rest.to_owned()))
     }
 
-    /// Takes a delivery to its answer; says whether its body was left unread.
+    /// Processes a delivery. Returns the response, and whether the request body was left unread.
     async fn answer(
         &self,
         source: &Arc<Source>,
@@ -134,7 +135,7 @@ impl<B: Backend> Ingress<B> {
         (answer, is_unread)
     }
 
-    /// Admits a request and reads its body, which holds the returned share of the memory budget.
+    /// Checks a request against the limits and reads its body. Returns the body and its share of the memory budget.
     async fn receive(
         &self,
         head: &Parts,
@@ -161,7 +162,8 @@ impl<B: Backend> Ingress<B> {
         Ok((body, share))
     }
 
-    /// Reads a body, counting as it comes: what was announced may be a lie. One frame is not copied.
+    /// Reads a body and counts its bytes as they arrive, because the declared length may be false. A body that arrives
+    /// in a single frame is not copied.
     async fn read(
         &self,
         mut body: Incoming,
@@ -182,14 +184,14 @@ impl<B: Backend> Ingress<B> {
             let Some(frame) = frame else {
                 break;
             };
-            // The sender is gone, or does not speak HTTP: nobody will read the answer.
+            // The sender has disconnected or sent invalid HTTP, so it will not read the response.
             let Ok(frame) = frame else {
                 return Err(too_slow);
             };
             let Ok(data) = frame.into_data() else {
                 continue;
             };
-            // Frames of HTTP/2 without data, one after the other, would never let the time be up.
+            // An endless series of empty HTTP/2 frames is always ready, so `timeout_at` would never fire.
             if data.is_empty() && Instant::now() >= due {
                 return Err(too_slow);
             }
@@ -216,8 +218,8 @@ impl<B: Backend> Ingress<B> {
         })
     }
 
-    /// Returns what a body takes with `more` bytes on top of those that were read: double of what it took so far where
-    /// that is too little, so that it is not copied for each frame.
+    /// Returns the buffer capacity for the `read` bytes received so far plus `more`. If the current capacity `so_far`
+    /// is too small, it is at least doubled, up to `max_body`, so that the body is not copied for every frame.
     fn capacity(&self, read: usize, so_far: usize, more: usize) -> usize {
         let needed = read + more;
         if needed <= so_far || read == 0 {
@@ -226,7 +228,7 @@ impl<B: Backend> Ingress<B> {
         needed.max(2 * so_far).min(self.limits.max_body)
     }
 
-    /// Returns when the next bytes of a body have to be there, of which so many are.
+    /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.
     fn due(&self, begun: Instant, read: usize) -> Instant {
         let ConnectionLimits {
             body_timeout,
@@ -245,13 +247,13 @@ impl<B: Backend> Ingress<B> {
     }
 }
 
-/// Returns `tenant/source` of a path that a source was found by, and that ends so.
+/// Returns the `tenant/source` part of a delivery's path. `rest` is the part of the path after the source.
 fn source_of<'a>(path: &'a str, rest: &str) -> &'a str {
     let name = path.strip_prefix("/in/").unwrap_or(path);
     name.strip_suffix(rest).unwrap_or(name)
 }
 
-/// Returns what a head holds, in bytes.
+/// Returns the size of a request's target and headers, in bytes.
 fn size(head: &Parts) -> usize {
     let target = head
         .uri

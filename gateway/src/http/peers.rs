@@ -1,30 +1,30 @@
-//! How many connections each address has: one that takes all of them keeps everybody else out.
+//! Limits the number of connections per IP address, so that one client cannot use all connections and lock others out.
 //!
-//! An IPv6 network of 64 bits counts as one address: whoever has one has all of it.
+//! An IPv6 /64 network counts as one address, because a client usually controls the whole network.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use dashmap::DashMap;
 
-/// The connections by address.
+/// Counts the open connections of each IP address.
 #[derive(Debug)]
 pub(super) struct PeerConnections {
     most: usize,
     open: DashMap<IpAddr, usize>,
 }
 
-/// One connection's place among its address's.
+/// A guard that counts one connection towards its address's limit until it is dropped.
 pub(super) struct PeerSlot(Option<(Arc<PeerConnections>, IpAddr)>);
 
 impl PeerConnections {
-    /// Makes at most so many for each address; 0 for no limit.
+    /// Creates a counter that allows `most` connections per address. 0 disables the limit.
     pub fn new(most: usize) -> Self {
         let open = DashMap::new();
         Self { most, open }
     }
 
-    /// Returns a place for one more; `None` where that address has as many as it may.
+    /// Counts a new connection from `address`. Returns `None` if the address has reached its limit.
     pub fn place(self: &Arc<Self>, address: IpAddr) -> Option<PeerSlot> {
         if self.most == 0 {
             return Some(PeerSlot(None));

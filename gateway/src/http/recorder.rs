@@ -1,6 +1,8 @@
-//! A listener in front of a gateway: each request goes on as it came, and is shown to somebody before it is answered.
+//! A recording proxy in front of a gateway. It forwards each request unchanged, and passes the request and the
+//! gateway's response to an observer before it responds.
 //!
-//! The answer is the gateway's, so a 2xx is its promise. Without one it is 503.
+//! The sender receives the gateway's response, so a 2xx status carries the gateway's usual guarantee. If the gateway
+//! does not respond, the sender receives 503.
 
 use std::sync::Arc;
 
@@ -19,10 +21,10 @@ use super::response_body::{ResponseBody, response};
 use super::{ConnectionLimits, MemoryAccount, RequestHandler, closing};
 use crate::outcome::Outcome;
 
-/// The most requests that are in memory at once. Others wait.
+/// The maximum number of requests held in memory. Further requests wait.
 const AT_ONCE: usize = 32;
 
-/// The headers that say how bytes travel on one connection.
+/// The hop-by-hop headers, which apply to a single connection and are not forwarded.
 const OF_CONNECTION: [HeaderName; 7] = [
     header::CONNECTION,
     header::EXPECT,
@@ -33,31 +35,32 @@ const OF_CONNECTION: [HeaderName; 7] = [
     HeaderName::from_static("keep-alive"),
 ];
 
-/// A request as it came, and what the gateway answered.
+/// A forwarded request and the gateway's response to it.
 pub struct Exchange {
-    /// When it came, in ms since 1970.
+    /// When the request arrived, in milliseconds since the Unix epoch.
     pub received_at: u64,
-    /// Its method.
+    /// The request method.
     pub method: Method,
-    /// Its path and query.
+    /// The path and query of the request.
     pub target: String,
-    /// Its headers, without those of the connection.
+    /// The request headers, without hop-by-hop headers.
     pub headers: HeaderMap,
-    /// Its body.
+    /// The request body.
     pub body: Bytes,
-    /// The gateway's answer.
+    /// The gateway's response, or the reason why there was none.
     pub reply: Result<BufferedResponse, ClientError>,
 }
 
-/// What a recorder has seen.
+/// A notification from a [`Recorder`] to its observer.
 pub enum RecorderEvent {
-    /// A request that went on. Its sender waits until the second part is dropped.
+    /// A request was forwarded. The client gets its response only after the observer drops the `oneshot::Sender`.
     Passed(Box<Exchange>, oneshot::Sender<()>),
-    /// A request to this path whose body was too large or too slow, and its answer's status.
+    /// A request was not forwarded because its body was too large or too slow. Contains its path and the response
+    /// status.
     Unread(String, u16),
 }
 
-/// The listener's handler.
+/// The request handler of the recording proxy.
 pub struct Recorder {
     to: Endpoint,
     limits: ConnectionLimits,
@@ -66,7 +69,8 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Makes one for the gateway at `to`, and returns with it what it will see.
+    /// Creates a recorder that forwards to the gateway at `to`. Also returns the receiver of the recorder's
+    /// notifications.
     pub fn new(to: Endpoint, limits: ConnectionLimits) -> (Self, mpsc::Receiver<RecorderEvent>) {
         let (seen, shown) = mpsc::channel(AT_ONCE);
         let places = Arc::new(Semaphore::new(AT_ONCE));
@@ -97,7 +101,7 @@ impl Recorder {
         let received_at = SystemClock.wall_ms();
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
         let mut headers = end_to_end(head.headers);
-        // HTTP/2 has it in the place of the header.
+        // HTTP/2 sends the host in `:authority` instead of a `Host` header.
         let host = head.uri.authority().map(http::uri::Authority::as_str);
         if let Some(host) = host.and_then(|host| HeaderValue::from_str(host).ok()) {
             headers.entry(header::HOST).or_insert(host);
@@ -155,7 +159,8 @@ impl RequestHandler for Recorder {
                 return closing(answer, head.version, true);
             }
         };
-        // A task of its own: what the gateway took is recorded, even if its sender has left.
+        // Forward in a separate task, so that a request that reached the gateway is recorded even if the client
+        // disconnects.
         let passed = tokio::spawn(Arc::clone(self).pass(head, body, place)).await;
         let answer = passed.ok().flatten();
         answer.unwrap_or_else(|| own(Outcome::Unavailable))

@@ -1,16 +1,17 @@
-//! An answer on its way out.
+//! Converts an [`HttpResponse`] into the response type that hyper sends.
 
 use http::Response;
 
 use crate::outcome::HttpResponse;
 
 #[cfg(not(feature = "failpoints"))]
-/// The body of an answer.
+/// The body of a response to a delivery.
 pub type ResponseBody = http_body_util::Full<bytes::Bytes>;
 #[cfg(feature = "failpoints")]
 pub use torn::ResponseBody;
 
-/// Returns the response for an answer. Its headers were checked when they were made; one that is none is left out.
+/// Builds the response to a delivery. The headers were validated when they were created. If one is invalid
+/// nevertheless, the response has only the status, without headers or body.
 pub(super) fn response(answer: HttpResponse, delivery: uuid::Uuid) -> Response<ResponseBody> {
     let mut builder = Response::builder().status(answer.status);
     if !delivery.is_nil() {
@@ -27,7 +28,7 @@ pub(super) fn response(answer: HttpResponse, delivery: uuid::Uuid) -> Response<R
     })
 }
 
-/// A body that can be cut in the middle, by the death of the process.
+/// A response body with a fail point in the middle, so that tests can kill the process during a response.
 #[cfg(feature = "failpoints")]
 mod torn {
     use std::convert::Infallible;
@@ -39,10 +40,10 @@ mod torn {
 
     use crate::failpoint;
 
-    /// Two halves with a place between them.
+    /// A body that is sent in two halves, with a fail point between them.
     pub struct ResponseBody {
         rest: Bytes,
-        /// What is sent before the fail point; the connection flushes it while the body waits.
+        /// The half that is sent before the fail point. The body then yields once, so that the connection flushes it.
         head: Option<Bytes>,
         waited: bool,
     }

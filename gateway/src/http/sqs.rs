@@ -1,9 +1,9 @@
-//! The listener for consumers: the protocol of SQS (AWS JSON 1.0) on the queues of this process, so that a consumer of
-//! SQS works on them unchanged.
+//! The SQS-compatible listener. It serves the embedded queues over the SQS protocol (AWS JSON 1.0), so that SQS
+//! consumers work without changes.
 //!
-//! Every request is signed with an access key, or it learns nothing. Messages come out; nothing goes in: sending is the
-//! gateway's alone. What a request may hold is bounded before it is read, and a receive that waits ends when the gateway
-//! stops. This file authenticates and dispatches; what each operation does stands in `operations`.
+//! Every request must be signed with an access key. Consumers can receive messages but cannot send any, because only
+//! the gateway writes to the queues. The size of a request is limited before it is read, and long polls end when the
+//! gateway stops. This file authenticates and dispatches requests, and `operations` implements them.
 
 pub mod access_secret;
 mod error;
@@ -36,24 +36,25 @@ use signature::Signer;
 pub use operations::queue_url;
 pub use signature::{AccessKeys, key_id};
 
-/// The largest body of a request, in bytes: ten receipt handles or the names of all attributes are far smaller.
+/// The maximum size of a request body, in bytes. Ten receipt handles, or the names of all attributes, need far less.
 const MAX_BODY: usize = 256 << 10;
 
-/// How long a body may take to arrive.
+/// The time limit for receiving a request body.
 const BODY: Duration = Duration::from_secs(10);
 
-/// Bodies that are read and verified at once: with [`MAX_BODY`], 16 MiB at most before anybody has proved anything.
+/// The maximum number of bodies that are read and verified concurrently. Together with [`MAX_BODY`], this limits the
+/// memory used by unauthenticated requests to 16 MiB.
 const AT_ONCE: usize = 64;
 
-/// What an operation's name begins with in the header `x-amz-target`.
+/// The prefix of the operation name in the `x-amz-target` header.
 const TARGET: &str = "AmazonSQS.";
 
-/// The consumers' listener.
+/// The request handler of the SQS-compatible listener.
 pub struct SqsHandler<C> {
     queues: Arc<C>,
     keys: Arc<ArcSwap<AccessKeys>>,
     clock: SharedClock,
-    /// What its own URLs begin with.
+    /// The scheme of the queue URLs in responses: `http` or `https`.
     scheme: &'static str,
     telemetry: SharedTelemetry,
     reading: Semaphore,
@@ -61,7 +62,7 @@ pub struct SqsHandler<C> {
 }
 
 impl<C: Consume> SqsHandler<C> {
-    /// Makes a listener on these queues for who has one of these keys.
+    /// Creates a handler that serves `queues` to clients that sign with one of `keys`.
     pub fn new(
         queues: Arc<C>,
         keys: Arc<ArcSwap<AccessKeys>>,
@@ -80,20 +81,20 @@ impl<C: Consume> SqsHandler<C> {
         }
     }
 
-    /// Returns what ends every receive that waits.
+    /// Returns a token that ends all long polls when it is cancelled.
     pub fn stop(&self) -> CancellationToken {
         self.stop.clone()
     }
 
-    /// Reads a request's body and finds out who asks.
+    /// Reads the request body and verifies the signature. Returns the body and the signer.
     async fn authenticate(
         &self,
         head: &Parts,
         body: Incoming,
     ) -> Result<(Bytes, Signer), SqsError> {
-        // Before a byte of it is read: who names no access key of these costs nothing.
+        // Check the access key id first, so that no body is read for a client without a known id.
         signature::names_key(head, &self.keys.load())?;
-        // Never closed.
+        // `acquire` cannot fail, because the semaphore is never closed.
         let _reading = self.reading.acquire().await;
         let body = read(body).await?;
         let signer = signature::verify(head, &body, &self.keys.load(), self.clock.wall_ms())?;
@@ -138,7 +139,7 @@ async fn read(body: Incoming) -> Result<Bytes, SqsError> {
     }
 }
 
-/// Writes an answer in the form of AWS JSON 1.0, with an id of its own.
+/// Builds an AWS JSON 1.0 response with a new request id.
 fn json(body: &Value) -> Response<Full<Bytes>> {
     let mut answer = Response::new(Full::from(body.to_string()));
     let headers = answer.headers_mut();
@@ -163,7 +164,7 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
         let version = head.version;
         match self.answer(head, body).await {
             Ok(answer) => json(&answer),
-            // Its body may not have been read.
+            // After an error, the request body may be unread.
             Err(refusal) => closing(refusal.answer(), version, true),
         }
     }

@@ -1,4 +1,4 @@
-//! Real sockets and hostile bytes against a gateway whose plugin notes what it sees.
+//! Tests the HTTP server over real sockets, including with malformed input. A fake plugin records the deliveries.
 
 mod admin;
 mod disconnects;
@@ -60,7 +60,7 @@ async fn rig_on<B: Backend>(
     let telemetry = Arc::new(Telemetry::default());
     let backend = backend(&clock);
     let gateway = Gateway::new(backend, clock, Arc::clone(&telemetry), Timing::default());
-    // Accepts everything, by its content.
+    // The plugin accepts every delivery. It returns no event id, so events are identified by their content.
     let plugin = Arc::new(FakePlugin::of(
         r#"{"v":1,"name":"noting","version":"1"}"#,
         Ok(Verdict::Accept(Event::default())),
@@ -130,7 +130,7 @@ impl<B: Backend> TestServer<B> {
     }
 }
 
-/// Reads to the end of the answer: a reset by a gateway that does not read on ends it too.
+/// Reads until the connection closes. A reset also counts, which happens if the gateway leaves request data unread.
 async fn read_all(stream: &mut TcpStream) -> String {
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer).await;
@@ -314,7 +314,7 @@ async fn a_port_that_is_taken_is_told_with_a_hint() {
     );
 }
 
-/// Returns an HTTP/2 exchange on a stream that is ready for it.
+/// Sends `count` concurrent deliveries over HTTP/2 on a connected stream, and returns their response statuses.
 async fn deliver_http2<S>(stream: S, count: usize) -> Vec<u16>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -385,7 +385,8 @@ async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls
     );
 }
 
-/// Returns a certificate for localhost in files, and what trusts it.
+/// Writes a certificate and key for `localhost`. Returns their paths and a client configuration that trusts the
+/// certificate.
 fn certificate(directory: &std::path::Path) -> (tls::TlsFiles, rustls::ClientConfig) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = tls::TlsFiles {

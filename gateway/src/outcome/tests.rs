@@ -16,7 +16,7 @@ fn response(status: Option<u16>) -> Response {
     }
 }
 
-/// Every outcome's answer, as a table.
+/// Compares the response of every outcome with a snapshot.
 #[test]
 fn every_outcome_has_one_answer() {
     let rejected = [

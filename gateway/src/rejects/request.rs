@@ -1,7 +1,7 @@
-//! What is kept of a refused request: enough to recognise it, and no credential.
+//! Redacts a rejected request, keeping enough to recognize it but no credentials.
 //!
-//! A refused request may hold a good secret in a place where nobody looks for one. So a header's value is withheld by its
-//! name, by its form, and where it is one of the source's secrets; a query always is.
+//! A rejected request may carry a valid secret in an unexpected place. A header value is therefore redacted if its name
+//! or format suggests a credential, or if it is one of the source's secrets. The query string is always redacted.
 
 use std::sync::OnceLock;
 
@@ -15,16 +15,16 @@ use crate::delivery::url::Url;
 use crate::delivery::{Delivery, redact};
 use crate::tenants::{ReadySource, Source};
 
-/// What stands for a value that is withheld, and for the end of one that is cut.
+/// The marker that replaces a redacted value or the end of a truncated value.
 const LEFT_OUT: &str = "…";
-/// The most headers that are kept, and the bytes of all of them.
+/// The maximum number of stored headers, and their maximum total size in bytes.
 const MAX_HEADERS: usize = 50;
 const MAX_BYTES: usize = 4 << 10;
-/// The bytes that are kept of a method or a header's name, and of a value.
+/// The maximum stored length of a method or header name, and of a header value, in bytes.
 const MAX_NAME: usize = 64;
 const MAX_VALUE: usize = 256;
 
-/// Headers that HTTP and its proxies give a meaning to, and that hold no credential.
+/// Standard HTTP and proxy headers that contain no credentials.
 const PLAIN: [&str; 19] = [
     "accept",
     "accept-encoding",
@@ -47,15 +47,15 @@ const PLAIN: [&str; 19] = [
     "x-forwarded-proto",
 ];
 
-/// A refused request.
+/// A rejected request without its credentials and body.
 #[derive(Debug, Serialize)]
 pub struct RedactedRequest {
     method: String,
-    /// With `?…` for its query.
+    /// The request path. A query string is replaced with `?…`.
     path: String,
     headers: Vec<(String, String)>,
     headers_left_out: usize,
-    /// As read; of a body that was not, as announced, if it was.
+    /// The size of the body. If the body was not fully read, this is the length that the sender declared, if any.
     body_bytes: Option<u64>,
     #[serde(serialize_with = "hex")]
     body_sha256: OnceLock<[u8; 32]>,
@@ -66,14 +66,14 @@ fn hex<S: Serializer>(digest: &OnceLock<[u8; 32]>, to: S) -> Result<S::Ok, S::Er
 }
 
 impl RedactedRequest {
-    /// Returns what is kept of a request that was read whole. Its digest comes by [`Self::hash`].
+    /// Redacts a request whose body was fully read. [`Self::hash`] adds the body's digest later.
     pub(super) fn read(delivery: &Delivery, source: &Source) -> Self {
         let size = Some(delivery.body.len() as u64);
         let (method, headers) = (&delivery.method, &delivery.headers);
         Self::of(method, &delivery.target, headers, size, Some(source))
     }
 
-    /// Returns what is kept of a request whose body, of the announced size, was not read to its end.
+    /// Redacts a request whose body was not fully read. `announced` is the body length that the sender declared.
     pub fn unread(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
         let target = head.uri.path_and_query().map_or("", |it| it.as_str());
         Self::of(&head.method, target, &head.headers, announced, source)
@@ -112,7 +112,8 @@ impl RedactedRequest {
     }
 }
 
-/// Returns a header's value as it may be kept. Without a source that works, nothing says where credentials are.
+/// Returns a header value that is safe to store. Without a working source it is unknown which headers carry
+/// credentials, so only the headers in `PLAIN` keep their values.
 fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
     let is_plain = PLAIN.contains(&name.as_str());
     let value = value.as_bytes();
@@ -126,14 +127,15 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) ->
         return LEFT_OUT.into();
     }
     let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
-    // Proxies repeat the URL in headers of their own.
+    // Proxies copy the URL into headers, so redact URLs in header values too.
     match text.contains("://") || text.contains('?') {
         true => Url::of(&text).shown(),
         false => cut(&text, MAX_VALUE),
     }
 }
 
-/// Returns whether a value is one of the source's secrets, or has one after a word, as in `Token SECRET` or `key=SECRET`.
+/// Returns whether a header value is one of the source's secrets, either alone or after a prefix as in `Token SECRET`
+/// or `key=SECRET`.
 fn holds_secret(value: &[u8], ready: &ReadySource) -> bool {
     let after_word = value.splitn(2, |byte| b" =:".contains(byte)).nth(1);
     let mut both = [value]
@@ -142,14 +144,14 @@ fn holds_secret(value: &[u8], ready: &ReadySource) -> bool {
     both.any(|text| ready.setup.keys.has_secret(text))
 }
 
-/// Returns whether a header's name or the form of its value is that of a credential.
+/// Returns whether a header's name or the format of its value suggests a credential.
 fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
     const SCHEMES: [&[u8]; 2] = [b"basic ", b"bearer "];
     let has_scheme = SCHEMES.iter().any(|scheme| {
         let begin = value.get(..scheme.len());
         begin.is_some_and(|begin| begin.eq_ignore_ascii_case(scheme))
     });
-    // Ids are as random as keys, and are what a provider's own log is searched by.
+    // Ids look as random as keys, but are kept because operators need them to search the provider's logs.
     let is_id = ["-id", "-delivery", "-uuid"].map(|end| name.as_str().ends_with(end));
     redact::is_withheld(name)
         || redact::may_prove(name)
@@ -157,7 +159,7 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
         || (!is_id.contains(&true) && is_opaque(value))
 }
 
-/// Returns whether a value holds a long word with letters and digits, as keys, MACs and tokens do.
+/// Returns whether a value contains a long word with both letters and digits, as keys, MACs and tokens do.
 fn is_opaque(value: &[u8]) -> bool {
     const LONG: usize = 16;
     let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
@@ -168,7 +170,7 @@ fn is_opaque(value: &[u8]) -> bool {
     })
 }
 
-/// Returns the first bytes of a text, and marks where more were.
+/// Truncates `text` to at most `bytes` bytes, and appends `…` if anything was removed.
 pub(super) fn cut(text: &str, bytes: usize) -> String {
     match text.len() > bytes {
         true => [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat(),

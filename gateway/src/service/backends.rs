@@ -1,6 +1,7 @@
-//! The backends that a configuration can choose: a closed list, opened here and nowhere else.
+//! Opens the claim store and queue that the configuration selects, and dispatches calls to them. No other module opens
+//! a backend.
 //!
-//! Every match names each kind, so a new store or queue does not compile until each question has its answer.
+//! Every `match` lists all kinds, so adding a store or queue causes a compile error wherever it has to be handled.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -30,11 +31,11 @@ use crate::store::{
 };
 use crate::telemetry::Telemetry;
 
-/// Claims and messages that those in memory keep: the oldest are forgotten, or what is only for measuring would
-/// grow for ever, and growing would be what is measured.
+/// The maximum number of claims or messages in a memory backend, which drops the oldest beyond that. These backends
+/// exist for benchmarks, where unbounded growth would distort the results.
 const IN_MEMORY: usize = 16_384;
 
-/// The claim stores.
+/// A claim store of any supported kind.
 pub(crate) enum AnyStore {
     Embedded(Arc<Embedded>),
     Memory(MemoryStore),
@@ -43,7 +44,7 @@ pub(crate) enum AnyStore {
 }
 
 impl AnyStore {
-    /// Returns the store's database if it can hold the queue too.
+    /// Returns the store's database if the queue can be kept in the same database.
     fn database(&self) -> Option<&Arc<Embedded>> {
         match self {
             Self::Embedded(embedded) => Some(embedded),
@@ -52,23 +53,23 @@ impl AnyStore {
     }
 }
 
-/// The queues.
+/// A queue of any supported kind.
 pub(crate) enum AnyQueue {
     Embedded(Arc<Embedded>),
     Memory(MemoryQueue),
     Sqs(SqsQueue),
 }
 
-/// A store and a queue, which may be one database.
+/// A claim store and a queue, which may share one embedded database.
 pub(crate) struct Backends {
     store: AnyStore,
     queue: AnyQueue,
     fused: Option<Arc<Embedded>>,
-    /// The clocks that are compared with this machine's.
+    /// The measured clock skew of each remote backend.
     pub(crate) skews: Vec<Arc<ClockSkew>>,
 }
 
-/// Why there are no backends.
+/// The reason why the claim store or the queue could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackendOpenError {
     #[error(transparent)]
@@ -81,13 +82,13 @@ pub(crate) enum BackendOpenError {
     NoQueue,
 }
 
-/// The findings about the live backends, each with the section of the configuration that it is about.
+/// The results of inspecting the backends. Each finding is paired with the configuration section that it concerns.
 pub(crate) struct BackendFindings {
     pub(crate) findings: Vec<(&'static str, Finding)>,
     pub(crate) queue: Option<QueueFacts>,
 }
 
-/// A resource that [`Backends::create`] made, or found made.
+/// A resource that [`Backends::create`] has created, or that already existed.
 pub(crate) enum CreatedResource {
     Table,
     /// The queue and its dead-letter queue.
@@ -95,7 +96,7 @@ pub(crate) enum CreatedResource {
 }
 
 impl Backends {
-    /// Opens both. Remote ones are not called yet.
+    /// Opens the claim store and the queue. No request is sent to a remote backend yet.
     pub(crate) async fn open(
         settings: &BackendSettings,
         secrets: &impl Environment,
@@ -161,7 +162,8 @@ impl Backends {
         })
     }
 
-    /// Opens the remote ones alone, for a command beside a running gateway: an embedded database is that gateway's.
+    /// Opens only the remote backends. Commands use this while a gateway may be running, because that gateway owns the
+    /// embedded database.
     pub(crate) async fn open_remote(
         settings: &Settings,
         secrets: &impl Environment,
@@ -176,7 +178,8 @@ impl Backends {
         .await
     }
 
-    /// Creates the table and the queues that a stand-in for AWS lacks, and reports each as soon as it exists.
+    /// Creates the DynamoDB table and SQS queues if they are missing, for use with an AWS emulator. Calls `report` for
+    /// each resource as soon as it exists.
     pub(crate) async fn create(
         settings: &Settings,
         secrets: &impl Environment,
@@ -202,9 +205,9 @@ impl Backends {
         Ok(())
     }
 
-    /// Looks at both.
+    /// Inspects the claim store and the queue concurrently.
     pub(crate) async fn look(&self) -> BackendFindings {
-        // Large, for what is done once a minute.
+        // These futures are large and run only about once a minute, so they are boxed.
         let (store, queue) = tokio::join!(
             Box::pin(self.store.inspect()),
             Box::pin(self.queue.inspect())
@@ -219,24 +222,24 @@ impl Backends {
         }
     }
 
-    /// Returns how many messages the queue holds; `None` where it does not tell.
+    /// Returns the number of messages in the queue, or `None` if the queue reports no depth for backpressure.
     pub(crate) async fn depth(&self) -> Option<Result<QueueDepth, QueueError>> {
         match &self.queue {
             AnyQueue::Sqs(sqs) => Some(sqs.depth().await),
             AnyQueue::Embedded(embedded) => embedded.pressing().await,
-            // Nothing takes messages out of this one: its depth says nothing of pressure.
+            // The memory queue has no consumers, so its depth does not indicate a backlog.
             AnyQueue::Memory(_) => None,
         }
     }
 
-    /// Lets an embedded database give space back.
+    /// Lets the embedded database, if there is one, release unused disk space.
     pub(crate) fn tidy(&self) {
         if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
             embedded.tidy();
         }
     }
 
-    /// Tells metrics what the queues in this process look like.
+    /// Updates the metrics of the embedded queues.
     pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
         if let Some(embedded) = self.consumed() {
             let [events, dead] = QueueId::ALL.map(|queue| embedded.state(queue));
@@ -248,7 +251,7 @@ impl Backends {
         }
     }
 
-    /// Returns the queues that are consumed in this process.
+    /// Returns the embedded database if it contains the queues, which this process then serves to consumers.
     pub(crate) fn consumed(&self) -> Option<Arc<Embedded>> {
         match &self.queue {
             AnyQueue::Embedded(embedded) => Some(Arc::clone(embedded)),
@@ -283,7 +286,8 @@ impl Backend for Backends {
     }
 }
 
-/// Calls the one that was chosen. A call over the network is large, and every delivery would carry room for it.
+/// Dispatches a call to the configured claim store. The futures of remote stores are boxed, because they are large and
+/// would otherwise increase the size of every delivery's future.
 macro_rules! chosen {
     ($self:expr, $store:ident => $call:expr) => {
         match $self {

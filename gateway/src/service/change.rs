@@ -1,4 +1,4 @@
-//! Whether a changed configuration may take the place of the one before it.
+//! Decides whether a changed configuration may replace the previous one.
 
 use hookgate_plugin_host::SandboxError;
 
@@ -7,13 +7,13 @@ use crate::config::{Problems, Severity, s3_cache};
 use crate::providers::registry::{Registry, RejectedPlugin};
 use crate::tenants::{Source, Tenants};
 
-/// A change is refused for any new mistake: what was broken before holds nothing up.
+/// The policy for reloads. Any new error rejects the change. A plugin or source that was already broken does not.
 pub(super) struct ReloadPolicy<'a> {
     pub before: &'a Registry,
     pub sources_before: &'a Tenants,
-    /// The text, where it is an object in S3.
+    /// The text of the configuration, if it was read from S3.
     pub object: Option<Vec<u8>>,
-    /// The warnings to log once the change is taken.
+    /// The warnings to log if the change is applied.
     pub warnings: Problems,
 }
 
@@ -31,7 +31,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             {
                 Err(found.to_string())
             }
-            // The start has logged the file's warnings, and `check` prints them.
+            // Warnings about the file are not repeated on reload. They are logged at startup, and `check` prints them.
             StartStage::Configuration
             | StartStage::Tls
             | StartStage::AdminToken
@@ -44,7 +44,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
                 self.warnings.extend(found);
                 Ok(())
             }
-            // `judge_sources` finds out which mistakes are new.
+            // Do not fail here, because `judge_sources` determines which errors are new.
             StartStage::Sources => {
                 self.warnings.extend(found);
                 Ok(())
@@ -69,7 +69,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
     }
 }
 
-/// Refuses sources that are newly broken, and an object in S3 that seems to end before its sources.
+/// Rejects a change that breaks a source. Also rejects an S3 object that has lost all its sources and may be truncated.
 pub(super) fn judge_sources(
     now: &Tenants,
     before: &Tenants,
@@ -86,7 +86,7 @@ pub(super) fn judge_sources(
     none_of(&newly_broken(now, before))
 }
 
-/// Refuses with all reasons, if there are any.
+/// Returns an error that lists all `reasons`, or `Ok` if there are none.
 fn none_of(reasons: &[String]) -> Result<(), String> {
     if reasons.is_empty() {
         return Ok(());
@@ -94,11 +94,11 @@ fn none_of(reasons: &[String]) -> Result<(), String> {
     Err(reasons.join("\n"))
 }
 
-/// Files that are refused now and were not before, as they are.
+/// Describes each rejected plugin file, unless the same file with the same content was already rejected before.
 fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
     let was = |file: &&RejectedPlugin| {
         let same = |old: &RejectedPlugin| old.path == file.path && old.digest == file.digest;
-        // An entry that is no file only gets a warning: it cannot be half of a change that is being made.
+        // An entry that is not a regular file only causes a warning, because it cannot be a partly written plugin.
         !file.is_no_file() && !before.refused.iter().any(same)
     };
     now.refused
@@ -108,7 +108,7 @@ fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
         .collect()
 }
 
-/// Sources that would not work, and do now or are new.
+/// Describes each source that is broken in `now`, but worked or did not exist in `before`.
 fn newly_broken(now: &Tenants, before: &Tenants) -> Vec<String> {
     let was_broken = |source: &Source| {
         let old = before.find(source.tenant.as_str(), source.name.as_str());

@@ -1,6 +1,7 @@
-//! A start that serves nothing: it collects every problem of a configuration, its plugins, secrets and backends.
+//! Validates a configuration by running the startup stages without serving. Collects every problem with the file, its
+//! plugins, its secrets and its backends.
 //!
-//! A check opens no listener and no embedded database, so it can run beside a gateway that uses the same configuration.
+//! A check opens no listener and no embedded database, so it can run while a gateway is using the same configuration.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,25 +22,26 @@ use crate::providers::registry::Registry;
 use crate::telemetry::{self, SharedTelemetry, Telemetry};
 use crate::tenants::Tenants;
 
-/// The time that the backends have to answer, all together.
+/// The total time limit for inspecting the backends.
 const AT_MOST: Duration = Duration::from_secs(15);
 
-/// The time that a running gateway has to send its metrics.
+/// The time limit for fetching the metrics of a running gateway.
 const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
 
-/// The extent of a [`check`].
+/// Selects how much a [`check`] examines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckScope {
-    /// The configuration, its plugins and the secrets on this machine.
+    /// Checks only the configuration, its plugins and the secrets on this machine.
     Offline,
-    /// The store, the queue, secrets at AWS and a running gateway too.
+    /// Also checks the claim store, the queue, secrets in AWS and the metrics of a running gateway.
     Live,
 }
 
-/// Every problem is worth knowing: none ends the check but where there is nothing to go on with.
+/// The policy for checks. It collects all problems, and stops only if a later stage cannot run.
 struct CheckPolicy {
     problems: Problems,
-    /// True if a mistake in `[plugins]` may be why no file is taken: that a source lacks its plugin is no news then.
+    /// Whether an error in `[plugins]` may be the reason why no plugin file was loaded. If so, missing plugins are not
+    /// reported again for each source.
     lacks_plugins: bool,
 }
 
@@ -51,7 +53,7 @@ impl ProblemPolicy for CheckPolicy {
             self.lacks_plugins = found.has_errors_in(&["plugins"]);
         }
         if stage == StartStage::Sources && self.lacks_plugins {
-            // A slip of the pen is none of the directory's doing.
+            // Still report a misspelled plugin name, which the error in `[plugins]` does not explain.
             let is_slip = |hint: &String| hint.starts_with("did you mean");
             found.retain(|problem| {
                 problem.hint.as_ref().is_some_and(is_slip)
@@ -89,11 +91,13 @@ impl ProblemPolicy for CheckPolicy {
     }
 }
 
-/// Returns every problem of a configuration: takes the stages of a start, then asks the live backends.
+/// Returns every problem with a configuration. Runs the startup stages, and then queries the backends if `reach` is
+/// [`CheckScope::Live`].
 ///
 /// # Panics
 ///
-/// With [`CheckScope::Live`] or a configuration in S3, if it is called from an asynchronous task: it blocks on a runtime of its own.
+/// Panics if called from an asynchronous task with [`CheckScope::Live`] or with a configuration in S3, because it then
+/// blocks on its own Tokio runtime.
 pub fn check(file: &Path, reach: CheckScope) -> Problems {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
@@ -130,7 +134,7 @@ pub fn check(file: &Path, reach: CheckScope) -> Problems {
     problems
 }
 
-/// Tells by what each source's events are told from one another.
+/// Returns a note for each source that explains how its events are identified for deduplication.
 fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
     let mut notes = loaded.problems.none();
     for settings in &loaded.settings.sources {
@@ -142,7 +146,8 @@ fn rules(loaded: &LoadedConfig, tenants: &Tenants) -> Problems {
     notes
 }
 
-/// Returns what a running gateway noticed of its providers' ids. That none runs is no problem.
+/// Warns about sources whose event ids seem to change between retries, according to the metrics of a running gateway.
+/// Returns no problems if no gateway is running.
 fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     let mut problems = loaded.problems.none();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -180,7 +185,7 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     problems
 }
 
-/// Returns what the live backends have against the configuration.
+/// Inspects the remote backends and returns the problems found.
 fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     let settings = &loaded.settings;
     let mut problems = loaded.problems.none();

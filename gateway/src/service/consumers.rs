@@ -1,7 +1,7 @@
-//! The consumers' listener beside the others: opened where the configuration has one, told to stop before the queue is
-//! closed.
+//! Starts and stops the SQS-compatible listener for consumers. It is opened only if it is configured, and is stopped
+//! before the queue is closed.
 //!
-//! Receives that wait end at once when the gateway stops; a delete that has arrived is still done.
+//! When the gateway stops, long polls return immediately, and deletions that have already arrived are completed.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,14 +29,14 @@ pub(super) struct ConsumerListenerConfig {
     tls: Option<TlsAcceptor>,
 }
 
-/// The listener, open and not yet served.
+/// The consumers' listener after it has been bound, but before it accepts connections.
 pub(super) struct BoundListener {
     listener: TcpListener,
     handler: Arc<SqsHandler<Embedded>>,
     tls: Option<TlsAcceptor>,
 }
 
-/// The listener while it serves.
+/// A handle for stopping the consumers' listener.
 pub(super) struct RunningListener {
     receives: CancellationToken,
     connections: watch::Sender<()>,
@@ -44,7 +44,7 @@ pub(super) struct RunningListener {
 }
 
 impl ConsumerListenerConfig {
-    /// Reads keys and certificate.
+    /// Reads the listener's access keys and TLS certificate.
     pub(super) fn read(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Self, Problems) {
         let (keys, tls, problems) = loaded.consumers(fetched);
         let address = loaded.settings.consumers.as_ref();
@@ -53,14 +53,15 @@ impl ConsumerListenerConfig {
         (Self { address, keys, tls }, problems)
     }
 
-    /// Gives a running listener these keys. One whose section is gone keeps its own until the next start.
+    /// Replaces the access keys of the running listener. If `[queue.listen]` was removed from the configuration, the
+    /// listener keeps its old keys until the next restart.
     pub(super) fn hand_keys_to(&self, running: &ArcSwap<AccessKeys>) {
         if self.address.is_some() {
             running.store(self.keys.load_full());
         }
     }
 
-    /// Opens the listener, where there is to be one.
+    /// Binds the listener. Returns `None` if no listener is configured or the queue is not embedded.
     pub(super) async fn open(
         self,
         queues: Option<Arc<Embedded>>,
@@ -82,14 +83,14 @@ impl ConsumerListenerConfig {
 }
 
 impl BoundListener {
-    /// Returns where it is, for the line that says so.
+    /// Returns the listener's URL, for the startup message.
     pub(super) fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let address = self.listener.local_addr();
         address.map_or_else(|_| "?".into(), |address| format!("{scheme}://{address}"))
     }
 
-    /// Serves it.
+    /// Starts serving requests in a background task.
     pub(super) fn serve(
         self,
         limits: ConnectionLimits,
@@ -115,7 +116,7 @@ impl BoundListener {
 }
 
 impl RunningListener {
-    /// Ends what waits, and waits for what is at work.
+    /// Ends all long polls, and waits for the requests in flight to finish.
     pub(super) async fn stop(self) {
         self.receives.cancel();
         drop(self.connections);

@@ -1,9 +1,9 @@
-//! The watch over the backends while the gateway serves: the queue's depth and retention, whether the
-//! backends can be reached, and their clocks.
+//! Monitors the backends while the gateway serves: their reachability, their clock skew, and the queue's depth and
+//! retention.
 //!
-//! A claim TTL found too short later, or a backend that fails, is told loudly, but the gateway stays ready: the
-//! others have the same trouble. Only what makes deliveries useless here makes it unready: it never had its
-//! backends, or its clock is too far from theirs.
+//! If a backend fails or a claim TTL turns out to be too short, the problem is reported but the gateway stays ready,
+//! because all other gateways have the same problem. The gateway reports itself not ready only for a problem that may
+//! be specific to it: its backends have never been usable, or its clock differs too much from theirs.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,14 +25,14 @@ use crate::telemetry::target;
 /// The time between full inspections of the backends.
 const CHECK: Duration = Duration::from_secs(60);
 
-/// The same while they cannot be reached.
+/// The time between inspections while a backend is unusable.
 const RECHECK: Duration = Duration::from_secs(5);
 
-/// Clocks that are further apart are warned of.
+/// The clock skew at which a warning is logged.
 const SKEW_WARNED: Duration = Duration::from_secs(2);
 
-/// Returns the problems that a look found, as of the configuration's sections; errors among them only where `refuses`
-/// says so, else warnings.
+/// Converts backend findings into problems located in the configuration file. An error finding stays an error if
+/// `refuses` returns true for it, and otherwise becomes a warning.
 pub(super) fn problems(
     loaded: &LoadedConfig,
     look: &BackendFindings,
@@ -67,12 +67,12 @@ pub(super) fn problems(
     loaded.located(problems)
 }
 
-/// Looks at the backends while the gateway serves.
+/// Inspects the backends periodically, and updates readiness and metrics.
 pub(super) struct Monitor {
     live: Arc<ArcSwap<ActiveConfig>>,
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
-    /// True if both backends could be used at some time.
+    /// Whether any inspection since startup has found both backends usable.
     was_usable: AtomicBool,
     /// The errors of the last inspection.
     out_of_reach: Mutex<Vec<String>>,
@@ -102,7 +102,7 @@ impl Monitor {
         }
     }
 
-    /// Takes over what a look found. False where a backend could not be used.
+    /// Updates the queue limits and readiness from an inspection. Returns `false` if a backend was unusable.
     pub(super) fn take(&self, look: &BackendFindings) -> bool {
         if let Some(facts) = &look.queue {
             let wanted = self.live.load().loaded.settings.max_message;
@@ -134,8 +134,10 @@ impl Monitor {
         is_usable
     }
 
-    /// A backend that fails fails for every gateway, and a source may forward without its claim: only a
-    /// gateway that never had its backends is of no use, or one whose clock is wrong.
+    /// Updates readiness. The gateway is not ready if its clock is wrong or its backends have never been usable.
+    ///
+    /// A later backend failure does not affect readiness. It affects every gateway equally, and a source may be
+    /// configured to forward events without a claim.
     fn tell_readiness(&self) {
         let skewed = self.skewed();
         self.gateway
@@ -148,7 +150,8 @@ impl Monitor {
         self.readiness.trouble(HealthProblems { all, is_grave });
     }
 
-    /// Returns the clocks that are too far apart to go on, and a warning for those that are on their way.
+    /// Describes each backend whose clock skew is too large to accept deliveries. Logs a warning for smaller skews from
+    /// `SKEW_WARNED` up.
     fn skewed(&self) -> Vec<String> {
         let mut troubles = Vec::new();
         for skew in &self.gateway.backend.skews {
@@ -173,7 +176,7 @@ impl Monitor {
         troubles
     }
 
-    /// Looks on, for ever.
+    /// Runs the monitoring loop. Never returns.
     pub(super) async fn watch(&self) {
         let pressure = &self.gateway.pressure;
         let mut polls = interval(pressure.interval());
@@ -207,7 +210,7 @@ impl Monitor {
         }
     }
 
-    /// Tells what is new since the last look.
+    /// Logs the findings that are new since the last inspection.
     fn tell(look: &BackendFindings, told: &mut BTreeSet<String>) {
         let found = look
             .findings

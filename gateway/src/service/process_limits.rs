@@ -1,4 +1,4 @@
-//! The process's own limits: core dumps and open files.
+//! Sets the process's resource limits for core dumps and open files.
 
 #[cfg(target_os = "linux")]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
@@ -6,8 +6,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::telemetry::target;
 
-/// Keeps secrets out of core dumps, and other processes of this user from reading this one's memory and environment.
-/// Where the system refuses that, the gateway serves all the same, and says so.
+/// Protects secrets by disabling core dumps and preventing other processes of the same user from reading this process's
+/// memory and environment. If the system does not allow that, logs a warning and continues.
 pub(super) fn shield() {
     let none = Rlimit {
         current: Some(0),
@@ -28,11 +28,11 @@ pub(super) fn shield() {
     }
 }
 
-/// Beside connections: the database, listeners, the runtime's own.
+/// The file descriptors reserved for the database, the listeners and the runtime.
 const OTHER_FILES: u64 = 64;
 
-/// Takes as many files as the system lets this process have: each connection is one, and the usual soft limit
-/// is far below what is wanted here. Returns how many connections there may be then.
+/// Raises the soft limit on open files to the hard limit, because each connection needs a file descriptor and the usual
+/// soft limit is far too low. Returns `max_connections`, reduced if the limit does not allow that many.
 pub(super) fn raise_file_limit(max_connections: usize) -> usize {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {

@@ -1,8 +1,8 @@
-//! Changes of the configuration, its plugins and its secrets while the gateway serves.
+//! Reloads the configuration, plugins and secrets while the gateway serves.
 //!
-//! Everything is read, checked and compiled first, then swapped in one step; deliveries under way finish on what
-//! they began with. Any new mistake, in whatever file, leaves all as it was, and is told: in the log, in the
-//! metrics and at `/readyz`. Listeners, backends and limits are what they were at the start.
+//! A reload first reads, validates and compiles everything, and then applies the result in one step. Deliveries in
+//! flight finish with the configuration that they started with. A new error in any file rejects the whole change, and
+//! is reported in the log, in the metrics and at `/readyz`. Listeners, backends and limits cannot be reloaded.
 
 mod files;
 mod remote;
@@ -31,13 +31,13 @@ use crate::tenants::Tenants;
 use files::WatchedFiles;
 use remote::AwsRefresher;
 
-/// For how long files must not have changed before they are taken: long for who is still writing them.
+/// How long files must stay unchanged before they are reloaded, so that a file is not read while it is being written.
 const SETTLED: Duration = Duration::from_millis(500);
 
-/// The pause between attempts at the secrets while the gateway is not ready for lack of them.
+/// The interval between attempts to fetch secrets while the gateway is not ready because they are missing.
 const STARTING: Duration = Duration::from_secs(2);
 
-/// The watcher that swaps a running gateway's configuration.
+/// Watches for changes and replaces the configuration of a running gateway.
 pub(super) struct Reloader {
     file: PathBuf,
     sandbox: Arc<Sandbox>,
@@ -48,13 +48,13 @@ pub(super) struct Reloader {
     tried: Mutex<LastAttempt>,
 }
 
-/// The last attempt, taken or refused.
+/// The state of the last reload attempt, whether it succeeded or not.
 struct LastAttempt {
-    /// The files' contents at that attempt.
+    /// The digests of the watched files at the time of the attempt.
     files: WatchedFiles,
-    /// The settings that name those files.
+    /// The settings that determine which files are watched.
     settings: Settings,
-    /// What is had from AWS.
+    /// The configuration and secrets that were fetched from AWS.
     remote: AwsRefresher,
 }
 
@@ -66,7 +66,7 @@ impl LastAttempt {
 }
 
 impl Reloader {
-    /// Makes one of a gateway that was started on `live`.
+    /// Creates the reloader for a gateway that was started with the configuration in `live`.
     pub(super) fn new(
         file: &Path,
         fetched: AwsEnvironment,
@@ -81,7 +81,8 @@ impl Reloader {
             settings: live.load().loaded.settings.clone(),
             remote: AwsRefresher::new(fetched, file),
         };
-        // After a start on the last good copy the object is tried again, whatever it holds by then.
+        // If the gateway started with the last good copy, record no files. The first poll then retries the S3 object
+        // even if it has not changed.
         if readiness.refused().is_none() {
             tried.files = tried.look(file);
         }
@@ -98,7 +99,7 @@ impl Reloader {
         Arc::new(reload)
     }
 
-    /// Looks at the files and at the secrets that AWS keeps for ever, and at once where `hangup` comes.
+    /// Polls the files and the secrets in AWS for changes, and reloads immediately on SIGHUP. Never returns.
     pub(super) async fn watch(self: Arc<Self>, mut hangup: Signal) {
         let mut changed: Option<WatchedFiles> = None;
         let (mut looked, mut refreshed) = (Instant::now(), Instant::now());
@@ -116,7 +117,7 @@ impl Reloader {
                 }
                 () = after(watch, looked) => {
                     let now = self.blocking(Self::untried).await.unwrap_or_default();
-                    // Twice the same: nobody is still writing.
+                    // If two consecutive polls see the same content, the files are no longer being written.
                     let is_settled = now.is_some() && now == changed;
                     changed = now.filter(|_| !is_settled);
                     if is_settled {
@@ -132,7 +133,7 @@ impl Reloader {
         }
     }
 
-    /// Returns the pause between looks at the files, and that between readings of the secrets.
+    /// Returns the interval for polling the files and the interval for refreshing secrets. `None` means disabled.
     fn pauses(&self, is_changing: bool) -> (Option<Duration>, Option<Duration>) {
         let settings = &self.live.load().loaded.settings;
         let most = if is_changing { SETTLED } else { Duration::MAX };
@@ -151,7 +152,7 @@ impl Reloader {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a step that may wait for a disk or for AWS, and tells the troubles that there are after it.
+    /// Runs a step that may block on the disk or on AWS in the blocking thread pool, and then reports any AWS problems.
     async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         step: fn(&Self, &mut LastAttempt) -> T,
@@ -167,13 +168,14 @@ impl Reloader {
         spawn_blocking(work).await
     }
 
-    /// Returns the files, unless they are as at the last attempt.
+    /// Returns the current state of the watched files, or `None` if they are unchanged since the last attempt.
     fn untried(&self, tried: &mut LastAttempt) -> Option<WatchedFiles> {
         tried.remote.fetched.fetch_text(&self.file);
         Some(tried.look(&self.file)).filter(|now| *now != tried.files)
     }
 
-    /// Reads the secrets at AWS again: those in force, and those of a refused change, which may wait for one.
+    /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
+    /// because a secret was missing.
     fn refresh(&self, tried: &mut LastAttempt) {
         let settings = &self.live.load_full().loaded.settings;
         let all = settings.secrets().chain(tried.settings.secrets());
@@ -183,7 +185,7 @@ impl Reloader {
         }
     }
 
-    /// Tries the files as they are, and tells what came of it.
+    /// Attempts a reload, and reports the result in the log, at `/readyz` and in the metrics.
     async fn attempt(self: &Arc<Self>) {
         let outcome = self.blocking(Self::try_files).await;
         let outcome = outcome.unwrap_or_else(|error| Err(format!("trying them failed: {error}")));
@@ -199,12 +201,12 @@ impl Reloader {
             ),
         }
         self.readiness.refuse(outcome.err());
-        // Counted last: who has seen the count finds its reason.
+        // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
         self.gateway.telemetry.reloaded(is_taken);
     }
 
     fn try_files(&self, tried: &mut LastAttempt) -> Result<usize, String> {
-        // Before they are read: a change meanwhile is found by the next look.
+        // Record the files' state before loading them, so that the next poll detects a change made during the reload.
         if let Ok(loaded) = config::load(&self.file, &tried.remote.fetched) {
             tried.settings = loaded.settings;
         }
@@ -227,7 +229,8 @@ impl Reloader {
         outcome
     }
 
-    /// Reads, checks and compiles everything, then swaps it. The error says why nothing was swapped.
+    /// Reads, validates and compiles everything, and then applies the result. Returns the number of sources. After an
+    /// error, the previous configuration stays active.
     fn take(&self, fetched: &mut AwsEnvironment) -> Result<usize, String> {
         let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load_full());
         let telemetry = &self.gateway.telemetry;
@@ -280,7 +283,7 @@ impl Reloader {
         Ok(count)
     }
 
-    /// Puts these sources in force.
+    /// Replaces the gateway's sources with `tenants`.
     fn serve(&self, tenants: Tenants) {
         let gateway = &self.gateway;
         gateway
@@ -291,7 +294,7 @@ impl Reloader {
     }
 }
 
-/// Resolves once the pause since `last` is over; never where there is none.
+/// Resolves when `pause` has elapsed since `last`. Never resolves if `pause` is `None`.
 async fn after(pause: Option<Duration>, last: Instant) {
     match pause {
         Some(pause) => sleep(pause.saturating_sub(last.elapsed())).await,
@@ -299,15 +302,16 @@ async fn after(pause: Option<Duration>, last: Instant) {
     }
 }
 
-/// Returns the threads that plugins are compiled on while deliveries are answered: all cores but one, and each gives way to
-/// whoever else wants its core. A plugin of 100 KB takes a tenth of a second of one core, one that brings a
-/// language's runtime tens of seconds, which deliveries must not wait for. `None` where there can be no such threads.
+/// Creates the thread pool that compiles plugins during a reload. Returns `None` if the threads cannot be started.
+///
+/// Compilation must not delay deliveries, so the pool uses all cores but one and runs at a low priority. A plugin of
+/// 100 KB takes about 0.1 s of CPU time, and a plugin that includes a language runtime takes tens of seconds.
 fn compilers() -> Option<rayon::ThreadPool> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let built = rayon::ThreadPoolBuilder::new()
         .num_threads(of_cores(cores))
         .thread_name(|n| format!("compile-{n}"))
-        // On Linux that is the thread's own niceness.
+        // On Linux, `nice` affects only the calling thread.
         .start_handler(|_| {
             let _ = rustix::process::nice(GIVES_WAY);
         })
@@ -315,7 +319,7 @@ fn compilers() -> Option<rayon::ThreadPool> {
     built.ok()
 }
 
-/// The niceness of a compiling thread: it gets a tenth of a contended core.
+/// The niceness of compiler threads. At this value, a thread gets about a tenth of a contended core.
 const GIVES_WAY: i32 = 10;
 
 fn of_cores(cores: usize) -> usize {

@@ -1,8 +1,8 @@
-//! The one staged start: what the file says, TLS, the admin token, the sandbox, plugins, keys by URL, sources.
+//! The startup stages: configuration file, TLS, admin token, consumers' keys, sandbox, plugins, key cache and sources.
 //!
-//! A start, a check and a change of a running gateway take the same stages in the same order, so that none can drift from
-//! the others. They differ in one thing, which is their [`ProblemPolicy`]: what becomes of the problems that a stage finds.
-//! Backends and listeners come after these stages, for whoever wants them.
+//! Starting, checking and reloading run the same stages in the same order, so that their behavior cannot diverge. They
+//! differ only in their [`ProblemPolicy`], which decides how to handle the problems that a stage finds. Callers that
+//! need backends and listeners open them afterwards.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,83 +21,84 @@ use crate::providers::registry::Registry;
 use crate::telemetry::SharedTelemetry;
 use crate::tenants::Tenants;
 
-/// A stage of the start.
+/// A startup stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StartStage {
-    /// The file by itself.
+    /// Parses and validates the configuration file.
     Configuration,
-    /// The certificate and its key.
+    /// Loads the TLS certificate and its key.
     Tls,
-    /// The admin listener's token.
+    /// Reads the admin listener's token.
     AdminToken,
-    /// Consumers' keys, and the certificate of their listener.
+    /// Reads the access keys and the certificate of the consumers' listener.
     Consumers,
-    /// The plugins' files.
+    /// Loads the plugin files.
     Plugins,
-    /// The fetcher of keys by URL.
+    /// Creates the cache of verification keys that are fetched from URLs.
     Keys,
-    /// Sources, their secrets and options, each tried out with its sample.
+    /// Builds each source from its secrets and options, and tests it with a sample delivery.
     Sources,
 }
 
-/// The judge of the problems that the stages find: one each for serve, check and reload.
+/// Decides how to handle the problems that the startup stages find. Serving, checking and reloading each have one
+/// policy.
 pub(super) trait ProblemPolicy {
-    /// The error that ends the start.
+    /// The error that aborts the remaining stages.
     type Refusal;
 
-    /// Judges what a stage found. A refusal ends the start.
+    /// Handles the problems that a stage found. Returning an error aborts the remaining stages.
     fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
 
-    /// Ends a start whose file holds no text that could be understood.
+    /// Returns the error for a configuration file that cannot be read or parsed.
     fn unreadable(&mut self, found: Problems) -> Self::Refusal;
 
-    /// Ends a start that has no sandbox.
+    /// Returns the error for a plugin sandbox that cannot be created.
     fn no_sandbox(&mut self, error: &SandboxError) -> Self::Refusal;
 
-    /// Judges the plugins themselves.
+    /// Examines the loaded plugins. Returning an error aborts the remaining stages.
     fn judge_plugins(&mut self, _plugins: &Registry) -> Result<(), Self::Refusal> {
         Ok(())
     }
 
-    /// Judges the sources themselves.
+    /// Examines the finished sources. Returning an error rejects the configuration.
     fn judge_sources(&mut self, _tenants: &Tenants) -> Result<(), Self::Refusal> {
         Ok(())
     }
 }
 
-/// The inputs of the stages, beside the file.
+/// The inputs of the startup stages, other than the configuration file.
 pub(super) struct StartInputs<'a> {
-    /// Time.
+    /// The gateway's clock.
     pub clock: &'a SharedClock,
-    /// Metrics.
+    /// The gateway's metrics.
     pub telemetry: &'a SharedTelemetry,
-    /// The sandbox and what runs on it, where a gateway runs.
+    /// During a reload, the sandbox and the active configuration of the running gateway.
     pub running: Option<(&'a Arc<Sandbox>, &'a ActiveConfig)>,
 }
 
-/// A gateway's parts, but for backends and listeners.
+/// The result of the startup stages: all parts of a gateway except the backends and listeners.
 pub(super) struct GatewayParts {
-    /// The configuration.
+    /// The parsed configuration.
     pub loaded: LoadedConfig,
     /// The TLS acceptor of the listener for providers.
     pub tls: Option<TlsAcceptor>,
-    /// The token that the admin listener demands.
+    /// The token that the admin listener requires, if any.
     pub admin_token: Option<AdminToken>,
-    /// The consumers' listener, not opened yet.
+    /// The settings of the consumers' listener, which is not open yet.
     pub consumers: ConsumerListenerConfig,
     /// The sandbox that compiles and runs plugins.
     pub sandbox: Arc<Sandbox>,
-    /// The plugins.
+    /// The loaded plugins.
     pub registry: Registry,
-    /// The fetcher of keys by URL.
+    /// The cache of verification keys that are fetched from URLs.
     pub keys: Option<Arc<KeyCache>>,
-    /// The sources.
+    /// The sources of all tenants.
     pub tenants: Tenants,
-    /// The sections of the file that a running gateway cannot take, and has put back.
+    /// The configuration sections that have changed but cannot be reloaded. They were reset to their active values.
     pub fixed: Vec<&'static str>,
 }
 
-/// Takes the stages. A configuration in S3 has been fetched; its secrets are fetched here.
+/// Runs the startup stages. A configuration in S3 must already be in `fetched`. This function fetches the secrets.
 pub(super) fn assemble<P: ProblemPolicy>(
     file: &Path,
     given: &StartInputs<'_>,
@@ -106,10 +107,11 @@ pub(super) fn assemble<P: ProblemPolicy>(
 ) -> Result<GatewayParts, P::Refusal> {
     let mut loaded = config::read(file, fetched).map_err(|found| policy.unreadable(found))?;
     policy.judge(StartStage::Configuration, loaded.problems.clone())?;
-    // A running gateway stays in its region: another may have other values under the same names.
+    // A reload fetches secrets from the region that the gateway started with, because the same names may have different
+    // values in another region.
     let in_force = given.running.map_or(&loaded, |(_, live)| &live.loaded);
     fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
-    // As the file has it, also where that is for the next start alone.
+    // Validate the file's TLS settings even on a reload, although changes to them take effect only after a restart.
     let (tls, found) = loaded.tls();
     policy.judge(StartStage::Tls, found)?;
     let (admin_token, found) = loaded.admin_token(fetched);

@@ -1,4 +1,4 @@
-//! What consumers of the queues in this process do, and what waits for them.
+//! The metrics of the embedded queues and their consumers.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ struct QueueLabels {
     queue: &'static str,
 }
 
-/// The metrics of consumers.
+/// The counters and gauges for the embedded queues and their consumers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ConsumerMetrics {
     requests: Family<RequestLabels, Counter>,
@@ -62,7 +62,7 @@ impl ConsumerMetrics {
     }
 }
 
-/// A receive while it waits.
+/// A guard that counts one `ReceiveMessage` request as waiting until it is dropped.
 pub struct WaitingReceive<'a>(&'a Gauge);
 
 impl Drop for WaitingReceive<'_> {
@@ -72,13 +72,13 @@ impl Drop for WaitingReceive<'_> {
 }
 
 impl Telemetry {
-    /// A consumer's request was answered.
+    /// Counts a consumer's request. `code` is `ok` or the SQS error code of the response.
     pub fn consumer_request(&self, operation: &'static str, code: &'static str) {
         let labels = RequestLabels { operation, code };
         self.consumers.requests.get_or_create(&labels).inc();
     }
 
-    /// Counts a receive that waits, until the guard is dropped.
+    /// Counts a `ReceiveMessage` request as waiting until the returned guard is dropped.
     pub fn consumer_waits(&self) -> WaitingReceive<'_> {
         self.consumers.waiting.inc();
         WaitingReceive(&self.consumers.waiting)
@@ -89,7 +89,7 @@ impl Telemetry {
         self.consumers.disk_full.set(is_full.into());
     }
 
-    /// Records what an embedded queue looks like.
+    /// Records the age of the oldest message in an embedded queue and, if given, the number of dead letters.
     pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
         let of = QueueLabels { queue };

@@ -2,7 +2,7 @@
 
 use prometheus_client::encoding::EncodeLabelSet;
 
-/// What a delivery ended as, in metrics.
+/// The values of the `outcome` label, which classifies the result of a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(
     missing_docs,
@@ -52,7 +52,7 @@ impl OutcomeLabel {
     }
 }
 
-/// A step of a delivery.
+/// A processing step of a delivery, for the `step` label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants are the protocol's steps")]
 pub enum Step {
@@ -61,7 +61,7 @@ pub enum Step {
     Claim,
     Enqueue,
     Settle,
-    /// Claim and message in one transaction.
+    /// Writing the claim and the message in one transaction.
     Accept,
 }
 
@@ -138,7 +138,7 @@ pub(super) struct KeyLabels {
     pub tenant: String,
     pub source: String,
     pub secret: String,
-    /// The matching value's place among the active ones.
+    /// The index of the matching value among the secret's active values.
     pub place: u64,
 }
 

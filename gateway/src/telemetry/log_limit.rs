@@ -1,6 +1,7 @@
-//! Lines about deliveries, few enough that nobody outside can flood the log: each kind of refusal of each source has its
-//! share, and so have requests that reach none. What was left out is counted, and told with the next line. One line a
-//! minute sums up.
+//! Rate-limits log lines about deliveries, so that senders cannot flood the log.
+//!
+//! Each combination of source and rejection kind has its own limit, and so do requests that match no source. Skipped
+//! lines are counted, and the next line that is written reports the count. A summary is logged once a minute.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -17,13 +18,14 @@ use super::OutcomeLabel;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::telemetry::lines";
 
-/// Lines in a second, and at once, of one kind and source: enough to follow a provider that is set up wrongly.
+/// The lines per second and the burst size for one source and rejection kind. This is enough to debug a misconfigured
+/// provider.
 const OF_ONE: Quota = quota(1, 10);
-/// The same of all together: once for lines that are the first of their kind and source in a minute, and once for the
-/// others, so that a flood of many sources hides no news.
+/// The lines per second and the burst size for all sources together. The first line per minute of each source and kind
+/// is charged to a separate quota of the same size, so that a flood across many sources cannot hide a new problem.
 const OF_ALL: Quota = quota(10, 100);
 
-/// How often what came of deliveries is summed up.
+/// The interval between summary lines.
 const MINUTE: Duration = Duration::from_secs(60);
 
 const fn quota(rate: u32, burst: u32) -> Quota {
@@ -37,7 +39,7 @@ fn lock<T>(counts: &Mutex<T>) -> MutexGuard<'_, T> {
     counts.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What all sources share: the bounds of all lines together, and the counts of the minute.
+/// The state that all log limiters share: the overall rate limits, and the counts for the next summary line.
 pub(super) struct LogBudget {
     firsts: DefaultDirectRateLimiter,
     others: DefaultDirectRateLimiter,
@@ -69,7 +71,7 @@ impl LogBudget {
         self.unroutable.fetch_add(1, Relaxed);
     }
 
-    /// Sums up what came since the last call; `None` where nothing did.
+    /// Returns a summary of the counts since the last call, and resets them. Returns `None` if all counts are zero.
     pub(super) fn sum_up(&self) -> Option<String> {
         let outcomes = OutcomeLabel::ALL.map(|outcome| {
             let count = self.outcomes[outcome as usize].swap(0, Relaxed);
@@ -99,10 +101,10 @@ impl LogBudget {
     }
 }
 
-/// A place that lines of one kind come from.
+/// A rate limiter for one kind of log line.
 pub struct LogLimiter {
     rate: DefaultDirectRateLimiter,
-    /// Lets one line a minute count as a first one.
+    /// Allows one line per minute to use the shared quota that is reserved for first occurrences.
     first: DefaultDirectRateLimiter,
     left_out: AtomicU64,
     lines: Arc<LogBudget>,
@@ -124,8 +126,8 @@ impl LogLimiter {
         }
     }
 
-    /// Returns the right to write a line now; `None` where that would be too many. Whatever the line takes to be made
-    /// is done after it is had.
+    /// Returns a permit to write one line now, or `None` if the rate limit is exceeded. Callers should get the permit
+    /// before they do any expensive work to build the line.
     pub fn line(&self) -> Option<LogPermit> {
         let has = |rate: &DefaultDirectRateLimiter| rate.check().is_ok();
         let is_news = || has(&self.first) && has(&self.lines.firsts);
@@ -147,7 +149,8 @@ impl LogRateLimit for LogLimiter {
     }
 }
 
-/// The refusals of a source, or of no source: a place for each kind, made when the first of the kind comes.
+/// One [`LogLimiter`] per rejection kind, for one source or for rejections without a source. Each limiter is created on
+/// first use.
 pub(super) struct RejectionLimiters {
     places: Mutex<Vec<(&'static str, LogLimiter)>>,
     lines: Arc<LogBudget>,
@@ -161,7 +164,7 @@ impl RejectionLimiters {
         }
     }
 
-    /// Counts a refusal for the minute's line, and returns the right to write a line of its own.
+    /// Counts a rejection for the summary line. Returns a permit if the rejection may also be logged individually.
     pub(super) fn line(&self, kind: &'static str) -> Option<LogPermit> {
         *lock(&self.lines.refusals).entry(kind).or_default() += 1;
         let mut places = lock(&self.places);
@@ -174,11 +177,11 @@ impl RejectionLimiters {
     }
 }
 
-/// Logs a line each minute in which anything came. Never ends.
+/// Logs a summary line after each minute in which anything was counted. Never returns.
 pub(super) async fn sum_up(lines: &LogBudget) {
     let mut minutes = tokio::time::interval(MINUTE);
     minutes.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    // The first one comes at once.
+    // The first tick completes immediately.
     minutes.tick().await;
     loop {
         minutes.tick().await;
@@ -194,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    /// What is logged on this thread.
+    /// Captures the log output of this thread.
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<u8>>>);
 

@@ -17,7 +17,8 @@ use super::source::SourceSteps;
 
 impl Default for Telemetry {
     fn default() -> Self {
-        // From 10 us, a sandbox's call, to 10 s, more than any answer takes.
+        // The buckets range from 10 microseconds, about one plugin call, to 10 s, which is longer than any response
+        // takes.
         const BUCKETS: [f64; 15] = [
             1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 5e-2, 0.1, 0.5, 1.0,
             10.0,

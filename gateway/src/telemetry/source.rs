@@ -12,15 +12,15 @@ use super::labels::{OutcomeLabel, SourceLabels, SourceStepLabels, Step};
 use super::log_limit::{LogBudget, RejectionLimiters};
 use crate::delivery::Name;
 
-/// How often each step of a source's deliveries was taken, and how long that took in all. Two numbers instead
-/// of a histogram: there may be tens of thousands of sources.
+/// The count and total duration of each processing step, per source. These are two counters instead of a histogram,
+/// because there may be tens of thousands of sources.
 #[derive(Clone, Default)]
 pub(super) struct SourceSteps {
     pub(super) count: Family<SourceStepLabels, Counter>,
     pub(super) seconds: Family<SourceStepLabels, Counter<f64, AtomicU64>>,
 }
 
-/// Returns what stands before a source's count of unstable ids in the encoded metrics.
+/// Returns the prefix of the line in the encoded metrics that contains a source's count of unstable ids.
 pub fn unstable_ids_of(tenant: &Name, source: &Name) -> String {
     format!("hookgate_unstable_ids_total{{tenant=\"{tenant}\",source=\"{source}\"}} ")
 }
@@ -28,7 +28,7 @@ pub fn unstable_ids_of(tenant: &Name, source: &Name) -> String {
 /// The counters of one source, looked up once.
 pub struct SourceMetrics {
     pub(super) outcomes: [Counter<u64, AtomicU64>; OutcomeLabel::ALL.len()],
-    /// Made when first taken: most sources never take some.
+    /// The counters of each step are created on first use, because most sources never run some of the steps.
     pub(super) steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
     pub(super) all_steps: SourceSteps,
     pub(super) lines: Arc<LogBudget>,
@@ -59,13 +59,14 @@ impl SourceMetrics {
         seconds.inc_by(took.as_secs_f64());
     }
 
-    /// A delivery ended.
+    /// Counts a finished delivery by its outcome.
     pub fn ended(&self, outcome: OutcomeLabel) {
         self.outcomes[outcome as usize].inc();
         self.lines.ended(outcome);
     }
 
-    /// Counts a refusal of this kind for the minute's line. Returns the right to log it.
+    /// Counts a rejection of this kind for the log's summary line. Returns a permit if the rejection may also be logged
+    /// individually.
     pub fn refused(&self, kind: &'static str) -> Option<LogPermit> {
         self.refusals.line(kind)
     }

@@ -1,17 +1,17 @@
-//! The targets of log lines whose modules have other names.
+//! Log targets that differ from the path of the module that uses them.
 //!
-//! Operators' queries and `RUST_LOG` filters name a line's target, so a line keeps its target when its code moves. These are
-//! the targets of release 0.1.0.
+//! Operators' queries and `RUST_LOG` filters refer to targets, so a log line keeps its target when its code moves.
+//! These are the targets of release 0.1.0.
 
 use hookgate_process::log::FilterModules;
 
-/// A delivery, from authentication to settlement.
+/// The target for the processing of a delivery, from authentication to settling its claim.
 pub const PIPELINE: &str = "hookgate::pipeline";
-/// The start and the drain.
+/// The target for startup and shutdown.
 pub const SERVE: &str = "hookgate::cli::serve";
-/// The state of the backends and their clocks.
+/// The target for the health and clock skew of the backends.
 pub const MONITOR: &str = "hookgate::cli::monitor";
-/// Changes of configuration, plugins and secrets.
+/// The target for reloads of the configuration, plugins and secrets.
 pub const RELOAD: &str = "hookgate::cli::reload";
 
 /// The modules that log under these targets. A log filter can name them too, by their released paths.

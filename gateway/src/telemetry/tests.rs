@@ -3,7 +3,7 @@ use std::fmt::Write as _;
 
 use super::*;
 
-/// A metric as it is encoded: what it is, and the labels that its samples carry.
+/// A metric parsed from the encoded output, with the label names of its samples.
 #[derive(Default)]
 struct Metric {
     name: String,
@@ -12,7 +12,7 @@ struct Metric {
     labels: BTreeSet<String>,
 }
 
-/// Telemetry in which every metric has a sample.
+/// Returns telemetry in which every metric has at least one sample.
 fn used() -> Telemetry {
     let telemetry = Telemetry::default();
     let name = |name| Name::new(name).unwrap();

@@ -7,10 +7,10 @@ use tokio::runtime::Runtime;
 use super::AwsSettings;
 use super::reader::{AwsReader, ReadError, ReadSession};
 
-/// The time that AWS has for each answer.
+/// The default timeout of each request to AWS.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A reader on a runtime of its own, both made at the first use.
+/// An [`AwsReader`] with a private Tokio runtime. Both are created on first use.
 #[derive(Default)]
 pub struct BlockingReader {
     runtime: Option<Runtime>,
@@ -50,7 +50,7 @@ impl BlockingReader {
 
 impl Drop for BlockingReader {
     fn drop(&mut self) {
-        // Dropped as it is, a runtime waits for name lookups, and panics within a task.
+        // Simply dropping a runtime would wait for pending DNS lookups, and would panic inside an asynchronous task.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -26,14 +26,14 @@ use crate::tls;
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::aws";
 
-/// The resolution of HTTP's `Date`.
+/// The resolution of the HTTP `Date` header.
 const DATE: Duration = Duration::from_secs(1);
 
-/// Idle connections are closed before AWS does (some 20 s at the least), so that few requests meet one that
-/// just ended.
+/// How long an idle connection is kept. AWS closes idle connections after about 20 s at the earliest. Closing them
+/// sooner makes it rare that a request is sent on a connection that AWS has just closed.
 const IDLE: Duration = Duration::from_secs(15);
 
-/// The request may have been sent.
+/// A failure after the connection was established, so AWS may have received the request.
 #[derive(Debug)]
 pub(super) struct ResponseLost(Box<dyn Error + Send + Sync>);
 
@@ -49,7 +49,7 @@ impl Error for ResponseLost {
     }
 }
 
-/// The answer did not come in time.
+/// The response did not arrive within the read timeout.
 #[derive(Debug, thiserror::Error)]
 #[error("no answer in time")]
 struct ResponseTimeout;
@@ -57,16 +57,16 @@ struct ResponseTimeout;
 pub(super) type HyperClient = PooledClient<SdkBody>;
 type Timeouts = (Option<Duration>, Option<Duration>);
 
-/// Whose time answers tell, and the clock it is compared with.
+/// Measures clock skew: the tracker that receives the `Date` of each response, and the local clock to compare it with.
 pub type SkewMonitor = (Arc<ClockSkew>, SharedClock);
 
-/// Connections to AWS, kept for later requests.
+/// An HTTP client for the AWS SDK that keeps connections open for later requests.
 pub struct AwsHttpClient {
-    /// When unacknowledged bytes are given up.
+    /// How long sent data may stay unacknowledged before the connection is closed.
     timeout: Duration,
     compared: Option<SkewMonitor>,
     tls: ClientConfig,
-    /// The SDK asks for connections with one of very few pairs of timeouts.
+    /// One connector for each pair of connect and read timeouts. The SDK uses very few different pairs.
     made: Mutex<HashMap<Timeouts, SharedHttpConnector>>,
 }
 
@@ -77,7 +77,7 @@ impl fmt::Debug for AwsHttpClient {
 }
 
 impl AwsHttpClient {
-    /// Connections that give unacknowledged bytes up after `timeout`.
+    /// Creates a client that closes a connection if sent data stays unacknowledged for `timeout`.
     pub fn client(timeout: Duration, compared: Option<SkewMonitor>) -> SharedHttpClient {
         SharedHttpClient::new(Self::new(timeout, compared))
     }
@@ -181,7 +181,7 @@ impl AwsConnector {
     }
 }
 
-/// Returns the answer's `Date`, in ms since 1970.
+/// Returns the `Date` header of a response, in milliseconds since the Unix epoch.
 fn date(headers: &http::HeaderMap) -> Option<u64> {
     let text = headers.get("date")?.to_str().ok()?;
     let date = DateTime::from_str(text, DateFormat::HttpDate).ok()?;

@@ -10,19 +10,19 @@ use aws_smithy_types::error::metadata::ProvideErrorMetadata;
 use super::connector::ResponseLost;
 use crate::error_chain;
 
-/// What a failed call says of its request.
+/// A failed AWS call, classified by what happened to the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallFailure {
-    /// It was refused: nothing has changed, and the next one fares no better.
+    /// The request was rejected or never sent, so nothing changed. See [`Self::passes`] for whether a retry can help.
     Refused(String),
-    /// It was refused for now: nothing has changed.
+    /// The request was throttled. Nothing changed, and a later retry may succeed.
     Busy(String),
-    /// Nobody knows what became of it.
+    /// The request may or may not have been applied.
     Ambiguous(String),
 }
 
 impl CallFailure {
-    /// Returns what an error's status and code say of its request.
+    /// Classifies an error response by its HTTP status and AWS error code.
     pub(super) fn answered(status: u16, code: &str, text: String) -> Self {
         match status {
             _ if status == 429 || is_throttle(code) => Self::Busy(text),
@@ -31,7 +31,7 @@ impl CallFailure {
         }
     }
 
-    /// Returns what an operator does about it.
+    /// Returns advice for the operator on how to fix the failure.
     pub fn hint(&self) -> &'static str {
         let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
         let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
@@ -62,7 +62,7 @@ impl CallFailure {
         }
     }
 
-    /// Returns whether it may pass by itself: it was no refusal by AWS.
+    /// Returns whether the failure may be temporary. That is true of throttling, server errors and network errors.
     pub fn passes(&self) -> bool {
         match self {
             Self::Refused(text) => text.starts_with("dispatch failure"),
@@ -78,7 +78,7 @@ impl fmt::Display for CallFailure {
     }
 }
 
-/// Returns what the error of a call says of its request.
+/// Classifies an error of the AWS SDK.
 pub fn failure<E>(error: &SdkError<E, HttpResponse>) -> CallFailure
 where
     E: ProvideErrorMetadata + Error + 'static,
@@ -103,8 +103,8 @@ where
     }
 }
 
-/// Codes that say "later" and are answered before anything was done (DynamoDB and SQS API references, common
-/// errors).
+/// Returns whether an AWS error code means "retry later". AWS returns these codes before it applies any part of the
+/// request (see "Common errors" in the DynamoDB and SQS API references).
 pub fn is_throttle(code: &str) -> bool {
     const CODES: [&str; 11] = [
         "OverLimit",

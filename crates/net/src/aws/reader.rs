@@ -1,7 +1,7 @@
-//! Signed requests that only read, to services of which the gateway needs one operation each.
+//! Sends signed, read-only requests to S3, Secrets Manager and Systems Manager.
 //!
-//! Region, credentials and signature are the SDK's. Its clients for S3, Secrets Manager and Systems Manager are not
-//! linked: they hold hundreds of operations.
+//! The region, credentials and signatures come from the AWS SDK. The SDK's clients for these services are not linked,
+//! because they contain hundreds of operations and Hookgate needs only one or two of each service.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -23,41 +23,41 @@ use super::sigv4::{self, SigningScope};
 use super::{AwsHttpClient, AwsSettings, CallFailure, configuration};
 use crate::error_chain;
 
-/// The largest answer, in MiB: some 100,000 sources.
+/// The maximum size of a response, in MiB. This is enough for a configuration with about 100,000 sources.
 const MAX_MIB: usize = 16;
 
-/// The longest pauses before a request is tried again, in ms.
+/// The maximum delay before each retry, in milliseconds.
 const PAUSES: [u64; 3] = [100, 400, 1600];
 
-/// The time before their end from which credentials are renewed.
+/// Credentials are renewed when they expire within this time.
 const RENEWAL: Duration = Duration::from_mins(5);
 
-/// The most characters that are repeated of a refusal's message.
+/// The maximum number of characters that are quoted from an AWS error message.
 const MAX_MESSAGE: usize = 500;
 
-/// An answer, whose body may be a secret.
+/// A response whose body may contain a secret, and is therefore zeroed on drop.
 pub(super) type SensitiveResponse = Response<Zeroizing<Vec<u8>>>;
 
-/// Why something was not read.
+/// The reason why an object or a secret could not be read from AWS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// It is missing or unfit, which says nothing of anything else at AWS.
+    /// The requested item is missing or invalid. Other reads from AWS may still succeed.
     #[error("{0}")]
     Unfit(String),
-    /// AWS refused, or did not answer.
+    /// AWS rejected the request or did not respond.
     #[error("{0}\nhint: {hint}", hint = .0.hint())]
     Failed(CallFailure),
 }
 
 impl ReadError {
-    /// Returns whether it may pass by itself.
+    /// Returns whether the error may be temporary.
     pub fn passes(&self) -> bool {
         matches!(self, Self::Failed(failure) if failure.passes())
     }
 
-    /// Returns the error of an answer that is no success.
+    /// Creates the error for an unsuccessful response.
     pub(super) fn of(status: StatusCode, code: Option<&str>, message: Option<&str>) -> Self {
-        // Later lines repeat the request, with its session token.
+        // Keep only the first line. Later lines can quote the request, including its session token.
         let message = message.and_then(|text| text.lines().next());
         let message = message.unwrap_or("no message").chars().take(MAX_MESSAGE);
         let code = code.unwrap_or(status.as_str());
@@ -74,17 +74,17 @@ impl ReadError {
     }
 }
 
-/// A service of AWS.
+/// The names and signing settings of an AWS service.
 pub(super) struct AwsService {
-    /// Its name in hosts and signatures.
+    /// The service's name in host names and signatures.
     pub name: &'static str,
-    /// Its name in `AWS_ENDPOINT_URL_*` and in profiles.
+    /// The service's name in `AWS_ENDPOINT_URL_*` variables and in profiles.
     pub id: &'static str,
-    /// How its requests are signed.
+    /// Returns the settings for signing requests to the service.
     pub signing: fn() -> SigningSettings,
 }
 
-/// Connections and credentials, kept from one round of requests to the next.
+/// Keeps connections and credentials from one [`ReadSession`] to the next.
 pub struct AwsReader {
     config: SdkConfig,
     http: HyperClient,
@@ -93,7 +93,7 @@ pub struct AwsReader {
 }
 
 impl AwsReader {
-    /// Makes one that waits for each answer, retries included, no longer than `patience`.
+    /// Creates a reader. `patience` is the timeout of each request, including its retries.
     pub async fn new(settings: &AwsSettings, patience: Duration) -> Self {
         let connector = AwsHttpClient::new(patience, None).connector(Some(patience), None);
         Self {
@@ -104,7 +104,7 @@ impl AwsReader {
         }
     }
 
-    /// Begins a round of requests, with credentials that last for it.
+    /// Starts a session. Renews the credentials first if they are about to expire.
     pub async fn round(&mut self) -> Result<ReadSession<'_>, ReadError> {
         let soon = self.now() + RENEWAL;
         let lasting = |known: &Credentials| known.expiry().is_none_or(|end| end > soon);
@@ -120,7 +120,7 @@ impl AwsReader {
         })
     }
 
-    /// Returns the time that the SDK's clients sign with.
+    /// Returns the current time from the time source that the SDK uses for signing.
     fn now(&self) -> SystemTime {
         self.config.time_source().unwrap_or_default().now()
     }
@@ -135,7 +135,8 @@ impl AwsReader {
     }
 }
 
-/// Requests that belong together. A host that gave no answer is asked no more, so an outage is waited for once.
+/// A group of related requests. Once a host has failed to respond, further requests to that host fail immediately, so
+/// an outage costs only one timeout.
 pub struct ReadSession<'a> {
     reader: &'a AwsReader,
     credentials: Credentials,
@@ -143,9 +144,9 @@ pub struct ReadSession<'a> {
 }
 
 impl ReadSession<'_> {
-    /// Returns the region that something is known to be in, else the configured one.
+    /// Returns the region `known`, or the configured region if `known` is `None`.
     pub(super) fn region<'a>(&'a self, known: Option<&'a str>) -> Result<&'a str, ReadError> {
-        // It becomes a label of a host's name.
+        // The region becomes part of a host name, so it must be a valid DNS label.
         let is_label = |text: &str| text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
         match known.or(self.reader.config.region().map(AsRef::as_ref)) {
             Some(region) if !region.is_empty() && is_label(region) => Ok(region),
@@ -158,7 +159,8 @@ impl ReadSession<'_> {
         }
     }
 
-    /// Returns the endpoint that is configured in the place of AWS's own, found as the SDK's clients find theirs.
+    /// Returns the custom endpoint of a service, if one is configured. The lookup order is the same as in the SDK's
+    /// clients.
     pub(super) fn endpoint(&self, service: &AwsService) -> Option<String> {
         let config = &self.reader.config;
         let key = ServiceConfigKey::builder().service_id(service.id);
@@ -170,13 +172,13 @@ impl ReadSession<'_> {
         Some(url.trim_end_matches('/').to_owned())
     }
 
-    /// Returns the service's host at AWS.
+    /// Returns the host name of the service's standard endpoint in `region`.
     pub(super) fn host(&self, service: &AwsService, region: &str) -> String {
         let is_fips = self.reader.config.use_fips() == Some(true);
         host(service.name, region, is_fips)
     }
 
-    /// Signs and sends a request, and again while its failure may pass. `judge` makes the result of an answer.
+    /// Signs and sends a request, and retries after temporary failures. `judge` converts each response into a result.
     pub(super) async fn ask<T>(
         &self,
         service: &AwsService,

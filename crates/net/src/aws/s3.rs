@@ -1,4 +1,4 @@
-//! An object in S3, read again only when its ETag has changed.
+//! Reads an S3 object, and downloads it again only if its ETag has changed.
 
 use http::header::{ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Request, StatusCode};
@@ -12,7 +12,7 @@ const S3: AwsService = AwsService {
     signing: super::sigv4::s3_settings,
 };
 
-/// The characters of a key that are escaped in its path.
+/// The characters of an object key that are percent-encoded in the request path.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
@@ -20,13 +20,13 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'.')
     .remove(b'~');
 
-/// An object, and what earlier answers told of it.
+/// The location of an S3 object, with the ETag and region from earlier responses.
 #[derive(Debug)]
 pub struct S3Object {
     bucket: String,
     key: String,
     etag: Option<HeaderValue>,
-    /// The bucket's region, once S3 has named another than the configured one.
+    /// The bucket's region, if S3 has reported that it differs from the configured region.
     region: Option<String>,
 }
 
@@ -37,7 +37,7 @@ enum GetResult {
 }
 
 impl S3Object {
-    /// Reads `BUCKET/KEY`.
+    /// Parses `BUCKET/KEY`.
     pub fn parse(path: &str) -> Result<Self, ReadError> {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
         let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
@@ -54,7 +54,7 @@ impl S3Object {
         })
     }
 
-    /// Returns its bytes; `None` where they are those that the last success returned.
+    /// Returns the object's content, or `None` if it has not changed since the last successful read.
     pub async fn read(&mut self, round: &ReadSession<'_>) -> Result<Option<Vec<u8>>, ReadError> {
         for _ in 0..2 {
             match self.get(round).await? {
@@ -84,7 +84,7 @@ impl S3Object {
         let (bucket, key) = (&self.bucket, utf8_percent_encode(&self.key, ESCAPED));
         match endpoint {
             Some(endpoint) => format!("{endpoint}/{bucket}/{key}"),
-            // S3's certificate covers one label.
+            // S3's wildcard certificate covers only one DNS label, so these bucket names go into the path.
             None if bucket.contains(['.', '_']) => format!("https://{host}/{bucket}/{key}"),
             None => format!("https://{bucket}.{host}/{key}"),
         }

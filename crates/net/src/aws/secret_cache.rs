@@ -76,18 +76,19 @@ impl SecretCache {
             .filter_map(|(secret, last)| last.trouble(secret))
     }
 
-    /// Forgets all secrets but these.
+    /// Removes every secret that `places` does not refer to.
     pub fn keep<'a>(&mut self, places: impl Iterator<Item = &'a SecretRef>) {
         let kept: BTreeSet<_> = places.filter_map(SecretRef::at_aws).collect();
         self.secrets.retain(|secret, _| kept.contains(secret));
     }
 
-    /// Returns the secrets that got another value since the last call.
+    /// Returns the secrets whose value has changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<AwsSecret> {
         std::mem::take(&mut self.changed)
     }
 
-    /// Returns whether secrets are lacking through no fault of theirs: AWS did not answer, or refused them all.
+    /// Returns whether secrets are missing because AWS is unreachable or has rejected the requests for all secrets. A
+    /// problem with an individual secret does not count.
     pub fn is_cut_off(&self) -> bool {
         let lacking = self.secrets.values().filter(|held| held.value.is_none());
         let mut failures = lacking.filter_map(|held| held.failure.as_ref());

@@ -1,4 +1,4 @@
-//! The texts of secrets in Secrets Manager and in the Parameter Store.
+//! Reads secrets from Secrets Manager and Parameter Store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,11 @@ use zeroize::Zeroizing;
 
 use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
-/// The most requests at once.
+/// The maximum number of concurrent requests.
 const AT_ONCE: usize = 8;
 
-/// The most names that `GetParameters` takes. An account has 40 requests a second by default, so they are filled.
+/// The maximum number of names in one `GetParameters` request. Batching matters because an account is limited to 40
+/// requests per second by default.
 const BATCH: usize = 10;
 
 const SECRETS_MANAGER: AwsService = AwsService {
@@ -32,18 +33,19 @@ const SSM: AwsService = AwsService {
     signing: SigningSettings::default,
 };
 
-/// A secret's service, and its name or ARN.
+/// Identifies a secret by its service and its name or ARN.
 pub type SecretId<'a> = (SecretService, &'a str);
 
-/// A secret's text, or why there is none.
+/// The value of a secret, or the reason why it could not be read.
 pub type SecretText = Result<Zeroizing<String>, ReadError>;
 
-/// Returns an entry for each of these secrets.
+/// Reads the secrets. The returned map has an entry for every element of `names`.
 pub async fn read<'a>(
     round: &ReadSession<'_>,
     names: BTreeSet<SecretId<'a>>,
 ) -> BTreeMap<SecretId<'a>, SecretText> {
-    // An ARN has a region of its own, and is answered under another name, as is a name with a version.
+    // ARNs and names with a version are not batched, because the response lists them under a different name. An ARN may
+    // also be in another region.
     let is_batched =
         |(keeper, name): &SecretId| *keeper == SecretService::Ssm && !name.contains(':');
     let (batched, single): (Vec<_>, Vec<_>) = names.into_iter().partition(is_batched);
@@ -106,7 +108,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
     let found = match call(round, &SSM, names[0], "AmazonSSM.GetParameters", &body).await {
         Ok(GetParametersOutput { parameters }) => parameters,
         Err(error) if error.passes() => return vec![Err(error); names.len()],
-        // One name that is forbidden or malformed has all refused: each is asked for alone then.
+        // One forbidden or malformed name fails the whole batch, so fall back to requesting each name separately.
         Err(_) => Vec::new(),
     };
     let found = found.into_iter().map(|one| (one.name, one.value.into()));
@@ -121,7 +123,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
     texts
 }
 
-/// Calls an operation in the region of `name`.
+/// Calls the operation `target`. If `name` is an ARN, the request goes to the region in the ARN.
 async fn call<T: DeserializeOwned>(
     round: &ReadSession<'_>,
     service: &AwsService,
@@ -143,7 +145,7 @@ async fn call<T: DeserializeOwned>(
 fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadError> {
     let status = answer.status();
     if status.is_success() {
-        // The parser's error could quote the secret.
+        // Discard the parser's error, because it could quote the secret.
         let foreign = |_| ReadError::of(status, None, Some("the answer is not this service's"));
         return serde_json::from_slice(answer.body()).map_err(foreign);
     }

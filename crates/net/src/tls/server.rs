@@ -1,4 +1,4 @@
-//! TLS by rustls, with ring: a certificate and its key, and HTTP/2 or HTTP/1.1 as the client prefers.
+//! Loads a server's certificate and private key, and creates a TLS acceptor that offers HTTP/2 and HTTP/1.1.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -9,63 +9,63 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
 
-/// The protocols that a client can ask for (RFC 7301), the preferred one first.
+/// The protocols offered through ALPN (RFC 7301), in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// Where the certificate and its key are: in files, or in environment variables, each as `env:NAME`.
+/// The locations of a certificate and its key. Each is a file path, or `env:NAME` for an environment variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate and those between it and the authority, as PEM.
+    /// The server's certificate followed by any intermediate certificates, in PEM format.
     pub certificate: PathBuf,
-    /// The certificate's private key, as PEM.
+    /// The certificate's private key, in PEM format.
     pub key: PathBuf,
 }
 
-/// Why there is no TLS.
+/// The reason why a certificate or its key could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file cannot be read.
+    /// A file could not be read or parsed.
     #[error("cannot read {}: {reason}", path.display())]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What is wrong.
+        /// The I/O or parse error.
         reason: pem::Error,
     },
-    /// An environment variable is not there.
+    /// The environment variable of an `env:NAME` location is not set.
     #[error(
         "the environment variable {name} is not set\n\
          hint: put the PEM's text into it for this process"
     )]
     Unset {
-        /// Its name.
+        /// The name of the variable.
         name: String,
     },
-    /// A file holds something else.
+    /// A file does not contain the expected PEM section.
     #[error("{} holds no {what}\nhint: it has to be PEM: -----BEGIN {label}-----", path.display())]
     Without {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What it should hold.
+        /// The expected content: "certificate" or "private key".
         what: &'static str,
-        /// The PEM label of that.
+        /// The PEM label of the expected content, such as `CERTIFICATE`.
         label: &'static str,
     },
-    /// The two do not fit.
+    /// rustls rejected the pair, for example because the key belongs to another certificate.
     #[error(
         "the key {} is of no use for the certificate {}: {reason}",
         files.key.display(), files.certificate.display()
     )]
     Mismatch {
-        /// The files.
+        /// The locations of the certificate and the key.
         files: TlsFiles,
-        /// What is wrong.
+        /// The error from rustls.
         reason: rustls::Error,
     },
 }
 
 impl TlsError {
-    /// Returns whether the key is at fault, and not the certificate.
+    /// Returns whether the error concerns the key rather than the certificate.
     pub fn is_of_key(&self, files: &TlsFiles) -> bool {
         match self {
             Self::Read { path, .. } | Self::Without { path, .. } => *path == files.key,
@@ -75,7 +75,7 @@ impl TlsError {
     }
 }
 
-/// Reads the certificate and its key.
+/// Reads the certificate and its key, and creates a TLS acceptor that uses them.
 pub fn load(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
     let certificates = certificates(&files.certificate)?;
     let key = PrivateKeyDer::from_pem_slice(&pem(&files.key)?).map_err(|reason| match reason {
@@ -99,7 +99,7 @@ pub fn load(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// Reads the certificate that the gateway shows, without those between it and the authority.
+/// Reads the server's own certificate, without the intermediate certificates.
 pub fn own_certificate(files: &TlsFiles) -> Result<CertificateDer<'static>, TlsError> {
     let mut all = certificates(&files.certificate)?;
     Ok(all.swap_remove(0))
@@ -119,7 +119,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Ok(all)
 }
 
-/// Returns the environment variable that stands in a file's place.
+/// Returns the name of the environment variable if `path` has the form `env:NAME`.
 pub fn variable(path: &Path) -> Option<&str> {
     path.to_str()?.strip_prefix("env:")
 }

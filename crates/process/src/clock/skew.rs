@@ -1,21 +1,22 @@
-//! How far the clock of a backend is from this machine's: what every answer that carries the time tells.
+//! Measures the difference between a backend's clock and the local clock, using the timestamps in the backend's
+//! responses.
 //!
-//! Only what is certain counts: a stamp made anywhere between a request and its answer is no skew, however
-//! slow the call was.
+//! The result is a lower bound. A timestamp that lies anywhere between sending the request and receiving the response
+//! counts as zero skew, however slow the call was.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-/// A clock that is compared with this machine's.
+/// The most recently measured skew of one backend's clock.
 #[derive(Debug)]
 pub struct ClockSkew {
     backend: &'static str,
-    /// ms that it is certainly ahead; negative where it is behind.
+    /// The minimum number of milliseconds by which the backend's clock is ahead. Negative if it is behind.
     ahead_ms: AtomicI64,
 }
 
 impl ClockSkew {
-    /// Makes one of a backend that has not told its time yet.
+    /// Creates a tracker for the named backend. The skew is zero until the first measurement.
     pub fn of(backend: &'static str) -> Self {
         Self {
             backend,
@@ -28,8 +29,8 @@ impl ClockSkew {
         self.backend
     }
 
-    /// A stamp of the backend, exact to `resolution`, in an answer that was asked for at `asked` and had at
-    /// `had` by this machine's clock; all in ms since 1970.
+    /// Records the backend's timestamp `stamp`, which is accurate to `resolution`. By the local clock, the request was
+    /// sent at `asked` and the response arrived at `had`. All times are in milliseconds since the Unix epoch.
     pub fn observe(&self, asked: u64, had: u64, stamp: u64, resolution: Duration) {
         let resolution = u64::try_from(resolution.as_millis()).unwrap_or(u64::MAX);
         let ahead = stamp.saturating_sub(had);
@@ -39,12 +40,12 @@ impl ClockSkew {
             .store(ms(ahead) - ms(behind), Ordering::Relaxed);
     }
 
-    /// Returns how far apart the clocks certainly were at the last answer.
+    /// Returns the absolute skew that was measured at the last response.
     pub fn apart(&self) -> Duration {
         Duration::from_millis(self.ahead_ms.load(Ordering::Relaxed).unsigned_abs())
     }
 
-    /// Seconds that the backend was ahead; negative where it was behind.
+    /// Returns the number of seconds by which the backend's clock was ahead. Negative if it was behind.
     pub fn ahead_seconds(&self) -> f64 {
         #[allow(
             clippy::cast_precision_loss,

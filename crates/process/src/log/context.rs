@@ -1,19 +1,19 @@
-//! Whose delivery a task works on: each line that the log gets meanwhile says so, whoever writes it.
+//! Attaches the current delivery (one inbound webhook request) to every log line that a task writes while handling it.
 //!
-//! Kept beside the task, and read only when a line is written. A span of `tracing` does the same for a twentieth of all
-//! that a delivery costs.
+//! The context is a task-local value that is read only when a line is written. A `tracing` span would have the same
+//! effect, but would cost about 5% of the total processing time of a delivery.
 
 use std::fmt;
 
 use hookgate_message::Name;
 use uuid::Uuid;
 
-/// A delivery's names.
+/// Identifies the delivery that a log line is about.
 #[derive(Debug, Clone)]
 pub struct LogContext {
-    /// The tenant's.
+    /// The name of the tenant that received the delivery.
     pub tenant: Name,
-    /// The source's.
+    /// The name of the source that received the delivery.
     pub source: Name,
     /// The delivery's id.
     pub delivery: Uuid,
@@ -24,12 +24,12 @@ tokio::task_local! {
 }
 
 impl LogContext {
-    /// Does work that is about this delivery.
+    /// Runs the future `work` with this context attached to its log lines.
     pub fn during<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         ABOUT.scope(self, work)
     }
 
-    /// Does work on another thread that is about the same as the task that asks for it.
+    /// Wraps a closure so that it keeps the calling task's context when it runs on another thread.
     pub fn followed<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
         let about = Self::current();
         move || match about {
@@ -38,12 +38,12 @@ impl LogContext {
         }
     }
 
-    /// Returns what the task is about that asks.
+    /// Returns the context of the current task, if it has one.
     pub fn current() -> Option<Self> {
         ABOUT.try_with(Clone::clone).ok()
     }
 
-    /// Returns each name with the field that it stands in.
+    /// Returns the context as pairs of log field name and value.
     pub fn fields(&self) -> [(&'static str, String); 3] {
         [
             ("tenant", self.tenant.to_string()),

@@ -13,7 +13,7 @@ use tracing_subscriber::registry::{LookupSpan, Scope};
 
 use super::LogContext;
 
-/// Writes each line for people. Whose delivery it is about stands at its end.
+/// Formats log lines as human-readable text. The current [`LogContext`], if any, is appended to each line.
 #[derive(Debug)]
 pub struct TextFormat {
     /// Whether each line includes its target.
@@ -44,8 +44,8 @@ where
     }
 }
 
-/// Writes each line as one JSON object. A delivery's tenant, source and id stand among the fields of each line about it,
-/// where people's queries look for them, and not in an object of their own.
+/// Formats each log line as one JSON object. The current [`LogContext`] is merged into `fields`, where operators'
+/// queries expect it, instead of being a separate object.
 #[derive(Debug)]
 pub struct JsonFormat;
 
@@ -82,8 +82,8 @@ where
     }
 }
 
-/// Escapes, as JSON does, what a terminal would obey and HTTP lets through: controls beyond ASCII, and marks that break a
-/// line or turn the direction of writing.
+/// Escapes characters that HTTP allows but a terminal would interpret: DEL, non-ASCII control characters, line
+/// separators and bidirectional text controls. Uses JSON's `\uXXXX` notation.
 fn escape_controls(line: &str) -> Cow<'_, str> {
     let is_obeyed = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     if !line.contains(is_obeyed) {
@@ -96,12 +96,12 @@ fn escape_controls(line: &str) -> Cow<'_, str> {
     line.chars().map(escaped).collect()
 }
 
-/// What an event says, as JSON.
+/// Collects the fields of a `tracing` event into a JSON object.
 struct FieldVisitor<'a>(&'a mut Map<String, Value>);
 
 impl FieldVisitor<'_> {
     fn add(&mut self, field: &Field, value: impl Into<Value>) {
-        // Raw identifiers are named as they are written.
+        // Remove the `r#` prefix of raw identifiers, so that `r#type` is logged as `type`.
         let name = field.name().trim_start_matches("r#");
         self.0.insert(name.to_owned(), value.into());
     }
@@ -158,7 +158,7 @@ mod tests {
 
     const DELIVERY: Uuid = Uuid::from_u128(7);
 
-    /// Returns the line that a log gets while a delivery is at work.
+    /// Logs one line within the context of a delivery, and returns the output.
     async fn line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
         let lines = CapturedLog::default();
         let _log = tracing::dispatcher::set_default(&log(lines.clone()));

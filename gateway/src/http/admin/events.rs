@@ -1,6 +1,7 @@
-//! A look into the queue: a page of its events, those that fit a filter, and how many stand there.
+//! The `/events` endpoint, which lists the events in the queue page by page, with optional filters.
 //!
-//! Knows nothing of HTTP but a query's text. What is read at once is bounded, however few events fit.
+//! This module depends on HTTP only through the query string. The number of events read for one page is limited,
+//! however few of them match the filters.
 
 use hookgate_message::attribute;
 use serde_json::{Map, Value, json};
@@ -9,32 +10,33 @@ use uuid::Uuid;
 use super::query::Query;
 use crate::queue::{Browse, QueueError, StoredMessage};
 
-/// The most events that one page shows.
+/// The maximum number of events on one page.
 const PAGE: usize = 500;
 
-/// The most events that are looked at for one page: a filter that nothing fits must not read a whole queue at once.
+/// The maximum number of events scanned for one page, so that a filter without matches does not read the whole queue.
 const MOST_READ: usize = 10_000;
 
-/// Events that are in memory at once while a filter is applied: each may be as large as the queue takes.
+/// The number of events read in one batch while filtering. It is small because each event may have the queue's maximum
+/// message size.
 const READ_AT_ONCE: usize = 100;
 
-/// The attributes that a filter can name, by their names in a query.
+/// The query parameters that filter events, each with the message attribute that it is compared with.
 const FILTERS: [(&str, &str); 3] = [
     ("source", attribute::SOURCE),
     ("type", attribute::TYPE),
     ("id", attribute::ID),
 ];
 
-/// What an operator wants to see of the queue.
+/// The paging and filter parameters of an `/events` request.
 pub(super) struct EventQuery {
     after: u64,
     limit: usize,
-    /// The attributes that an event must have, and their values.
+    /// The attribute names and values that an event must have.
     wanted: Vec<(&'static str, String)>,
 }
 
 impl EventQuery {
-    /// Reads a request's query: `after`, `limit`, `source`, `type`, `id`. Anything else is not looked at.
+    /// Parses the query parameters `after`, `limit`, `source`, `type` and `id`. Other parameters are ignored.
     pub(super) fn of(query: Query<'_>) -> Self {
         let filters = FILTERS.into_iter();
         Self {
@@ -56,8 +58,8 @@ impl EventQuery {
     }
 }
 
-/// Returns the page that was asked for: its events, the place it ends at, whether more stand after that place, how many
-/// stand in the whole queue, and the run of the gateway that answers.
+/// Returns the requested page as JSON: the events, the sequence number to continue after, whether more events follow,
+/// the total number of events in the queue, and the id of this run of the gateway.
 pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
     let mut found = Vec::new();
     let (mut after, mut read, mut more) = (asked.after, 0, true);
@@ -81,7 +83,7 @@ pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<
             }
         }
     }
-    // A page that is full may be the last one.
+    // A full page may still be the last page, so check whether another event follows.
     more = more && !queue.list(after, 1)?.is_empty();
     Ok(json!({
         "events": found,
@@ -93,7 +95,7 @@ pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<
     }))
 }
 
-/// Returns a message as JSON: attributes by name, the body as the text that the queue holds.
+/// Converts a message to JSON. The attributes become an object, and the body is the text as stored in the queue.
 fn event(held: &StoredMessage) -> Value {
     let message = &held.message;
     let attributes: Map<_, _> = message

@@ -1,15 +1,15 @@
-//! The parameters of an operator's request.
+//! Parses the query parameters of admin requests.
 
 use std::str::FromStr;
 
 use percent_encoding::percent_decode_str;
 
-/// A request's query, without its `?`.
+/// The query string of a request, without the leading `?`.
 #[derive(Clone, Copy)]
 pub(super) struct Query<'a>(pub &'a str);
 
 impl Query<'_> {
-    /// Returns the first value of that name, decoded; `None` where there is none, or it is no `T`.
+    /// Decodes and parses the first parameter called `name`. Returns `None` if it is missing or is not a valid `T`.
     pub(super) fn get<T: FromStr>(self, name: &str) -> Option<T> {
         let mut pairs = self.0.split('&').filter_map(|pair| pair.split_once('='));
         let (_, value) = pairs.find(|(found, _)| *found == name)?;

@@ -1,4 +1,4 @@
-//! A look at the refusals that are kept: those that fit a filter, or one by its delivery's id.
+//! The `/rejects` endpoints, which list recently rejected deliveries or show one by its id.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -8,10 +8,11 @@ use super::query::Query;
 use crate::rejects::{RejectLog, RejectedDelivery};
 use crate::tenants::Tenants;
 
-/// How many are listed where no `limit` is asked for.
+/// The number of rejections to list if the query has no `limit`.
 const LIMIT: usize = 100;
 
-/// Lists the newest that fit the query's `source` and `status`, at most its `limit`, and counts all that fit.
+/// Lists the newest rejections that match the query's `source` and `status`, up to its `limit`. Also returns the total
+/// number of matches.
 pub(super) fn list(
     rejects: &RejectLog,
     tenants: &Tenants,
@@ -36,7 +37,7 @@ pub(super) fn list(
     (StatusCode::OK, page)
 }
 
-/// Shows the refusal of the delivery with this id.
+/// Returns the rejection record of the delivery with this id.
 pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
     let (delivery, all) = (delivery.parse::<Uuid>().ok(), rejects.newest());
     match all.iter().find(|reject| Some(reject.delivery) == delivery) {

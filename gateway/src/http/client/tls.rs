@@ -1,4 +1,5 @@
-//! TLS towards a gateway: its own certificate is known from its configuration, another's is any that the system trusts.
+//! TLS for the command line's HTTP client. It trusts the certificate in the gateway's configuration, and any
+//! certificate that the system trusts.
 
 use std::sync::Arc;
 
@@ -9,24 +10,24 @@ use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signat
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
-/// Whom a client takes for a gateway.
+/// Accepts the configured gateway's own certificate, and verifies all others against the system's root certificates.
 #[derive(Debug)]
 struct GatewayCertVerifier {
-    /// The certificate of the gateway whose configuration this is. It is known byte by byte, so that neither the name
-    /// it was made for nor who signed it matters.
+    /// The certificate from the gateway's configuration. It is compared byte for byte, so its host name and issuer do
+    /// not matter.
     own: Option<CertificateDer<'static>>,
-    /// The system's authorities; `None` where it has none.
+    /// The verifier for the system's root certificates, or `None` if the system has none.
     authorities: Option<Arc<WebPkiServerVerifier>>,
     provider: Arc<CryptoProvider>,
 }
 
-/// Returns the client's side of TLS, for a gateway with this certificate and for any that the system's authorities vouch for.
+/// Returns a client configuration that trusts the certificate `own` and the system's certificate authorities.
 pub fn config(own: Option<CertificateDer<'static>>) -> ClientConfig {
     let (provider, roots) = (tls::provider(), tls::system_roots());
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
     let known = GatewayCertVerifier {
         own,
-        // It fails where there are no authorities at all.
+        // `build` fails if there are no root certificates.
         authorities: verifier.build().ok(),
         provider,
     };

@@ -1,4 +1,4 @@
-//! Requests that are refused before their body is read to its end, and what the operator is told of them.
+//! Logs and records requests that are rejected before their body has been fully read.
 
 use http::Method;
 use http::request::Parts;
@@ -11,11 +11,11 @@ use crate::outcome::Outcome;
 use crate::rejects::{RedactedRequest, RejectCause, RejectHints, RejectedDelivery};
 use crate::tenants::Source;
 
-/// The target of these lines.
+/// The log target of this module.
 const INGRESS: &str = "hookgate::http::ingress";
 
 impl<B: Backend> Ingress<B> {
-    /// Logs and keeps a delivery that is refused unread, and returns its outcome.
+    /// Logs and records a delivery that was rejected before its body was fully read. Returns its outcome.
     #[cold]
     pub(super) fn refuse_unread(
         &self,
@@ -34,7 +34,7 @@ impl<B: Backend> Ingress<B> {
         outcome
     }
 
-    /// Logs a delivery that is refused unread: it is lost where its provider does not come again.
+    /// Logs an early rejection. The operator needs to know, because the event is lost unless the provider retries.
     fn tell_unread(&self, unread: &EarlyReject, source: &Source) {
         let Some(line) = source.metrics.refused(unread.kind()) else {
             return;
@@ -75,7 +75,7 @@ impl<B: Backend> Ingress<B> {
         }
     }
 
-    /// Logs and keeps a request to a path that no source is served at.
+    /// Logs and records a request whose path matches no source.
     #[cold]
     pub(super) fn refuse_unroutable(&self, request: http::Request<Incoming>, delivery: Uuid) {
         let (head, body) = request.into_parts();
@@ -96,8 +96,8 @@ impl<B: Backend> Ingress<B> {
         self.gateway.rejects.keep(reject);
     }
 
-    /// Returns the route of a source that an unknown path names all the same: a proxy may have put something before the
-    /// route, or taken its beginning.
+    /// Searches an unknown path for the tenant and name of an existing source, and returns that source's correct path.
+    /// This detects a proxy that adds a prefix to the path or removes `/in`.
     fn near(&self, path: &str) -> Option<String> {
         let tenants = self.gateway.tenants.load();
         let segments = path.split('/').filter(|segment| !segment.is_empty());
@@ -112,18 +112,18 @@ impl<B: Backend> Ingress<B> {
     }
 }
 
-/// Why a delivery was not read to its end.
+/// The reason why a delivery was rejected before its body was fully read.
 #[derive(Debug)]
 pub(super) enum EarlyReject {
-    /// Its method is none that a source takes.
+    /// Sources do not accept this HTTP method.
     Method(String),
-    /// Its body has so many bytes, or more.
+    /// The body exceeds the size limit. It has at least `size` bytes.
     TooLarge { size: u64 },
-    /// Its body did not arrive in time, or its sender is gone.
+    /// The body did not arrive in time, or the sender disconnected.
     TooSlow { read: usize, announced: Option<u64> },
-    /// As many requests are under way as may be: all together, or of its source or connection.
+    /// Too many requests are in flight, either in total or for this source or connection.
     TooMany,
-    /// The memory budget is spent.
+    /// The memory budget is exhausted.
     NoRoom { read: usize },
 }
 
@@ -167,12 +167,12 @@ impl EarlyReject {
     }
 }
 
-/// The bytes of a stranger's text that a line may hold.
+/// The maximum number of bytes of an untrusted path or method that are logged.
 const MAX_SHOWN: usize = 64;
-/// The segments of an unknown path among which a source's names are looked for.
+/// The number of leading segments of an unknown path that are searched for a tenant and source name.
 const MAX_SEGMENTS: usize = 8;
 
-/// Returns a path as the log may hold it: no source knows it, so it may be anything.
+/// Truncates a path for the log. The path matches no source, so it could contain anything.
 fn shown_path(path: &str) -> &str {
     &path[..path.floor_char_boundary(MAX_SHOWN)]
 }

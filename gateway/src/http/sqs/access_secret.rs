@@ -1,4 +1,5 @@
-//! AWS Signature Version 4: a request is signed again by the signer of AWS's own SDK, and the signatures are compared.
+//! The secrets of access keys. To verify an AWS Signature Version 4, the request is signed again with the AWS SDK's
+//! signer and the two signatures are compared.
 
 use std::fmt;
 
@@ -21,19 +22,20 @@ impl fmt::Debug for AccessSecret {
 }
 
 impl AccessSecret {
-    /// Takes a secret of at least [`MIN_KEY`] bytes.
+    /// Validates a secret, which must have at least [`MIN_KEY`] bytes.
     pub fn new(secret: &str) -> Result<Self, KeyError> {
         match secret.len() {
             0 => Err(KeyError::Empty),
             length @ 1..MIN_KEY => Err(KeyError::TooShort { length }),
-            // A key's id is not part of what is signed.
+            // The access key id does not affect the signature, so it can be empty.
             _ => Ok(Self(
                 Credentials::new("", secret, None, None, "hookgate").into(),
             )),
         }
     }
 
-    /// Returns whether this secret made the signature, in constant time. The request has its signed headers alone.
+    /// Returns whether `signature` was made with this secret. The comparison takes constant time. `request` must
+    /// contain only the signed headers.
     pub fn verifies(
         &self,
         scope: SigningScope<'_>,
@@ -41,14 +43,15 @@ impl AccessSecret {
         signature: &str,
     ) -> bool {
         let mut settings = SigningSettings::default();
-        // Other SDKs sign headers that this one leaves out.
+        // Exclude no headers, because other SDKs sign headers that the Rust SDK skips by default.
         settings.excluded_headers = None;
         let signed = sigv4::signature(request, &self.0, scope, settings);
         signed.is_ok_and(|signed| equal(signed.signature().as_bytes(), signature.as_bytes()))
     }
 }
 
-/// Makes the secret of a new access key, 40 characters as those of AWS, or `None` if the system has no random bytes.
+/// Generates a secret for a new access key. It has 40 characters, like an AWS secret. Returns `None` if the system's
+/// random number generator fails.
 pub fn new_secret() -> Option<Zeroizing<String>> {
     let mut bytes = Zeroizing::new([0; 20]);
     SystemRandom::new().fill(&mut *bytes).ok()?;
@@ -104,7 +107,7 @@ mod tests {
         assert!(AccessSecret::new("0123456789abcde").is_err());
         let secret = AccessSecret::new("0123456789abcdef").unwrap();
         assert_eq!(format!("{secret:?}"), "AccessSecret(withheld)");
-        // The signer's trace lines show this.
+        // The signer logs this `Debug` output at trace level.
         assert!(!format!("{:?}", secret.0).contains("0123456789"));
     }
 }

@@ -1,7 +1,8 @@
-//! What a consumer is told that cannot be served: AWS's own names, codes and status.
+//! The error responses of the SQS-compatible listener, with the same names, codes and statuses as in AWS.
 //!
-//! The JSON carries the shape's name; the header `x-amzn-query-error` carries the code that SQS had before it spoke
-//! JSON, which is what SDKs match. Nothing in here tells a secret or an internal name.
+//! The JSON body contains the name of the error type (its "shape" in the AWS API model). The `x-amzn-query-error`
+//! header contains the code from the older query protocol of SQS, which SDKs match on. No error reveals a secret or an
+//! internal name.
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode};
@@ -14,16 +15,16 @@ use crate::queue::consume::{HandleError, QueueId};
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::http::sqs::refusal";
 
-/// A refusal in AWS's words.
+/// An error response in the format of SQS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SqsError {
     status: StatusCode,
-    /// The name of the error's shape.
+    /// The name of the error type in the AWS API model, which is sent as `__type`.
     shape: &'static str,
-    /// The code that SDKs match, as of the older protocol.
+    /// The error code of the older query protocol, which SDKs match on.
     pub(super) code: &'static str,
     pub(super) message: String,
-    /// Whether the consumer is at fault.
+    /// Whether the client, rather than the server, caused the error.
     pub(super) is_sender: bool,
 }
 
@@ -83,7 +84,7 @@ impl SqsError {
         Self::new("InvalidAction", "InvalidAction", message)
     }
 
-    /// Makes the refusal of what is the gateway's alone.
+    /// Creates the error for an operation that consumers may not call, such as `SendMessage`.
     pub(super) fn denied(operation: &str) -> Self {
         let message = format!(
             "Access to the operation {operation} is denied: only the gateway sends to these queues, and only its \
@@ -204,7 +205,8 @@ impl SqsError {
         )
     }
 
-    /// Makes the refusal of a handle that is of no use, for deleting or for changing its visibility.
+    /// Creates the error for an unusable receipt handle. `deletes` is true for a deletion and false for a visibility
+    /// change.
     pub(super) fn handle(error: HandleError, handle: &str, deletes: bool) -> Self {
         match error {
             HandleError::Unknown => Self::no_handle(),
@@ -224,7 +226,7 @@ impl SqsError {
         }
     }
 
-    /// Writes it as an answer.
+    /// Converts the error into an HTTP response.
     pub(super) fn answer(&self) -> Response<Full<Bytes>> {
         let body = json!({
             "__type": format!("com.amazonaws.sqs#{}", self.shape),
@@ -240,7 +242,7 @@ impl SqsError {
     }
 }
 
-/// What the queue itself cannot do now. Its reason is for the log.
+/// Converts a queue failure into a 503 error. The cause is logged, but is not sent to the consumer.
 impl From<QueueError> for SqsError {
     fn from(error: QueueError) -> Self {
         tracing::warn!(target: LOG_TARGET, %error, "a consumer could not be served");

@@ -1,4 +1,5 @@
-//! A message as a receive tells it: the attributes that were asked for, and the digests that SDKs check.
+//! Formats a message for a `ReceiveMessage` response, with the requested attributes and the MD5 digests that SDKs
+//! check.
 
 use std::borrow::Cow;
 
@@ -9,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use crate::queue::consume::{QueueId, ReceivedMessage};
 
-/// The system attributes that there are (SQS API reference, ReceiveMessage).
+/// The supported system attributes (SQS API reference, ReceiveMessage).
 const SYSTEM: [&str; 7] = [
     "ApproximateFirstReceiveTimestamp",
     "ApproximateReceiveCount",
@@ -20,10 +21,10 @@ const SYSTEM: [&str; 7] = [
     "SequenceNumber",
 ];
 
-/// System attributes that SQS has and these queues do not fill.
+/// System attributes of SQS that a consumer may request, but that the embedded queues never set.
 const UNFILLED: [&str; 2] = ["AWSTraceHeader", "SenderId"];
 
-/// Returns the first of these names that is no system attribute's.
+/// Returns the first of `names` that is not a valid system attribute name.
 pub(super) fn unknown(names: &[String]) -> Option<&str> {
     let is_known = |name: &str| name == "All" || SYSTEM.contains(&name) || UNFILLED.contains(&name);
     names
@@ -32,7 +33,8 @@ pub(super) fn unknown(names: &[String]) -> Option<&str> {
         .find(|name| !is_known(name))
 }
 
-/// Writes a message. `system` and `attributes` are the names that were asked for, `arn` the source of dead letters.
+/// Converts a message to JSON. `system` and `attributes` are the requested system and message attribute names. `arn` is
+/// the ARN of the queue that dead letters come from.
 pub(super) fn write(
     taken: &ReceivedMessage,
     system: &[String],
@@ -67,7 +69,7 @@ pub(super) fn write(
     json
 }
 
-/// Returns an id that stays the same over every receive and move.
+/// Returns a message id that stays the same when the message is received again or moved to another queue.
 fn message_id(taken: &ReceivedMessage) -> String {
     let held = &taken.held;
     let known = format!("{} {}", held.sent_at, held.message.deduplication_id);
@@ -83,12 +85,13 @@ fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Ma
         "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),
         "ApproximateReceiveCount" => Some(held.receives.to_string()),
         "DeadLetterQueueSourceArn" if taken.handle.queue == QueueId::Dead => Some(arn.to_owned()),
-        // SQS developer guide, "Using dead-letter queues": the original message's id takes its place.
+        // In a dead-letter queue, the original message id replaces the deduplication id (SQS developer guide, "Using
+        // dead-letter queues").
         "MessageDeduplicationId" if taken.handle.queue == QueueId::Dead => Some(message_id(taken)),
         "MessageDeduplicationId" => Some(message.deduplication_id.clone()),
         "MessageGroupId" => Some(message.group_id.clone()),
         "SentTimestamp" => Some(taken.since.to_string()),
-        // 20 digits, as SQS has them, so that they compare as text.
+        // Padded to 20 digits as in SQS, so that sequence numbers can be compared as strings.
         "SequenceNumber" => Some(format!("{:020}", held.sequence)),
         _ => None,
     };
@@ -99,7 +102,7 @@ fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Ma
     chosen.collect()
 }
 
-/// Returns whether an attribute is asked for: by its name, or by the beginning of it as `NAME.*`.
+/// Returns whether the request selects an attribute: by `All`, by its name, or by a prefix written as `PREFIX.*`.
 fn is_asked(name: &str, asked: &[String]) -> bool {
     asked.iter().any(|asked| {
         asked == "All" || asked == name || {
@@ -109,10 +112,10 @@ fn is_asked(name: &str, asked: &[String]) -> bool {
     })
 }
 
-/// Returns the digest of text attributes in the order of their names
-/// (SQS developer guide, "Calculating the MD5 message digest for message attributes").
+/// Returns the MD5 digest of string attributes, which must be sorted by name (SQS developer guide, "Calculating the MD5
+/// message digest for message attributes").
 fn attributes_digest(sorted: &[&(Cow<'_, str>, String)]) -> String {
-    /// The transport type of text.
+    /// The transport type byte of a string value.
     const STRING_VALUE: u8 = 1;
     let mut digest = Md5::new();
     let part = |digest: &mut Md5, bytes: &[u8]| {
@@ -149,7 +152,7 @@ mod tests {
     #[test]
     fn the_digest_is_that_of_the_documented_form() {
         let one = ("a".into(), "bc".to_owned());
-        // md5(00000001 'a' 00000006 'String' 01 00000002 'bc'), written out by hand.
+        // The documented encoding, spelled out: md5(00000001 'a' 00000006 'String' 01 00000002 'bc').
         let expected = md5_of(b"\0\0\0\x01a\0\0\0\x06String\x01\0\0\0\x02bc");
         assert_eq!(attributes_digest(&[&one]), expected);
     }

@@ -1,5 +1,5 @@
-//! What each operation does: parameters read and bounded as SQS bounds them, the queue asked, its word put into AWS's
-//! form. Knows no signature and no connection.
+//! Implements the SQS operations. Each one validates its parameters against the limits of SQS, calls the queue, and
+//! formats the result as SQS does. Signatures and connections are handled elsewhere.
 
 use std::time::Duration;
 
@@ -16,16 +16,16 @@ use crate::queue::consume::{
 };
 use crate::telemetry::Telemetry;
 
-/// The account in URLs and ARNs: there is none.
+/// The placeholder for the AWS account id in queue URLs and ARNs.
 const ACCOUNT: &str = "000000000000";
 
-/// The longest wait of a receive, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
+/// The maximum duration of a long poll, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
 const MOST_WAIT: i64 = 20;
 
-/// The longest visibility, in seconds (the same, `VisibilityTimeout`).
+/// The maximum visibility timeout, in seconds (SQS API reference, ReceiveMessage, `VisibilityTimeout`).
 const MOST_VISIBILITY: i64 = 43_200;
 
-/// Operations of SQS that these queues refuse, since sending and configuring are the gateway's alone.
+/// The SQS operations that are denied, because only the gateway may send to the queues or configure them.
 const DENIED: [&str; 9] = [
     "AddPermission",
     "CreateQueue",
@@ -38,7 +38,7 @@ const DENIED: [&str; 9] = [
     "UntagQueue",
 ];
 
-/// Operations that there are.
+/// The supported SQS operations.
 const SERVED: [&str; 14] = [
     "CancelMessageMoveTask",
     "ChangeMessageVisibility",
@@ -56,7 +56,7 @@ const SERVED: [&str; 14] = [
     "StartMessageMoveTask",
 ];
 
-/// Returns the operation's name for metrics: one of those that there are, whatever a consumer calls it.
+/// Returns the metric label for an operation. Unrecognized names become `unknown`, so clients cannot create new labels.
 pub(super) fn known(operation: &str) -> &'static str {
     let all = SERVED.iter().chain(&DENIED);
     let known = all.copied().find(|known| *known == operation);
@@ -68,12 +68,12 @@ pub fn queue_url(endpoint: &str, queue: QueueId) -> String {
     format!("{endpoint}/{ACCOUNT}/{}", queue.name())
 }
 
-/// One request.
+/// The context of one authenticated SQS request.
 pub(super) struct SqsCall<'a, C> {
     pub(super) queues: &'a C,
-    /// What the queues' URLs begin with.
+    /// The scheme and host that queue URLs start with.
     pub(super) base: String,
-    /// The region that the consumer signed for.
+    /// The region in the consumer's signature.
     pub(super) region: String,
     pub(super) telemetry: &'a Telemetry,
     pub(super) stop: &'a CancellationToken,
@@ -145,7 +145,7 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, SqsError> {
     serde_json::from_slice(body).map_err(|error| SqsError::malformed(error.to_string()))
 }
 
-/// Returns the queue of a URL: its last part.
+/// Returns the queue named by the last segment of a queue URL.
 fn queue(url: Option<&str>) -> Result<QueueId, SqsError> {
     let url = url.ok_or_else(|| SqsError::missing("QueueUrl"))?;
     let name = url.rsplit('/').next().unwrap_or_default();
@@ -173,7 +173,8 @@ fn visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
     Ok(seconds.map(Duration::from_secs))
 }
 
-/// Bounds the id of a receive's attempt (SQS API reference, ReceiveMessage: 128 characters). An empty one is none.
+/// Validates a `ReceiveRequestAttemptId`, which may have up to 128 characters (SQS API reference, ReceiveMessage). An
+/// empty id counts as absent.
 fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
     match id {
         Some(id) if id.len() > 128 => Err(SqsError::value(
@@ -186,7 +187,7 @@ fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
 }
 
 impl<C: Consume> SqsCall<'_, C> {
-    /// Does what is asked.
+    /// Runs an operation and returns the JSON body of its response.
     pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
         match operation {
             "ReceiveMessage" => self.receive(parse(body)?).await,
@@ -269,7 +270,7 @@ impl<C: Consume> SqsCall<'_, C> {
         }
     }
 
-    /// Returns the same for up to ten, each with an outcome of its own.
+    /// Deletes up to ten messages, or changes their visibility. Each entry succeeds or fails separately.
     async fn batch(&self, input: BatchInput, deletes: bool) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         check_entries(&input.entries, deletes)?;
@@ -359,7 +360,7 @@ impl<C: Consume> SqsCall<'_, C> {
             }
             match all.get(name) {
                 Some(value) => drop(chosen.insert(name.clone(), value.clone())),
-                // What SQS knows and this queue does not have is left out there too.
+                // SQS also omits a valid attribute that the queue does not have.
                 None if OTHER_ATTRIBUTES.contains(&name.as_str()) => {}
                 None => return Err(SqsError::attribute(name)),
             }
@@ -478,7 +479,7 @@ impl<C: Consume> SqsCall<'_, C> {
     }
 }
 
-/// Attributes that SQS has and these queues do not.
+/// Valid SQS queue attributes that an embedded queue may not have.
 const OTHER_ATTRIBUTES: [&str; 7] = [
     "CreatedTimestamp",
     "KmsDataKeyReusePeriodSeconds",
@@ -493,7 +494,7 @@ fn named(arn: &str) -> Option<QueueId> {
     QueueId::named(arn.rsplit(':').next()?)
 }
 
-/// Returns whether the source is the dead-letter queue: only from there is anything moved.
+/// Checks that `SourceArn` names the dead-letter queue, which is the only queue that messages can be moved from.
 fn dead_letters(input: &MoveInput) -> Result<(), SqsError> {
     let arn = input.source_arn.as_deref();
     let arn = arn.ok_or_else(|| SqsError::missing("SourceArn"))?;

@@ -1,7 +1,8 @@
-//! Who asks: AWS Signature Version 4 of a request, verified against the access keys.
+//! Authenticates SQS requests by verifying their AWS Signature Version 4 against the configured access keys.
 //!
-//! This file reads the `Authorization` header and picks what it says was signed; `crypto` signs that again. The body always
-//! counts with its own digest, and the operation's header has to be signed.
+//! This module parses the `Authorization` header and selects the headers that it lists as signed. [`AccessSecret`] then
+//! recomputes the signature. The digest of the body is always computed from the received bytes, and the header that
+//! names the operation must be signed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -15,21 +16,22 @@ use http::uri::{Authority, PathAndQuery};
 use super::access_secret::AccessSecret;
 use super::error::SqsError;
 
-/// The access keys by their ids.
+/// The secrets of the access keys, by access key id.
 pub type AccessKeys = BTreeMap<String, AccessSecret>;
 
-/// How far a signature's time may be from this clock (AWS General Reference: within 5 minutes).
+/// The maximum difference between a signature's time and the local clock (AWS General Reference: 5 minutes).
 const SKEW: Duration = Duration::from_mins(5);
 
-/// The longest path and query. SDKs send `/`; the signer panics on a query that is too long once it is encoded.
+/// The maximum length of the path and query. SDKs send only `/`, and the signer panics if the encoded query is too
+/// long.
 const MAX_TARGET: usize = 2048;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
-/// Headers that have to be among the signed ones: what is asked for, of whom and when.
+/// The headers that every request must sign: the host, the time and the operation.
 const ALWAYS_SIGNED: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
 
-/// Returns the text as the id of an access key, or says why it cannot be one.
+/// Validates an access key id. The error describes the allowed format.
 pub fn key_id(text: &str) -> Result<String, &'static str> {
     let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     match (1..=128).contains(&text.len()) && text.bytes().all(fits) {
@@ -38,7 +40,7 @@ pub fn key_id(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Who signed, and for which region.
+/// The access key id and region of a verified signature.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Signer {
     pub(super) id: String,
@@ -74,7 +76,7 @@ impl<'a> Authorization<'a> {
             .split(',')
             .filter_map(|part| part.trim().split_once('='));
         let parts: BTreeMap<_, _> = parts.collect();
-        // From its end: an id may hold what separates.
+        // Split from the end, because the access key id may contain `/`.
         let mut credential = parts.get("Credential")?.rsplitn(5, '/');
         let (end, service) = (credential.next()?, credential.next()?);
         let (region, day) = (credential.next()?, credential.next()?);
@@ -89,7 +91,7 @@ impl<'a> Authorization<'a> {
     }
 }
 
-/// Refuses a request that names none of these access keys. Proves nothing.
+/// Rejects a request whose access key id is not in `keys`. Does not verify the signature.
 pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError> {
     let id = Authorization::of(head)?.id;
     keys.contains_key(id)
@@ -136,7 +138,7 @@ pub(super) fn verify(
     let secret = keys
         .get(authorization.id)
         .ok_or_else(SqsError::unknown_key)?;
-    // No session is ever given out for these keys.
+    // These access keys never have a session token, so any token is invalid.
     if head.headers.contains_key("x-amz-security-token") {
         return Err(SqsError::unknown_key());
     }
@@ -165,7 +167,7 @@ pub(super) fn verify(
     })
 }
 
-/// Returns the request with its signed headers alone, or `None` if the signer cannot take it.
+/// Returns the request with only its signed headers, or `None` if the signer cannot process the request.
 fn signable<'a>(
     head: &'a Parts,
     signed: &BTreeSet<&str>,
@@ -185,7 +187,7 @@ fn signable<'a>(
     SignableRequest::new(head.method.as_str(), target, headers.into_iter(), body).ok()
 }
 
-/// Returns the name that the request was sent to. HTTP/2 has it in the place of a header.
+/// Returns the host that the request was sent to, from the `Host` header or from `:authority` in HTTP/2.
 pub(super) fn host(head: &Parts) -> &str {
     let authority = head.uri.authority().map(Authority::as_str);
     text(head, "host").or(authority).unwrap_or_default()
@@ -195,7 +197,7 @@ fn text<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
     head.headers.get(name)?.to_str().ok()
 }
 
-/// Reads `20231114T221320Z`.
+/// Parses a timestamp such as `20231114T221320Z`.
 fn moment(date: &str) -> Option<SystemTime> {
     let is_basic = date.len() == 16
         && date.bytes().enumerate().all(|(n, b)| match n {
@@ -237,7 +239,7 @@ mod tests {
         [("worker".to_owned(), AccessSecret::new(SECRET).unwrap())].into()
     }
 
-    /// Returns a request that is signed as a consumer signs it, `user-agent` included.
+    /// Returns a request that is signed as a consumer would sign it, including the `user-agent` header.
     fn signed(date: &str, secret: &str, id: &str) -> Parts {
         let names = "host;user-agent;x-amz-date;x-amz-target";
         let request = Request::post("/")

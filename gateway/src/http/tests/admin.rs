@@ -1,4 +1,5 @@
-//! Who the admin listener answers: not a web page, whatever name it was rebound to, and nobody without the token.
+//! Tests that the admin listener rejects requests from web pages, including by DNS rebinding, and requests without the
+//! token.
 
 use hookgate_process::admin::AdminAccess;
 use hookgate_process::admin::AdminToken;
@@ -9,7 +10,7 @@ use crate::store::{Claim, ClaimRequest, ClaimResult, ClaimStore as _, ClaimToken
 
 const TOKEN: &str = "0123456789abcdef-of-the-tests";
 
-/// Where the admin listener of a new gateway is. An event is claimed there.
+/// The admin listener of a new gateway whose claim store contains one claim.
 struct Operators {
     address: SocketAddr,
     rig: TestServer,
@@ -97,7 +98,7 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
             "host: ".to_owned(),
         ] {
             let answer = operators.ask(&format!("{asked}\r\n{from}")).await;
-            // hyper refuses what is no HTTP before anybody is asked.
+            // hyper rejects invalid HTTP with 400 before the handler sees the request.
             assert!(
                 ["403", "400"].contains(&status(&answer)),
                 "{from}: {answer}"
@@ -111,7 +112,7 @@ async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
         .await;
     assert_eq!(status(&answer), "403", "{answer}");
     assert_eq!(format!("{:?}", operators.claim().await.unwrap()), before);
-    // The same from who may.
+    // The same request succeeds with an allowed host.
     let answer = operators.ask(&format!("{get}\r\nhost: {own}")).await;
     assert_eq!(status(&answer), "200", "{answer}");
 }
@@ -136,7 +137,7 @@ async fn addresses_localhost_and_configured_names_are_answered() {
             .await;
         assert_eq!(status(&answer), "200", "{host}: {answer}");
     }
-    // A health check that knows no names.
+    // A health check may omit the `Host` header.
     let answer = operators.ask("GET /readyz HTTP/1.0").await;
     assert_eq!(status(&answer), "503", "{answer}");
 }

@@ -1,5 +1,6 @@
-//! Providers that hang up while their event is being worked on, with copies of it waiting: whatever the step and
-//! the way, the event ends up in the queue once and every copy gets its answer.
+//! Tests providers that disconnect while their event is being processed and duplicate deliveries are waiting for it.
+//! However and whenever the provider disconnects, the event must be queued once and every duplicate must get a
+//! response.
 
 use hookgate_process::clock::Deadline;
 use tokio::sync::Semaphore;
@@ -14,7 +15,7 @@ use crate::store::{
 
 const FOLLOWERS: usize = 31;
 
-/// Where the work stops until it is let on.
+/// The step at which processing pauses until the test lets it continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Gate {
     BeforeClaim,
@@ -24,7 +25,7 @@ enum Gate {
     BeforeSettle,
 }
 
-/// The memory pair with one gate in it.
+/// An in-memory store and queue that pause at one [`Gate`].
 struct Gated {
     pair: MemoryPair,
     gate: Gate,
@@ -36,7 +37,7 @@ impl Gated {
     async fn pass(&self, here: Gate) {
         if here == self.gate {
             self.reached.add_permits(1);
-            // Closed once it is open to all.
+            // The test opens the gate for all callers by closing this semaphore.
             let _ = self.opened.acquire().await;
         }
     }
@@ -116,7 +117,7 @@ async fn gated(gate: Gate) -> TestServer<Gated> {
 const REQUEST: &[u8] =
     b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}";
 
-/// How a provider hangs up.
+/// The way in which a provider disconnects.
 #[derive(Debug, Clone, Copy)]
 enum Hangup {
     Fin,
@@ -124,7 +125,7 @@ enum Hangup {
     RstStream,
 }
 
-/// Delivers, and hangs up once the work has come to the gate.
+/// Sends a delivery, and disconnects when its processing has reached the gate.
 async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
     let mut stream = TcpStream::connect(rig.address).await.unwrap();
     let reached = &rig.gateway.backend.reached;
@@ -137,7 +138,7 @@ async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
         let request = Request::post("http://x/in/t/s").body(body).unwrap();
         let answer = tokio::spawn(sender.send_request(request));
         reached.acquire().await.unwrap().forget();
-        // Dropping what waits for the answer resets its stream, and the connection lives on.
+        // Dropping the response future resets the stream but keeps the connection open.
         answer.abort();
         let _ = answer.await;
         return;

@@ -1,8 +1,9 @@
-//! What is refused unread ends its connection, and says so; what is read leaves it open.
+//! Tests that a request with an unread body gets `Connection: close`, and that a fully read request leaves the
+//! connection open.
 
 use super::*;
 
-/// Sends requests on one connection that nobody but the gateway would close, and reads all that comes.
+/// Sends requests on one connection and reads the responses until the gateway closes it.
 async fn all(rig: &TestServer, requests: &[u8]) -> String {
     timeout(Duration::from_secs(20), rig.exchange(requests))
         .await

@@ -1,5 +1,5 @@
-//! Senders that want everything for themselves: whatever one of them announces, sends or keeps open, another
-//! tenant's delivery is taken.
+//! Tests senders that try to exhaust the gateway's resources. Whatever one sender declares, sends or keeps open,
+//! another tenant's deliveries must still be accepted.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -12,10 +12,10 @@ use tokio::sync::mpsc;
 
 use super::*;
 
-/// Longer than anything here takes on a busy machine.
+/// A timeout that is long enough for every step of these tests, even on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Returns the limits as they are by default, for senders from one address.
+/// Returns the default limits, with long body timeouts and no limit on the connections per address.
 fn patient() -> ConnectionLimits {
     ConnectionLimits {
         body_timeout: Duration::from_secs(60),
@@ -25,7 +25,7 @@ fn patient() -> ConnectionLimits {
     }
 }
 
-/// A body that comes as the test sends it, or never.
+/// A request body that yields data only when the test sends some.
 struct Slowly(mpsc::UnboundedReceiver<Bytes>);
 
 impl Body for Slowly {
@@ -41,7 +41,7 @@ impl Body for Slowly {
     }
 }
 
-/// Returns what sends HTTP/2 requests on one connection, and what resolves once that is closed.
+/// Opens an HTTP/2 connection. Returns its request sender, and a task that finishes when the connection closes.
 async fn http2_to(
     rig: &TestServer,
 ) -> (
@@ -68,7 +68,8 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
     assert!(waited.is_ok(), "never: {what}");
 }
 
-/// Returns how many requests have come so far that their bodies are read.
+/// Returns the bytes charged to the memory budget, which shows how many request heads and how much body data have
+/// arrived.
 fn heads(rig: &TestServer) -> usize {
     rig.gateway.pressure.load().bytes()
 }
@@ -87,7 +88,7 @@ async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_ten
         stream.write_all(head.as_bytes()).await.unwrap();
         open.push(stream);
     }
-    // Each head counts with some bytes.
+    // Each request head is charged more than 20 bytes.
     until("all heads have come", || heads(&rig) > 512 * 20).await;
     for tenant in ["u", "t"] {
         let answer = rig
@@ -155,7 +156,7 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
     assert!(answer.contains("retry-after: "), "{answer}");
     let answer = rig.request("POST /in/u/s HTTP/1.1", &full).await;
     assert_eq!(status(&answer), "202", "{answer}");
-    // What is given up is given back.
+    // Aborted requests release their share of the budget.
     floods.iter().for_each(tokio::task::JoinHandle::abort);
     until("all is given back", || held() == 0).await;
     let answer = rig.request("POST /in/t/s HTTP/1.1", &full).await;
@@ -196,7 +197,7 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4000\r\n\r\n";
     to.write_all(head).await.unwrap();
-    // 100 bytes a second.
+    // Sends 100 bytes per second.
     let trickle = async {
         while to.write_all(b"x").await.is_ok() {
             sleep(Duration::from_millis(10)).await;
@@ -232,7 +233,7 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
     let answer = tokio::spawn(busy.send_request(request));
     let closed = timeout(DEADLINE, closed).await;
     assert!(closed.is_ok(), "the idle one is kept");
-    // One more that comes and goes: the busy one has been there for longer than two times that long.
+    // Wait for a second idle connection to time out. The busy connection has then outlived two idle timeouts.
     let (_idle, closed) = http2_to(&rig).await;
     timeout(DEADLINE, closed).await.unwrap().unwrap();
     assert!(!still_open.is_finished());
@@ -243,7 +244,7 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
     assert!(closed.is_ok(), "after its last stream it is kept");
 }
 
-/// Sends a request and reads its answer, whose body is empty.
+/// Sends a `HEAD` request and reads the response.
 async fn ask(stream: &mut TcpStream) -> String {
     let head = b"HEAD /in/t/nobody HTTP/1.1\r\nhost: x\r\n\r\n";
     stream.write_all(head).await.unwrap();

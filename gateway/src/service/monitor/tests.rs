@@ -18,7 +18,7 @@ struct TestMonitor {
     skew: Arc<ClockSkew>,
 }
 
-/// Returns a gateway in memory, beside a backend whose clock is compared.
+/// Creates a gateway with memory backends, and a simulated SQS clock whose skew the test can set.
 async fn rig(text: &str) -> TestMonitor {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("hookgate.toml");

@@ -1,8 +1,8 @@
-//! The files that a running gateway is made of, and what is in them.
+//! Detects changes to the configuration file, plugin files and secret files.
 //!
-//! Looked at again and again instead of being watched: what editors, `git pull` and Kubernetes do to files (new
-//! ones in the place of old, links that lead elsewhere) is all seen, on every file system. A file whose metadata
-//! are as before is not read again; one that was only touched has not changed.
+//! The files are polled instead of watched through notifications. Polling works on every file system, and detects the
+//! replaced files and retargeted symbolic links that editors, `git pull` and Kubernetes produce. A file is read again
+//! only if its metadata has changed, and counts as changed only if its content differs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -15,7 +15,7 @@ use crate::config::Settings;
 use crate::config::secret::SecretRef;
 use crate::providers::registry::FileDigest;
 
-/// A file's place on its disk, size and times: what changes with its content.
+/// The metadata that changes when a file's content changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct FileStamp {
     device: u64,
@@ -26,7 +26,7 @@ struct FileStamp {
 }
 
 impl FileStamp {
-    /// Makes one of what the path leads to, through links.
+    /// Reads the metadata of a file, following symbolic links.
     fn of(path: &Path) -> Option<Self> {
         let of = std::fs::metadata(path).ok()?;
         Some(Self {
@@ -42,15 +42,15 @@ impl FileStamp {
 #[derive(Debug, Clone)]
 struct FileSnapshot {
     stamp: Option<FileStamp>,
-    /// None where it cannot be read.
+    /// The digest of the content, or `None` if the file cannot be read.
     digest: Option<FileDigest>,
 }
 
-/// Files, and what was in them when they were looked at.
+/// A snapshot of the watched files, with the metadata and content digest of each.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WatchedFiles(BTreeMap<PathBuf, FileSnapshot>);
 
-/// Equal where all contents are.
+/// Two snapshots are equal if they have the same paths and contents. Metadata is ignored.
 impl PartialEq for WatchedFiles {
     fn eq(&self, other: &Self) -> bool {
         let both = self.0.iter().zip(&other.0);
@@ -63,7 +63,8 @@ impl PartialEq for WatchedFiles {
 }
 
 impl WatchedFiles {
-    /// Looks at the configuration, the plugins and the files of secrets, and reads what is new since `before`.
+    /// Takes a snapshot of the configuration, plugin and secret files. Reads only the files whose metadata differs from
+    /// `before`.
     pub(super) fn look(config: &Path, settings: &Settings, before: &Self) -> Self {
         let secrets = settings.source_secrets().chain(settings.access_keys());
         let secrets = secrets.filter_map(|secret| match secret {
@@ -89,7 +90,7 @@ impl WatchedFiles {
         Self(all.into_iter().map(content).collect())
     }
 
-    /// Returns the same with the text of a configuration that is in S3.
+    /// Sets the digest of the configuration from `text`, if the configuration was fetched from S3.
     pub(super) fn with_object(mut self, config: &Path, text: Option<&[u8]>) -> Self {
         if let Some((content, text)) = self.0.get_mut(config).zip(text) {
             content.digest = Some(crypto::sha256(text));
@@ -98,7 +99,8 @@ impl WatchedFiles {
     }
 }
 
-/// Returns the digest of a regular file's content. Anything else, a pipe above all, could be waited for without end.
+/// Returns the digest of a regular file. Other file types are skipped, because reading a pipe, for example, could block
+/// forever.
 fn digest(path: &Path) -> Option<FileDigest> {
     if is_plugin(path) {
         return file::read(path).ok().map(|bytes| crypto::sha256(&bytes));
@@ -112,7 +114,7 @@ fn is_plugin(path: &Path) -> bool {
     file::is_component(path) || file::is_preset(path)
 }
 
-/// Returns the plugins and presets of a directory; `None` where it cannot be read.
+/// Lists the plugin and preset files in a directory. The list is empty if the directory cannot be read.
 fn plugin_files(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
@@ -176,7 +178,8 @@ mod tests {
         is_seen("no secret", true);
     }
 
-    /// As Kubernetes mounts a ConfigMap: links through a link, which alone is replaced.
+    /// Kubernetes mounts a ConfigMap this way: each file is a link through the link `..data`, and an update replaces
+    /// only `..data`.
     #[test]
     fn links_that_lead_elsewhere_are_seen() {
         let at = directory();

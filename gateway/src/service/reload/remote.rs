@@ -1,7 +1,8 @@
-//! What a running gateway has from AWS: rotated secrets are put in force, and what cannot be renewed is told.
+//! Applies secrets that were rotated in AWS, and reports secrets or configuration that cannot be refreshed.
 //!
-//! A rotation is no reload. It reads neither configuration nor plugins, and each source takes it or not by itself:
-//! nobody's mistake may keep another's secret old, whose deliveries would be refused.
+//! A rotation is not a reload: it reads neither the configuration nor the plugins, and it succeeds or fails separately
+//! for each source. Otherwise, an error in one source could leave another source with an outdated secret, and that
+//! source would reject its deliveries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,22 +18,23 @@ use crate::service::consumers::ConsumerListenerConfig;
 use crate::telemetry::target;
 use crate::tenants::{Source, Tenants};
 
-/// The most troubles that are told one by one: an outage makes one for each secret.
+/// The maximum number of problems that are reported individually. An outage causes one problem for every secret.
 const MAX_TOLD: usize = 20;
 
-/// What was fetched, and what is wrong with it.
+/// The configuration and secrets that were fetched from AWS, and the current problems with them.
 pub(super) struct AwsRefresher {
     pub fetched: AwsEnvironment,
-    /// Why new values are not in force, by who would use them.
+    /// For each source or listener that could not use its new secret, a message with the reason.
     unusable: BTreeMap<String, String>,
-    /// The last good text while its copy is not written, and why.
+    /// If the last good copy of the configuration could not be written, its text and the error message.
     unsaved: Option<(Vec<u8>, String)>,
-    /// True until AWS has first answered for the secrets. A later outage leaves every gateway ready.
+    /// True until the secrets have first been fetched from AWS. The gateway is not ready until then, but a later outage
+    /// does not affect readiness.
     is_starting: bool,
 }
 
 impl AwsRefresher {
-    /// Makes one of what a gateway was started on.
+    /// Creates a refresher from the values fetched at startup, and saves a copy of a configuration from S3.
     pub(super) fn new(fetched: AwsEnvironment, file: &Path) -> Self {
         let mut remote = Self {
             fetched,
@@ -45,10 +47,10 @@ impl AwsRefresher {
         remote
     }
 
-    /// Notes that all that was fetched is in force, and keeps a copy of a configuration from S3.
+    /// Records that a reload has applied all fetched values, and saves a copy of a configuration from S3.
     pub(super) fn taken(&mut self, to: &Reloader) {
         self.unusable.clear();
-        // They are in force already; this tells who has new ones.
+        // The reload has already applied the secrets. This call logs which sources have a new secret.
         self.rotate(to);
         self.save(&to.file, self.fetched.text().map(<[u8]>::to_vec));
     }
@@ -60,14 +62,14 @@ impl AwsRefresher {
         });
     }
 
-    /// Tries again to write a copy that could not be written.
+    /// Retries writing the last good copy of the configuration, if the previous attempt failed.
     pub(super) fn save_again(&mut self, file: &Path) {
         if let Some((text, _)) = self.unsaved.take() {
             self.save(file, Some(text));
         }
     }
 
-    /// Puts the secrets in force that were fetched with another value, and returns whether there were any.
+    /// Applies the secrets whose values have changed, and returns whether there were any.
     pub(super) fn rotate(&mut self, to: &Reloader) -> bool {
         let (changed, live) = (self.fetched.secrets.take_changed(), to.live.load_full());
         let is_changed = |at: &SecretRef| at.at_aws().is_some_and(|at| changed.contains(at));
@@ -115,7 +117,7 @@ impl AwsRefresher {
         to.serve(before.sources().map(choose).collect::<Tenants>());
     }
 
-    /// Notes what came of a user's new secrets, and returns whether it takes them.
+    /// Records whether `user`, a source or listener, can use its new secrets. Returns `true` if it can.
     fn takes(&mut self, user: String, error: Option<String>) -> bool {
         let Some(why) = error else {
             tracing::info!(target: target::RELOAD, "{user} takes a new secret");
@@ -127,7 +129,8 @@ impl AwsRefresher {
         false
     }
 
-    /// Tells what is wrong: at `/readyz` and in the metrics while it lasts, in the log when it begins and ends.
+    /// Reports the current problems at `/readyz` and in the metrics. Logs each problem when it first appears, and logs
+    /// once more when all are resolved.
     pub(super) fn tell(&mut self, to: &Reloader) {
         let unsaved = self.unsaved.iter().map(|(_, why)| why);
         let own = unsaved.chain(self.unusable.values()).cloned();
