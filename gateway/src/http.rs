@@ -113,7 +113,7 @@ fn hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
     match reason.kind() {
         std::io::ErrorKind::AddrInUse => {
             format!(
-                "another process has port {}; stop it or choose another `{key}`",
+                "another process is using port {}; stop it or choose another `{key}`",
                 address.port()
             )
         }

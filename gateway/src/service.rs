@@ -380,7 +380,7 @@ impl Service {
         tracing::info!(
             target: target::SERVE,
             delay = ?settings.drain_delay,
-            hint = "a second signal (Ctrl-C, SIGTERM) ends the process at once",
+            hint = "a second signal (Ctrl-C, SIGTERM) ends the process immediately",
             "draining"
         );
         readiness.set(false);

@@ -234,7 +234,7 @@ impl Telemetry {
     pub fn signed_age(&self, ms: i64) {
         #[allow(
             clippy::cast_precision_loss,
-            reason = "a histogram's buckets are coarser"
+            reason = "the histogram's buckets are coarser than the lost precision"
         )]
         self.age.observe(ms as f64 / 1000.0);
     }

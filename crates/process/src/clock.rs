@@ -34,7 +34,10 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn wall_ms(&self) -> u64 {
-        #[allow(clippy::disallowed_methods, reason = "this is the clock seam")]
+        #[allow(
+            clippy::disallowed_methods,
+            reason = "this is the implementation of `Clock`"
+        )]
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();

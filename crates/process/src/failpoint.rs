@@ -4,7 +4,9 @@
 //! runs and nothing is flushed. `"NAME=1*return(stop)"` sends SIGSTOP the first time, like a paused virtual machine.
 
 #[cfg(all(feature = "failpoints", not(debug_assertions)))]
-compile_error!("fail points have no place in a release build: build without --features failpoints");
+compile_error!(
+    "fail points are not allowed in a release build: build without --features failpoints"
+);
 
 /// Kills or stops the process if `FAILPOINTS` configures an action for the fail point `name`.
 #[cfg(feature = "failpoints")]

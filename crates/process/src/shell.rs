@@ -23,7 +23,7 @@ impl Completions {
         let (name, mut text) = (program.get_name().to_owned(), Vec::new());
         clap_complete::generate(self.shell, &mut program, name, &mut text);
         let written = out.write_all(&text);
-        written.map_err(|error| format!("writing the completions: {error}"))
+        written.map_err(|error| format!("cannot write the completions: {error}"))
     }
 }
 
@@ -50,7 +50,7 @@ impl Manual {
                 .and_then(|()| pages(&program, name, &source, directory, out)),
         };
         let at = self.out.as_deref().unwrap_or(Path::new("the output"));
-        written.map_err(|error| format!("writing manual pages to {}: {error}", at.display()))
+        written.map_err(|error| format!("cannot write manual pages to {}: {error}", at.display()))
     }
 }
 
@@ -116,7 +116,11 @@ mod tests {
             assert!(listed.contains(page), "{listed}");
         }
         let error = to(&pages.join("gate.1")).run(program(), &mut Vec::new());
-        assert!(error.unwrap_err().starts_with("writing manual pages to /"));
+        assert!(
+            error
+                .unwrap_err()
+                .starts_with("cannot write manual pages to /")
+        );
     }
 
     #[test]

@@ -122,7 +122,7 @@ impl<B: Backend> AdminHandler<B> {
 
     fn events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let Some(queue) = self.gateway.backend.browse() else {
-            let why = "this queue cannot be looked into without receiving from it";
+            let why = "this kind of queue cannot be listed without receiving its messages";
             return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
         };
         match events::page(queue, &EventQuery::of(query), self.run) {
@@ -148,7 +148,7 @@ impl<B: Backend> AdminHandler<B> {
             }
             Err(_) => reply(
                 StatusCode::SERVICE_UNAVAILABLE,
-                &json!({ "error": "the store did not answer" }),
+                &json!({ "error": "the claim store did not respond in time" }),
             ),
         }
     }

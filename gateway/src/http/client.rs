@@ -31,8 +31,8 @@ pub enum ListenerKind {
 impl ListenerKind {
     fn hint(self) -> &'static str {
         match self {
-            Self::Ingress => "`--to` or `--config` says where it listens",
-            Self::Admin => "`--admin` or `--config` says where its admin listener is",
+            Self::Ingress => "Set its address with `--to` or `--config`",
+            Self::Admin => "Set the address of its admin listener with `--admin` or `--config`",
         }
     }
 }
@@ -63,7 +63,7 @@ pub enum ClientError {
         reason: io::Error,
     },
     /// The connection was established, but no valid HTTP response arrived.
-    #[error("{listener} at {address} did not answer: {reason}")]
+    #[error("{listener} at {address} did not respond: {reason}")]
     Answer {
         /// The listener that the request was for.
         listener: ListenerKind,
@@ -148,10 +148,10 @@ impl From<SocketAddr> for Endpoint {
 #[derive(Debug, thiserror::Error)]
 pub enum UrlError {
     /// The text is not an HTTP or HTTPS URL, or contains a user name.
-    #[error("it is no URL with http:// or https://, and without a user")]
+    #[error("expected a URL that starts with http:// or https:// and has no user name")]
     Form,
     /// The host name could not be resolved.
-    #[error("no address of `{0}` is found")]
+    #[error("cannot resolve the host name `{0}`")]
     Host(String),
     /// TLS cannot be set up.
     #[error("TLS: {0}")]

@@ -14,7 +14,7 @@ const HTTP: &str = "hookgate::http";
 
 /// The error for a request head that started to arrive but was not completed in time.
 #[derive(Debug, thiserror::Error)]
-#[error("its head takes too long")]
+#[error("the request headers did not arrive in time")]
 pub(super) struct HeaderTimeout;
 
 /// Logs a connection that was closed because its IP address has reached the connection limit.
@@ -48,7 +48,7 @@ pub(super) fn tell(
         CloseCause::LargeHead => tracing::warn!(
             target: HTTP,
             %from, read, max_header_bytes = limits.max_header_bytes, max_headers = limits.max_headers, %error, left_out,
-            "a head larger than that, or of more headers: refused with 431, or with 414 for its URL \
+            "request headers too large or too many: refused with 431, or with 414 if the URL is too long \
              (`server.max_header_bytes`, `server.max_headers`)"
         ),
         CloseCause::SlowHead => tracing::info!(

@@ -112,7 +112,7 @@ impl<C: Consume> SqsHandler<C> {
         let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET));
         let operation = target.filter(|_| head.method == Method::POST);
         let operation = operation.ok_or_else(SqsError::unknown_operation)?;
-        tracing::debug!(consumer = signer.id, operation, "a consumer asks");
+        tracing::debug!(consumer = signer.id, operation, "consumer request");
         let call = SqsCall {
             queues: &*self.queues,
             base: format!("{}://{}", self.scheme, signature::host(&head)),

@@ -309,7 +309,7 @@ async fn a_port_that_is_taken_is_told_with_a_hint() {
         .to_string();
     let port = rig.address.port();
     assert!(
-        refused.contains(&format!("another process has port {port}")),
+        refused.contains(&format!("another process is using port {port}")),
         "{refused}"
     );
 }

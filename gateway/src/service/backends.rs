@@ -78,7 +78,9 @@ pub(crate) enum BackendOpenError {
     Redis(#[from] redis::RedisOpenError),
     #[error("store.redis: {0}")]
     Secret(String),
-    #[error("the queue is to be in the store's database, but this kind of store holds no queue")]
+    #[error(
+        "the queue is configured to use the store's database, but this kind of store cannot hold a queue"
+    )]
     NoQueue,
 }
 

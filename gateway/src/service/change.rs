@@ -78,8 +78,8 @@ pub(super) fn judge_sources(
     let loses_all = now.sources().next().is_none() && before.sources().next().is_some();
     if loses_all && object.is_some_and(|text| !s3_cache::is_marked(text)) {
         return Err(
-            "the object in S3 has no sources any more, and may be cut short\n\
-            hint: if that is meant, make `# begin` its first line and `# end` its last"
+            "the object in S3 has no sources any more, and may be truncated\n\
+            hint: if this is intended, add `# begin` as the object's first line and `# end` as its last"
                 .into(),
         );
     }

@@ -173,12 +173,12 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
             .unwrap_or(0_u64);
         if count > 0 {
             let what = format!(
-                "{count} events had a body that had come under another id minutes before: the provider's retries \
-                 may carry new ids, and each retry would be one more event"
+                "{count} events had a body that arrived with a different id minutes earlier: the provider's retries \
+                 may carry new ids, so each retry would be queued as a separate event"
             );
             problems.add(Problem::warning(source.path(), what).hint(
-                "let `options` name an id that stays the same over retries, or leave the id out and let \
-                 `no_event_id = \"hash\"` take the content as id",
+                "in `options`, choose an id that stays the same across retries, or omit the id and set \
+                 `no_event_id = \"hash\"` to identify events by their content",
             ));
         }
     }
@@ -203,7 +203,7 @@ fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
         let opened = Backends::open_remote(settings, fetched).await;
         let opened = opened.map_err(|error| error.to_string())?;
         let look = timeout(AT_MOST, opened.look()).await;
-        look.map_err(|_| "the backends did not answer in time".to_owned())
+        look.map_err(|_| "the backends did not respond in time".to_owned())
     });
     match look {
         Ok(look) => monitor::problems(loaded, &look, |_| true),

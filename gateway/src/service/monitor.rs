@@ -55,12 +55,13 @@ pub(super) fn problems(
         let (takes, wanted) = (facts.max_message, loaded.settings.max_message);
         if takes < wanted {
             let what = format!(
-                "it is {wanted} bytes, but the queue takes messages of at most {takes}: larger ones are answered 413"
+                "this limit is {wanted} bytes, but the queue accepts messages of at most {takes} bytes: \
+                 larger deliveries are rejected with 413"
             );
             let path = KeyPath::new(&["queue", "max_message"]);
             problems
                 .add(Problem::warning(path, what).hint(
-                    "raise the queue's MaximumMessageSize (SQS allows 1 MiB), or lower this",
+                    "raise the queue's MaximumMessageSize (SQS allows 1 MiB), or lower `queue.max_message`",
                 ));
         }
     }
@@ -166,7 +167,7 @@ impl Monitor {
             if apart >= self.gateway.timing.skew {
                 tracing::error!(
                     target: target::MONITOR,
-                    "{text}: deliveries are not wanted until they agree"
+                    "{text}: the gateway is not ready until the clocks agree"
                 );
                 troubles.push(text);
             } else if apart >= SKEW_WARNED {

@@ -16,14 +16,14 @@ pub(super) fn shield() {
     if let Err(error) = setrlimit(Resource::Core, none) {
         tracing::warn!(
             target: target::SERVE,
-            %error, "core dumps cannot be switched off: one would hold secrets"
+            %error, "cannot disable core dumps: a core dump would contain secrets"
         );
     }
     #[cfg(target_os = "linux")]
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!(
             target: target::SERVE,
-            %error, "this process's memory cannot be kept from others of its user"
+            %error, "cannot protect this process's memory from other processes of the same user"
         );
     }
 }
@@ -48,7 +48,7 @@ pub(super) fn raise_file_limit(max_connections: usize) -> usize {
     };
     tracing::warn!(
         target: target::SERVE,
-        "this process may have {have} files, fewer than `server.max_connections` = {max_connections}; \
+        "this process can open only {have} files, fewer than `server.max_connections` = {max_connections}; \
          raise the hard limit (ulimit -Hn)"
     );
     usize::try_from(have.saturating_sub(OTHER_FILES).max(1)).unwrap_or(max_connections)

@@ -188,7 +188,8 @@ impl Reloader {
     /// Attempts a reload, and reports the result in the log, at `/readyz` and in the metrics.
     async fn attempt(self: &Arc<Self>) {
         let outcome = self.blocking(Self::try_files).await;
-        let outcome = outcome.unwrap_or_else(|error| Err(format!("trying them failed: {error}")));
+        let outcome =
+            outcome.unwrap_or_else(|error| Err(format!("the reload failed unexpectedly: {error}")));
         let is_taken = outcome.is_ok();
         match &outcome {
             Ok(sources) => tracing::info!(
@@ -260,7 +261,7 @@ impl Reloader {
                 && parts.registry.file(name).is_none()
             {
                 let file = file.display();
-                tracing::warn!(target: target::RELOAD, "the shipped `{name}` serves now, and {file} no longer");
+                tracing::warn!(target: target::RELOAD, "the built-in plugin `{name}` is now used instead of {file}");
             }
         }
         if !parts.fixed.is_empty() {
@@ -269,7 +270,7 @@ impl Reloader {
         }
         for (tenant, name) in tenants.sources().map(|source| source.names()) {
             if parts.tenants.find(tenant, name).is_none() {
-                tracing::warn!(target: target::RELOAD, "/{tenant}/{name} is no source any more, and answers 404");
+                tracing::warn!(target: target::RELOAD, "/{tenant}/{name} was removed, and now responds with 404");
             }
         }
         let count = parts.tenants.sources().count();

@@ -35,28 +35,28 @@ impl ConsumerMetrics {
     pub(super) fn register(&self, to: &mut Registry) {
         to.register(
             "consumer_requests",
-            "Requests of consumers by operation and by what they were told: `ok`, or the code of a refusal",
+            "Requests to the SQS-compatible listener, by operation and result: `ok` or an SQS error code",
             self.requests.clone(),
         );
         to.register(
             "consumers_waiting",
-            "Receives that wait for a message",
+            "`ReceiveMessage` requests that are waiting for a message",
             self.waiting.clone(),
         );
         to.register_with_unit(
             "oldest_message",
-            "How long the oldest message has been in the embedded queue, at the last reading",
+            "Age of the oldest message in each embedded queue, as of the last poll",
             Unit::Seconds,
             self.oldest.clone(),
         );
         to.register(
             "dead_letters",
-            "Messages in the embedded dead-letter queue, at the last reading",
+            "Messages in the embedded dead-letter queue, as of the last poll",
             self.dead.clone(),
         );
         to.register(
             "disk_full",
-            "1 while the embedded queue refuses new events to leave disk space to consumers",
+            "1 while the embedded queue rejects new events to reserve the remaining disk space for consumers",
             self.disk_full.clone(),
         );
     }

@@ -112,7 +112,7 @@ pub struct LogLimiter {
 
 impl fmt::Debug for LogLimiter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Place").finish_non_exhaustive()
+        f.debug_struct("LogLimiter").finish_non_exhaustive()
     }
 }
 

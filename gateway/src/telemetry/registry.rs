@@ -69,19 +69,19 @@ impl Default for Telemetry {
         };
         all.registry.register_with_unit(
             "step",
-            "Time that each step of a delivery took",
+            "Duration of each processing step of a delivery",
             Unit::Seconds,
             steps,
         );
         let of_sources = all.source_steps.clone();
         all.registry.register(
             "source_steps",
-            "Steps that the deliveries of a source took",
+            "Number of times that each processing step ran, by source",
             of_sources.count,
         );
         all.registry.register_with_unit(
             "source_step",
-            "Time that they took in all",
+            "Total time spent in each processing step, by source",
             Unit::Seconds,
             of_sources.seconds,
         );
@@ -99,17 +99,17 @@ impl Telemetry {
         let to = &mut self.registry;
         to.register(
             "reloads",
-            "Changes of the configuration and the plugins, by what became of them",
+            "Reloads of the configuration and plugins, by result: `taken` (applied) or `refused`",
             self.reloads.clone(),
         );
         to.register(
             "reload_refused",
-            "1 while the files have a mistake, and what was before them holds",
+            "1 if the last reload was rejected, so that the previous configuration is still in use",
             self.reload_refused.clone(),
         );
         to.register(
             "refresh_troubles",
-            "Troubles with the configuration in S3 and with secrets at AWS; `/readyz` names them",
+            "Current problems with refreshing the configuration from S3 or secrets from AWS. `/readyz` lists them",
             self.refresh_troubles.clone(),
         );
     }
@@ -123,37 +123,37 @@ impl Telemetry {
         );
         to.register(
             "rejected",
-            "Refused deliveries by reason",
+            "Rejected deliveries by reason",
             self.rejected.clone(),
         );
         to.register(
             "plugin_faults",
-            "Calls that a plugin did not finish",
+            "Plugin calls that failed to complete, by kind of fault",
             self.faults.clone(),
         );
         to.register(
             "key_matches",
-            "Verified deliveries by the key that matched",
+            "Verified deliveries by the secret that matched. `place` is the index of the matching value",
             self.keys.clone(),
         );
         to.register(
             "key_fetches",
-            "Keys and certificates by URL that were asked for, by result",
+            "Attempts to fetch a key or certificate from a URL, by result",
             self.fetches.clone(),
         );
         to.register(
             "slow_answers",
-            "Answers to deliveries that took longer than a second, from the head of the request on",
+            "Deliveries whose response took more than one second, measured from the arrival of the request headers",
             self.slow_answers.clone(),
         );
         to.register(
             "same_id_other_body",
-            "Events whose id another content had before",
+            "Events whose id was seen before with different content",
             self.same_id.clone(),
         );
         to.register_with_unit(
             "signed_age",
-            "Age of signatures when their delivery arrived; negative from the future",
+            "Age of a signature when its delivery arrived. Negative if the timestamp is in the future",
             Unit::Seconds,
             self.age.clone(),
         );
@@ -164,22 +164,22 @@ impl Telemetry {
         );
         to.register(
             "unsettled",
-            "Accepted events whose claim could not be settled",
+            "Accepted events whose claim could not be settled (marked as accepted in the claim store)",
             self.unsettled.clone(),
         );
         to.register(
             "unreplicated",
-            "Accepted events whose claim fewer replicas confirmed than were to: a failover may forget it",
+            "Accepted events whose claim was confirmed by fewer replicas than required. A failover may lose the claim",
             self.unreplicated.clone(),
         );
         to.register(
             "running_deliveries",
-            "Events being worked on",
+            "Events that are being processed",
             self.running.clone(),
         );
         to.register_with_unit(
             "in_flight",
-            "Memory that deliveries hold",
+            "Memory used by deliveries in flight",
             Unit::Bytes,
             self.bytes.clone(),
         );
@@ -190,17 +190,17 @@ impl Telemetry {
         to.register("connections", "Open connections", self.connections.clone());
         to.register(
             "connections_refused",
-            "Connections closed because their address has as many as it may",
+            "Connections closed because their IP address had reached `server.max_connections_per_address`",
             self.connections_refused.clone(),
         );
         to.register(
             "sources_unavailable",
-            "Sources without their plugin or a secret",
+            "Sources that are unavailable, for example because their plugin or a secret is missing",
             self.sources_unavailable.clone(),
         );
         to.register(
             "sources_forgeable",
-            "Sources that lack an option without which others than their own provider's customer are believed",
+            "Sources that lack an option that is needed to reject deliveries from the provider's other customers",
             self.sources_forgeable.clone(),
         );
     }
@@ -209,43 +209,44 @@ impl Telemetry {
         let to = &mut self.registry;
         to.register(
             "unclaimed",
-            "Events sent without a claim while the claim store was out of reach",
+            "Events sent without a claim while the claim store was unreachable",
             self.unclaimed.clone(),
         );
         to.register(
             "redelivered",
-            "Events sent once more because somebody asked the provider for them",
+            "Events sent to the queue again because their redelivery was requested from the provider",
             self.redelivered.clone(),
         );
         to.register(
             "unstable_ids",
-            "Accepted events whose body came under another id minutes before: the id may change with each retry",
+            "Accepted events whose body arrived with a different id minutes earlier. The id may change with each retry",
             self.unstable_ids.clone(),
         );
         to.register(
             "queue_depth",
-            "Messages in the queue by state, at the last reading",
+            "Messages in the queue by state, as of the last poll",
             self.depth.clone(),
         );
         to.register(
             "queue_depth_stale",
-            "1 where that reading is too old to count",
+            "1 if the last poll of the queue depth is too old to be used",
             self.depth_stale.clone(),
         );
         to.register(
             "pressure",
-            "Whose new events are taken: 0 everybody's, 1 of tenants within their fair share, 2 nobody's",
+            "Backpressure level. New events are accepted from all tenants (0), only from tenants within their fair \
+             share (1), or from no tenant (2)",
             self.pressure.clone(),
         );
         to.register_with_unit(
             "clock_skew",
-            "How far a backend's clock certainly is ahead; negative behind",
+            "Minimum amount by which a backend's clock is ahead of the gateway's. Negative if it is behind",
             Unit::Seconds,
             self.skew.clone(),
         );
         to.register_with_unit(
             "claim_ttl_missing",
-            "What the claim TTL lacks to outlive the queue's and its dead-letter queue's messages",
+            "Amount by which the claim TTL is too short to outlast messages in the queue and its dead-letter queue",
             Unit::Seconds,
             self.ttl_missing.clone(),
         );

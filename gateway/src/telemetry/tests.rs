@@ -66,11 +66,12 @@ fn metrics(text: &str) -> Vec<Metric> {
 fn the_list_of_metrics_in_the_docs_is_the_codes() {
     let mut page = String::from(
         "# Metrics\n\n\
-         <!-- Made from gateway/src/telemetry.rs. After changing it:\n     \
+         <!-- Generated from the help texts in gateway/src/telemetry/. After changing them, run:\n     \
          UPDATE=1 make test FILTER=telemetry -->\n\n\
-         `/metrics` on the admin listener, as OpenMetrics text. Counters end in `_total`, histograms in \
+         The gateway serves these metrics at `/metrics` on its admin listener, in the OpenMetrics text format.\n\
+         In that output, counter names end in `_total`, and histogram names end in \
          `_bucket`, `_sum` and `_count`.\n\n\
-         | metric | type | labels | meaning |\n|---|---|---|---|\n",
+         | Metric | Type | Labels | Meaning |\n|---|---|---|---|\n",
     );
     for metric in metrics(&used().encode()) {
         let labels: Vec<_> = metric
@@ -94,7 +95,7 @@ fn the_list_of_metrics_in_the_docs_is_the_codes() {
     assert_eq!(
         std::fs::read_to_string(path).unwrap_or_default(),
         page,
-        "UPDATE=1 writes it anew"
+        "run the test with UPDATE=1 to regenerate the page"
     );
 }
 

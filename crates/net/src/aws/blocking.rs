@@ -76,7 +76,7 @@ impl<T> LastValue<T> {
     /// Returns the last value, or the reason why there is none.
     pub fn get(&self) -> Result<&T, String> {
         let failure = self.failure.as_ref();
-        let why = || failure.map_or("it was not fetched".into(), ToString::to_string);
+        let why = || failure.map_or("the value has not been fetched".into(), ToString::to_string);
         self.value.as_ref().ok_or_else(why)
     }
 
@@ -84,7 +84,7 @@ impl<T> LastValue<T> {
     pub fn trouble(&self, place: &dyn std::fmt::Display) -> Option<String> {
         let why = self.failure.as_ref()?;
         Some(match self.value {
-            Some(_) => format!("cannot read {place}, so what was read before holds: {why}"),
+            Some(_) => format!("cannot read {place}, so the previous value stays in use: {why}"),
             None => format!("cannot read {place}: {why}"),
         })
     }

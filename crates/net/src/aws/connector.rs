@@ -39,7 +39,7 @@ pub(super) struct ResponseLost(Box<dyn Error + Send + Sync>);
 
 impl fmt::Display for ResponseLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the connection ended before the answer")
+        f.write_str("the connection ended before a response arrived")
     }
 }
 
@@ -51,7 +51,7 @@ impl Error for ResponseLost {
 
 /// The response did not arrive within the read timeout.
 #[derive(Debug, thiserror::Error)]
-#[error("no answer in time")]
+#[error("timed out waiting for the response")]
 struct ResponseTimeout;
 
 pub(super) type HyperClient = PooledClient<SdkBody>;
@@ -72,7 +72,7 @@ pub struct AwsHttpClient {
 
 impl fmt::Debug for AwsHttpClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connections").finish_non_exhaustive()
+        f.debug_struct("AwsHttpClient").finish_non_exhaustive()
     }
 }
 
@@ -85,7 +85,7 @@ impl AwsHttpClient {
     pub(super) fn new(timeout: Duration, compared: Option<SkewMonitor>) -> Self {
         let roots = tls::system_roots();
         if roots.is_empty() {
-            tracing::warn!(target: LOG_TARGET, "no certificates of authorities were found: TLS to AWS will fail");
+            tracing::warn!(target: LOG_TARGET, "no root certificates were found: TLS connections to AWS will fail");
         }
         let tls = tls::client_config(roots);
         Self {
@@ -140,7 +140,7 @@ pub(super) struct AwsConnector {
 
 impl fmt::Debug for AwsConnector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connector").finish_non_exhaustive()
+        f.debug_struct("AwsConnector").finish_non_exhaustive()
     }
 }
 

@@ -45,20 +45,21 @@ impl CallFailure {
             "SignatureDoesNotMatch",
             "RequestTimeTooSkewed",
         ]) {
-            "AWS does not know these credentials: check them, and that this machine's clock is right"
+            "AWS did not accept the credentials: check the credentials and this machine's clock"
         } else if says(&["AccessDenied", "NotAuthorized"]) {
-            "allow it to this process's IAM role"
+            "allow this action in the policy of this process's IAM role"
         } else if says(&["DecryptionFailure", "InvalidKeyId"]) {
-            "check that its KMS key is enabled, and allow kms:Decrypt to this process's IAM role"
+            "check that the KMS key is enabled, and that this process's IAM role is allowed kms:Decrypt"
         } else if says(&["redentials", "identity"]) {
-            "provide credentials: a role where it runs, or AWS_ACCESS_KEY_ID and \
+            "provide credentials: an IAM role for this process, or AWS_ACCESS_KEY_ID and \
              AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         } else if says(&["region"]) {
-            "set `aws.region`, or AWS_REGION for this process"
+            "set AWS_REGION for this process (the gateway also accepts `aws.region`)"
         } else if matches!(self, Self::Busy(_)) {
-            "it is throttled: try again, or raise the quota"
+            "AWS is throttling requests: try again, or raise the quota"
         } else {
-            "check the network, and `aws.region` and `aws.endpoint`"
+            "check the network, AWS_REGION and AWS_ENDPOINT_URL (in the gateway, also `aws.region` \
+             and `aws.endpoint`)"
         }
     }
 

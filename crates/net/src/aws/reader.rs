@@ -128,9 +128,9 @@ impl AwsReader {
     async fn new_credentials(&self) -> Result<Credentials, ReadError> {
         let none = |why: &str| ReadError::away(format!("there are no credentials: {why}"));
         let provider = self.config.credentials_provider();
-        let provider = provider.ok_or_else(|| none("nothing provides them"))?;
+        let provider = provider.ok_or_else(|| none("no credentials provider is configured"))?;
         let provided = timeout(self.patience, provider.provide_credentials()).await;
-        let provided = provided.map_err(|_| none("their provider did not answer"))?;
+        let provided = provided.map_err(|_| none("the credentials provider timed out"))?;
         provided.map_err(|error| none(&error_chain(&error)))
     }
 }
@@ -151,10 +151,10 @@ impl ReadSession<'_> {
         match known.or(self.reader.config.region().map(AsRef::as_ref)) {
             Some(region) if !region.is_empty() && is_label(region) => Ok(region),
             Some(other) => Err(ReadError::Unfit(format!(
-                "{other:?} is no region\nhint: write it as \"eu-central-1\""
+                "{other:?} is not a valid AWS region\nhint: use a region name such as \"eu-central-1\""
             ))),
             None => Err(ReadError::Unfit(
-                "no region is known\nhint: set AWS_REGION for this process".into(),
+                "no AWS region is configured\nhint: set AWS_REGION for this process".into(),
             )),
         }
     }
@@ -204,7 +204,7 @@ impl ReadSession<'_> {
             self.exchange(&request).await.map(&judge)
         };
         let patience = self.reader.patience;
-        let late = |_| ReadError::away(format!("{host} did not answer within {patience:?}"));
+        let late = |_| ReadError::away(format!("{host} did not respond within {patience:?}"));
         let answered = timeout(patience, tries).await.map_err(late).flatten();
         answered.inspect_err(|error| drop(self.silent.borrow_mut().insert(host, error.clone())))?
     }
@@ -217,7 +217,7 @@ impl ReadSession<'_> {
     ) -> Result<Request<String>, Box<dyn std::error::Error>> {
         let mut request = request?;
         if request.uri().scheme().is_none() {
-            return Err("the endpoint begins with neither http:// nor https://".into());
+            return Err("the endpoint must start with http:// or https://".into());
         }
         let scope = SigningScope {
             time: self.reader.now(),
@@ -237,7 +237,7 @@ impl ReadSession<'_> {
         let host = request.uri().host().unwrap_or_default();
         let sent = self.reader.http.request(request.clone().map(SdkBody::from));
         let unreached =
-            |error| ReadError::away(format!("{host} is out of reach: {}", error_chain(&error)));
+            |error| ReadError::away(format!("{host} is unreachable: {}", error_chain(&error)));
         let (head, body) = sent.await.map_err(unreached)?.into_parts();
         match Limited::new(body, MAX_MIB << 20).collect().await {
             Ok(body) => Ok(Response::from_parts(
@@ -245,9 +245,11 @@ impl ReadSession<'_> {
                 Vec::from(body.to_bytes()).into(),
             )),
             Err(error) if error.is::<LengthLimitError>() => Err(ReadError::Unfit(format!(
-                "it is larger than {MAX_MIB} MiB\nhint: check that the name is the right one"
+                "the response is larger than {MAX_MIB} MiB\nhint: check that the name is correct"
             ))),
-            Err(_) => Err(ReadError::away(format!("the answer of {host} broke off"))),
+            Err(_) => Err(ReadError::away(format!(
+                "the response from {host} was cut off"
+            ))),
         }
     }
 }

@@ -42,8 +42,7 @@ impl S3Object {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
         let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
         if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(fits) {
-            let what =
-                "it names no object\nhint: write it as s3://BUCKET/KEY, the bucket in lower case";
+            let what = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
             return Err(ReadError::Unfit(what.into()));
         }
         Ok(Self {
@@ -66,7 +65,8 @@ impl S3Object {
                 GetResult::InRegion(region) => self.region = Some(region),
             }
         }
-        let what = "S3 names one region after another\nhint: set AWS_REGION to the bucket's";
+        let what =
+            "S3 keeps redirecting to another region\nhint: set AWS_REGION to the bucket's region";
         Err(ReadError::Unfit(what.into()))
     }
 
@@ -104,7 +104,7 @@ fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadErr
     match (region.or(element("<Region>")), element("<Code>")) {
         (Some(region), _) if region != asked_in => Ok(GetResult::InRegion(region.to_owned())),
         (_, Some(code @ ("NoSuchKey" | "NoSuchBucket"))) => Err(ReadError::Unfit(format!(
-            "there is no such object ({code})\nhint: check bucket and key; letter case counts"
+            "there is no such object ({code})\nhint: check the bucket and the key, which are case-sensitive"
         ))),
         (_, code) => Err(ReadError::of(answer.status(), code, element("<Message>"))),
     }

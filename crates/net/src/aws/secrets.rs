@@ -71,7 +71,8 @@ async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
     let secret: GetSecretValueOutput = call(round, &SECRETS_MANAGER, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
-        let what = "it is binary\nhint: store it as text, by `--secret-string`; `key_forms` can decode hex or base64";
+        let what = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
+                    `key_forms` can decode hex or base64";
         ReadError::Unfit(what.into())
     })
 }
@@ -146,7 +147,13 @@ fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadErro
     let status = answer.status();
     if status.is_success() {
         // Discard the parser's error, because it could quote the secret.
-        let foreign = |_| ReadError::of(status, None, Some("the answer is not this service's"));
+        let foreign = |_| {
+            ReadError::of(
+                status,
+                None,
+                Some("the response does not have the format of this AWS service"),
+            )
+        };
         return serde_json::from_slice(answer.body()).map_err(foreign);
     }
     let said: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
@@ -156,17 +163,18 @@ fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadErro
     Err(match code.and_then(|code| code.rsplit('#').next()) {
         Some("ResourceNotFoundException" | "ParameterNotFound" | "ParameterVersionNotFound") => {
             unfit(
-                "there is no such secret, or it has no value yet\nhint: check its name, region and account; letter case counts",
+                "there is no such secret, or it has no value yet\nhint: check the region, the account and \
+                 the name, which is case-sensitive",
             )
         }
         Some("InvalidRequestException") if message.is_some_and(|text| text.contains("delet")) => {
             unfit(
-                "it is marked for deletion\nhint: `aws secretsmanager restore-secret` brings it back",
+                "the secret is marked for deletion\nhint: restore it with `aws secretsmanager restore-secret`",
             )
         }
-        Some("ValidationException" | "InvalidParameterException") => {
-            unfit("AWS takes no such name\nhint: write the name as AWS shows it, or the whole ARN")
-        }
+        Some("ValidationException" | "InvalidParameterException") => unfit(
+            "the secret's name is invalid\nhint: use the name as AWS shows it, or the full ARN",
+        ),
         code => ReadError::of(status, code, message),
     })
 }

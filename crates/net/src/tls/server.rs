@@ -35,14 +35,14 @@ pub enum TlsError {
     /// The environment variable of an `env:NAME` location is not set.
     #[error(
         "the environment variable {name} is not set\n\
-         hint: put the PEM's text into it for this process"
+         hint: set it to the PEM text in the environment of this process"
     )]
     Unset {
         /// The name of the variable.
         name: String,
     },
     /// A file does not contain the expected PEM section.
-    #[error("{} holds no {what}\nhint: it has to be PEM: -----BEGIN {label}-----", path.display())]
+    #[error("{} contains no {what}\nhint: use PEM format: -----BEGIN {label}-----", path.display())]
     Without {
         /// The path of the file.
         path: PathBuf,
@@ -53,7 +53,7 @@ pub enum TlsError {
     },
     /// rustls rejected the pair, for example because the key belongs to another certificate.
     #[error(
-        "the key {} is of no use for the certificate {}: {reason}",
+        "the key {} cannot be used with the certificate {}: {reason}",
         files.key.display(), files.certificate.display()
     )]
     Mismatch {

@@ -49,7 +49,7 @@ impl ClockSkew {
     pub fn ahead_seconds(&self) -> f64 {
         #[allow(
             clippy::cast_precision_loss,
-            reason = "a metric: 52 bits of ms are enough"
+            reason = "52 bits of milliseconds are enough for a metric"
         )]
         let ms = self.ahead_ms.load(Ordering::Relaxed) as f64;
         ms / 1000.0

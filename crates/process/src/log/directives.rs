@@ -22,16 +22,16 @@ pub(super) fn read(
     match parse(value) {
         Ok(filter) => (filter, None),
         Err(reason) => {
-            let warning = format!("{name} is not understood, and `{default}` is used: {reason}");
+            let warning = format!("{name} is not understood, so `{default}` is used: {reason}");
             (EnvFilter::new(default), Some(warning))
         }
     }
 }
 
 fn parse(value: OsString) -> Result<EnvFilter, String> {
-    let text = value.into_string().or(Err("it is not UTF-8"))?;
+    let text = value.into_string().or(Err("the value is not UTF-8"))?;
     if let Some((word, level)) = text.split(',').find_map(|word| misspelt(word.trim())) {
-        return Err(format!("did you mean `{level}` by `{word}`?"));
+        return Err(format!("did you mean `{level}` instead of `{word}`?"));
     }
     EnvFilter::try_new(&text).map_err(|error| {
         format!(
@@ -88,7 +88,7 @@ mod tests {
             assert_eq!(filter(Some(valid), None).1, None, "{valid}");
         }
         for (invalid, expected) in [
-            ("inof", "did you mean `info` by `inof`?"),
+            ("inof", "did you mean `info` instead of `inof`?"),
             ("warning", "did you mean `warn`"),
             ("hookgate=debug,degub", "did you mean `debug`"),
             ("hookgate=degub", "expected one of"),

@@ -26,7 +26,8 @@ pub(super) fn list(
         let is_served = names.is_some_and(|(tenant, name)| tenants.find(tenant, name).is_some());
         if all.is_empty() && !is_served {
             return not_found(
-                "it serves no such source\nhint: write it as TENANT/SOURCE; `--status 404` lists requests to unknown ones",
+                "the gateway serves no such source\nhint: write the source as TENANT/SOURCE; \
+                 `--status 404` lists requests to unknown sources",
             );
         }
     }
@@ -43,7 +44,8 @@ pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
     match all.iter().find(|reject| Some(reject.delivery) == delivery) {
         Some(reject) => (StatusCode::OK, json!(**reject)),
         None => not_found(
-            "no refusal of that delivery is kept\nhint: each gateway keeps its own newest ones until it stops; \
+            "no rejection is recorded for that delivery\n\
+             hint: each gateway keeps only its own most recent rejections, until it stops; \
              `hookgate rejects list` shows them",
         ),
     }

@@ -46,7 +46,7 @@ impl<B: Backend> Ingress<B> {
                 size,
                 max_body = self.limits.max_body,
                 left_out,
-                "too large: refused with 413 (`server.max_body`; beside it `queue.max_message` holds)"
+                "too large: refused with 413 (`server.max_body`; `queue.max_message` also applies)"
             ),
             EarlyReject::TooSlow { read, announced } => tracing::info!(
                 target: INGRESS,
@@ -65,12 +65,12 @@ impl<B: Backend> Ingress<B> {
                 read,
                 memory_budget = self.limits.memory_budget,
                 left_out,
-                "no memory for it now: refused with 503 (`server.memory_budget`)"
+                "the memory budget is exhausted: refused with 503 (`server.memory_budget`)"
             ),
             EarlyReject::Method(method) => tracing::info!(
                 target: INGRESS,
                 %method, left_out,
-                "no method that a source takes: refused with 405"
+                "method not allowed: refused with 405"
             ),
         }
     }
@@ -134,16 +134,16 @@ impl EarlyReject {
 
     fn reason(&self, limits: &ConnectionLimits) -> String {
         match self {
-            Self::Method(method) => format!("{method} is no method that a source takes"),
+            Self::Method(method) => format!("sources do not accept the method {method}"),
             Self::TooLarge { size } => format!(
-                "{size} bytes or more, of which `server.max_body` allows {}",
+                "the body has at least {size} bytes, but `server.max_body` allows {}",
                 limits.max_body
             ),
             Self::TooSlow { read, .. } => format!(
-                "only {read} bytes of the body came in time (`server.body_timeout`, `server.min_body_rate`)"
+                "only {read} bytes of the body arrived in time (`server.body_timeout`, `server.min_body_rate`)"
             ),
-            Self::TooMany => "too many requests at once (`server.max_requests`)".into(),
-            Self::NoRoom { .. } => "no memory for it now (`server.memory_budget`)".into(),
+            Self::TooMany => "too many requests in flight (`server.max_requests`)".into(),
+            Self::NoRoom { .. } => "the memory budget is exhausted (`server.memory_budget`)".into(),
         }
     }
 

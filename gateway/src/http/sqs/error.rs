@@ -88,7 +88,7 @@ impl SqsError {
     pub(super) fn denied(operation: &str) -> Self {
         let message = format!(
             "Access to the operation {operation} is denied: only the gateway sends to these queues, and only its \
-             configuration makes and changes them."
+             configuration creates and changes them."
         );
         Self::forbidden("AccessDenied", message)
     }
@@ -252,7 +252,7 @@ impl From<QueueError> for SqsError {
             ..Self::new(
                 "ServiceUnavailable",
                 "ServiceUnavailable",
-                "The queue cannot be used at the moment. Come again.",
+                "The queue cannot be used at the moment. Try again later.",
             )
         }
     }

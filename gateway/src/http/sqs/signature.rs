@@ -36,7 +36,7 @@ pub fn key_id(text: &str) -> Result<String, &'static str> {
     let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     match (1..=128).contains(&text.len()) && text.bytes().all(fits) {
         true => Ok(text.to_owned()),
-        false => Err("it is no id of an access key: letters, digits, `-` and `_`, at most 128"),
+        false => Err("an access key id must consist of 1 to 128 letters, digits, `-` or `_`"),
     }
 }
 

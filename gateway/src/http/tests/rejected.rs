@@ -7,7 +7,7 @@ use super::*;
 async fn all(rig: &TestServer, requests: &[u8]) -> String {
     timeout(Duration::from_secs(20), rig.exchange(requests))
         .await
-        .expect("the gateway closes what it does not read, and what is idle")
+        .expect("the gateway should close idle connections and connections with an unread body")
 }
 
 const CLOSE: &str = "connection: close\r\n";

@@ -124,7 +124,7 @@ impl AwsRefresher {
             self.unusable.remove(&user);
             return true;
         };
-        let trouble = format!("{user} cannot take its new secret, and stays as it was: {why}");
+        let trouble = format!("{user} cannot use its new secret, and is left unchanged: {why}");
         self.unusable.insert(user, trouble);
         false
     }
@@ -139,7 +139,7 @@ impl AwsRefresher {
         if let Some(more @ 1..) = all.len().checked_sub(MAX_TOLD) {
             all.truncate(MAX_TOLD);
             all.push(format!(
-                "{more} more secrets are in trouble: `hookgate check` names all"
+                "{more} more secrets have problems: `hookgate check` lists all of them"
             ));
         }
         let told = to.readiness.refresh_troubles();
@@ -147,7 +147,7 @@ impl AwsRefresher {
             tracing::error!(target: target::RELOAD, "{trouble}");
         }
         if all.is_empty() && !told.all.is_empty() {
-            tracing::info!(target: target::RELOAD, "all that comes from AWS is read again");
+            tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
         }
         self.is_starting &= self.fetched.secrets.is_cut_off();
         let is_grave = self.is_starting;
