@@ -1,4 +1,4 @@
-//! What consumers of the queues in this process do, and what waits for them.
+//! The metrics of the embedded queues and their consumers.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ struct QueueLabels {
     queue: &'static str,
 }
 
-/// The metrics of consumers.
+/// The counters and gauges for the embedded queues and their consumers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ConsumerMetrics {
     requests: Family<RequestLabels, Counter>,
@@ -35,34 +35,34 @@ impl ConsumerMetrics {
     pub(super) fn register(&self, to: &mut Registry) {
         to.register(
             "consumer_requests",
-            "Requests of consumers by operation and by what they were told: `ok`, or the code of a refusal",
+            "Requests to the SQS-compatible listener, by operation and result: `ok` or an SQS error code",
             self.requests.clone(),
         );
         to.register(
             "consumers_waiting",
-            "Receives that wait for a message",
+            "`ReceiveMessage` requests that are waiting for a message",
             self.waiting.clone(),
         );
         to.register_with_unit(
             "oldest_message",
-            "How long the oldest message has been in the embedded queue, at the last reading",
+            "Age of the oldest message in each embedded queue, as of the last poll",
             Unit::Seconds,
             self.oldest.clone(),
         );
         to.register(
             "dead_letters",
-            "Messages in the embedded dead-letter queue, at the last reading",
+            "Messages in the embedded dead-letter queue, as of the last poll",
             self.dead.clone(),
         );
         to.register(
             "disk_full",
-            "1 while the embedded queue refuses new events to leave disk space to consumers",
+            "1 while the embedded queue rejects new events to reserve the remaining disk space for consumers",
             self.disk_full.clone(),
         );
     }
 }
 
-/// A receive while it waits.
+/// A guard that counts one `ReceiveMessage` request as waiting until it is dropped.
 pub struct WaitingReceive<'a>(&'a Gauge);
 
 impl Drop for WaitingReceive<'_> {
@@ -72,13 +72,13 @@ impl Drop for WaitingReceive<'_> {
 }
 
 impl Telemetry {
-    /// A consumer's request was answered.
+    /// Counts a consumer's request. `code` is `ok` or the SQS error code of the response.
     pub fn consumer_request(&self, operation: &'static str, code: &'static str) {
         let labels = RequestLabels { operation, code };
         self.consumers.requests.get_or_create(&labels).inc();
     }
 
-    /// Counts a receive that waits, until the guard is dropped.
+    /// Counts a `ReceiveMessage` request as waiting until the returned guard is dropped.
     pub fn consumer_waits(&self) -> WaitingReceive<'_> {
         self.consumers.waiting.inc();
         WaitingReceive(&self.consumers.waiting)
@@ -89,7 +89,7 @@ impl Telemetry {
         self.consumers.disk_full.set(is_full.into());
     }
 
-    /// Records what an embedded queue looks like.
+    /// Records the age of the oldest message in an embedded queue and, if given, the number of dead letters.
     pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
         let of = QueueLabels { queue };

@@ -7,10 +7,10 @@ use tokio::runtime::Runtime;
 use super::AwsSettings;
 use super::reader::{AwsReader, ReadError, ReadSession};
 
-/// The time that AWS has for each answer.
+/// The default timeout of each request to AWS.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A reader on a runtime of its own, both made at the first use.
+/// An [`AwsReader`] with a private Tokio runtime. Both are created on first use.
 #[derive(Default)]
 pub struct BlockingReader {
     runtime: Option<Runtime>,
@@ -50,7 +50,7 @@ impl BlockingReader {
 
 impl Drop for BlockingReader {
     fn drop(&mut self) {
-        // Dropped as it is, a runtime waits for name lookups, and panics within a task.
+        // Simply dropping a runtime would wait for pending DNS lookups, and would panic inside an asynchronous task.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -76,7 +76,7 @@ impl<T> LastValue<T> {
     /// Returns the last value, or the reason why there is none.
     pub fn get(&self) -> Result<&T, String> {
         let failure = self.failure.as_ref();
-        let why = || failure.map_or("it was not fetched".into(), ToString::to_string);
+        let why = || failure.map_or("the value has not been fetched".into(), ToString::to_string);
         self.value.as_ref().ok_or_else(why)
     }
 
@@ -84,7 +84,7 @@ impl<T> LastValue<T> {
     pub fn trouble(&self, place: &dyn std::fmt::Display) -> Option<String> {
         let why = self.failure.as_ref()?;
         Some(match self.value {
-            Some(_) => format!("cannot read {place}, so what was read before holds: {why}"),
+            Some(_) => format!("cannot read {place}, so the previous value stays in use: {why}"),
             None => format!("cannot read {place}: {why}"),
         })
     }

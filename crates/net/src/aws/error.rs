@@ -10,19 +10,19 @@ use aws_smithy_types::error::metadata::ProvideErrorMetadata;
 use super::connector::ResponseLost;
 use crate::error_chain;
 
-/// What a failed call says of its request.
+/// A failed AWS call, classified by what happened to the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallFailure {
-    /// It was refused: nothing has changed, and the next one fares no better.
+    /// The request was rejected or never sent, so nothing changed. See [`Self::passes`] for whether a retry can help.
     Refused(String),
-    /// It was refused for now: nothing has changed.
+    /// The request was throttled. Nothing changed, and a later retry may succeed.
     Busy(String),
-    /// Nobody knows what became of it.
+    /// The request may or may not have been applied.
     Ambiguous(String),
 }
 
 impl CallFailure {
-    /// Returns what an error's status and code say of its request.
+    /// Classifies an error response by its HTTP status and AWS error code.
     pub(super) fn answered(status: u16, code: &str, text: String) -> Self {
         match status {
             _ if status == 429 || is_throttle(code) => Self::Busy(text),
@@ -31,7 +31,7 @@ impl CallFailure {
         }
     }
 
-    /// Returns what an operator does about it.
+    /// Returns advice for the operator on how to fix the failure.
     pub fn hint(&self) -> &'static str {
         let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
         let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
@@ -45,24 +45,25 @@ impl CallFailure {
             "SignatureDoesNotMatch",
             "RequestTimeTooSkewed",
         ]) {
-            "AWS does not know these credentials: check them, and that this machine's clock is right"
+            "AWS did not accept the credentials: check the credentials and this machine's clock"
         } else if says(&["AccessDenied", "NotAuthorized"]) {
-            "allow it to this process's IAM role"
+            "allow this action in the policy of this process's IAM role"
         } else if says(&["DecryptionFailure", "InvalidKeyId"]) {
-            "check that its KMS key is enabled, and allow kms:Decrypt to this process's IAM role"
+            "check that the KMS key is enabled, and that this process's IAM role is allowed kms:Decrypt"
         } else if says(&["redentials", "identity"]) {
-            "provide credentials: a role where it runs, or AWS_ACCESS_KEY_ID and \
+            "provide credentials: an IAM role for this process, or AWS_ACCESS_KEY_ID and \
              AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         } else if says(&["region"]) {
-            "set `aws.region`, or AWS_REGION for this process"
+            "set AWS_REGION for this process (the gateway also accepts `aws.region`)"
         } else if matches!(self, Self::Busy(_)) {
-            "it is throttled: try again, or raise the quota"
+            "AWS is throttling requests: try again, or raise the quota"
         } else {
-            "check the network, and `aws.region` and `aws.endpoint`"
+            "check the network, AWS_REGION and AWS_ENDPOINT_URL (in the gateway, also `aws.region` \
+             and `aws.endpoint`)"
         }
     }
 
-    /// Returns whether it may pass by itself: it was no refusal by AWS.
+    /// Returns whether the failure may be temporary. That is true of throttling, server errors and network errors.
     pub fn passes(&self) -> bool {
         match self {
             Self::Refused(text) => text.starts_with("dispatch failure"),
@@ -78,7 +79,7 @@ impl fmt::Display for CallFailure {
     }
 }
 
-/// Returns what the error of a call says of its request.
+/// Classifies an error of the AWS SDK.
 pub fn failure<E>(error: &SdkError<E, HttpResponse>) -> CallFailure
 where
     E: ProvideErrorMetadata + Error + 'static,
@@ -103,8 +104,8 @@ where
     }
 }
 
-/// Codes that say "later" and are answered before anything was done (DynamoDB and SQS API references, common
-/// errors).
+/// Returns whether an AWS error code means "retry later". AWS returns these codes before it applies any part of the
+/// request (see "Common errors" in the DynamoDB and SQS API references).
 pub fn is_throttle(code: &str) -> bool {
     const CODES: [&str; 11] = [
         "OverLimit",

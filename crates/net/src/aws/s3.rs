@@ -1,4 +1,4 @@
-//! An object in S3, read again only when its ETag has changed.
+//! Reads an S3 object, and downloads it again only if its ETag has changed.
 
 use http::header::{ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Request, StatusCode};
@@ -12,7 +12,7 @@ const S3: AwsService = AwsService {
     signing: super::sigv4::s3_settings,
 };
 
-/// The characters of a key that are escaped in its path.
+/// The characters of an object key that are percent-encoded in the request path.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
@@ -20,13 +20,13 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'.')
     .remove(b'~');
 
-/// An object, and what earlier answers told of it.
+/// The location of an S3 object, with the ETag and region from earlier responses.
 #[derive(Debug)]
 pub struct S3Object {
     bucket: String,
     key: String,
     etag: Option<HeaderValue>,
-    /// The bucket's region, once S3 has named another than the configured one.
+    /// The bucket's region, if S3 has reported that it differs from the configured region.
     region: Option<String>,
 }
 
@@ -37,13 +37,12 @@ enum GetResult {
 }
 
 impl S3Object {
-    /// Reads `BUCKET/KEY`.
+    /// Parses `BUCKET/KEY`.
     pub fn parse(path: &str) -> Result<Self, ReadError> {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
         let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
         if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(fits) {
-            let what =
-                "it names no object\nhint: write it as s3://BUCKET/KEY, the bucket in lower case";
+            let what = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
             return Err(ReadError::Unfit(what.into()));
         }
         Ok(Self {
@@ -54,7 +53,7 @@ impl S3Object {
         })
     }
 
-    /// Returns its bytes; `None` where they are those that the last success returned.
+    /// Returns the object's content, or `None` if it has not changed since the last successful read.
     pub async fn read(&mut self, round: &ReadSession<'_>) -> Result<Option<Vec<u8>>, ReadError> {
         for _ in 0..2 {
             match self.get(round).await? {
@@ -66,7 +65,8 @@ impl S3Object {
                 GetResult::InRegion(region) => self.region = Some(region),
             }
         }
-        let what = "S3 names one region after another\nhint: set AWS_REGION to the bucket's";
+        let what =
+            "S3 keeps redirecting to another region\nhint: set AWS_REGION to the bucket's region";
         Err(ReadError::Unfit(what.into()))
     }
 
@@ -84,7 +84,7 @@ impl S3Object {
         let (bucket, key) = (&self.bucket, utf8_percent_encode(&self.key, ESCAPED));
         match endpoint {
             Some(endpoint) => format!("{endpoint}/{bucket}/{key}"),
-            // S3's certificate covers one label.
+            // S3's wildcard certificate covers only one DNS label, so these bucket names go into the path.
             None if bucket.contains(['.', '_']) => format!("https://{host}/{bucket}/{key}"),
             None => format!("https://{bucket}.{host}/{key}"),
         }
@@ -104,7 +104,7 @@ fn found(answer: SensitiveResponse, asked_in: &str) -> Result<GetResult, ReadErr
     match (region.or(element("<Region>")), element("<Code>")) {
         (Some(region), _) if region != asked_in => Ok(GetResult::InRegion(region.to_owned())),
         (_, Some(code @ ("NoSuchKey" | "NoSuchBucket"))) => Err(ReadError::Unfit(format!(
-            "there is no such object ({code})\nhint: check bucket and key; letter case counts"
+            "there is no such object ({code})\nhint: check the bucket and the key, which are case-sensitive"
         ))),
         (_, code) => Err(ReadError::of(answer.status(), code, element("<Message>"))),
     }

@@ -1,4 +1,4 @@
-//! The texts of secrets in Secrets Manager and in the Parameter Store.
+//! Reads secrets from Secrets Manager and Parameter Store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,11 @@ use zeroize::Zeroizing;
 
 use super::reader::{AwsService, ReadError, ReadSession, SensitiveResponse};
 
-/// The most requests at once.
+/// The maximum number of concurrent requests.
 const AT_ONCE: usize = 8;
 
-/// The most names that `GetParameters` takes. An account has 40 requests a second by default, so they are filled.
+/// The maximum number of names in one `GetParameters` request. Batching matters because an account is limited to 40
+/// requests per second by default.
 const BATCH: usize = 10;
 
 const SECRETS_MANAGER: AwsService = AwsService {
@@ -32,18 +33,19 @@ const SSM: AwsService = AwsService {
     signing: SigningSettings::default,
 };
 
-/// A secret's service, and its name or ARN.
+/// Identifies a secret by its service and its name or ARN.
 pub type SecretId<'a> = (SecretService, &'a str);
 
-/// A secret's text, or why there is none.
+/// The value of a secret, or the reason why it could not be read.
 pub type SecretText = Result<Zeroizing<String>, ReadError>;
 
-/// Returns an entry for each of these secrets.
+/// Reads the secrets. The returned map has an entry for every element of `names`.
 pub async fn read<'a>(
     round: &ReadSession<'_>,
     names: BTreeSet<SecretId<'a>>,
 ) -> BTreeMap<SecretId<'a>, SecretText> {
-    // An ARN has a region of its own, and is answered under another name, as is a name with a version.
+    // ARNs and names with a version are not batched, because the response lists them under a different name. An ARN may
+    // also be in another region.
     let is_batched =
         |(keeper, name): &SecretId| *keeper == SecretService::Ssm && !name.contains(':');
     let (batched, single): (Vec<_>, Vec<_>) = names.into_iter().partition(is_batched);
@@ -69,7 +71,8 @@ async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let (target, body) = ("secretsmanager.GetSecretValue", json!({ "SecretId": name }));
     let secret: GetSecretValueOutput = call(round, &SECRETS_MANAGER, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
-        let what = "it is binary\nhint: store it as text, by `--secret-string`; `key_forms` can decode hex or base64";
+        let what = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
+                    `key_forms` can decode hex or base64";
         ReadError::Unfit(what.into())
     })
 }
@@ -106,7 +109,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
     let found = match call(round, &SSM, names[0], "AmazonSSM.GetParameters", &body).await {
         Ok(GetParametersOutput { parameters }) => parameters,
         Err(error) if error.passes() => return vec![Err(error); names.len()],
-        // One name that is forbidden or malformed has all refused: each is asked for alone then.
+        // One forbidden or malformed name fails the whole batch, so fall back to requesting each name separately.
         Err(_) => Vec::new(),
     };
     let found = found.into_iter().map(|one| (one.name, one.value.into()));
@@ -121,7 +124,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
     texts
 }
 
-/// Calls an operation in the region of `name`.
+/// Calls the operation `target`. If `name` is an ARN, the request goes to the region in the ARN.
 async fn call<T: DeserializeOwned>(
     round: &ReadSession<'_>,
     service: &AwsService,
@@ -143,8 +146,14 @@ async fn call<T: DeserializeOwned>(
 fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadError> {
     let status = answer.status();
     if status.is_success() {
-        // The parser's error could quote the secret.
-        let foreign = |_| ReadError::of(status, None, Some("the answer is not this service's"));
+        // Discard the parser's error, because it could quote the secret.
+        let foreign = |_| {
+            ReadError::of(
+                status,
+                None,
+                Some("the response does not have the format of this AWS service"),
+            )
+        };
         return serde_json::from_slice(answer.body()).map_err(foreign);
     }
     let said: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
@@ -154,17 +163,18 @@ fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadErro
     Err(match code.and_then(|code| code.rsplit('#').next()) {
         Some("ResourceNotFoundException" | "ParameterNotFound" | "ParameterVersionNotFound") => {
             unfit(
-                "there is no such secret, or it has no value yet\nhint: check its name, region and account; letter case counts",
+                "there is no such secret, or it has no value yet\nhint: check the region, the account and \
+                 the name, which is case-sensitive",
             )
         }
         Some("InvalidRequestException") if message.is_some_and(|text| text.contains("delet")) => {
             unfit(
-                "it is marked for deletion\nhint: `aws secretsmanager restore-secret` brings it back",
+                "the secret is marked for deletion\nhint: restore it with `aws secretsmanager restore-secret`",
             )
         }
-        Some("ValidationException" | "InvalidParameterException") => {
-            unfit("AWS takes no such name\nhint: write the name as AWS shows it, or the whole ARN")
-        }
+        Some("ValidationException" | "InvalidParameterException") => unfit(
+            "the secret's name is invalid\nhint: use the name as AWS shows it, or the full ARN",
+        ),
         code => ReadError::of(status, code, message),
     })
 }

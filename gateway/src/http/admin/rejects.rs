@@ -1,4 +1,4 @@
-//! A look at the refusals that are kept: those that fit a filter, or one by its delivery's id.
+//! The `/rejects` endpoints, which list recently rejected deliveries or show one by its id.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -8,10 +8,11 @@ use super::query::Query;
 use crate::rejects::{RejectLog, RejectedDelivery};
 use crate::tenants::Tenants;
 
-/// How many are listed where no `limit` is asked for.
+/// The number of rejections to list if the query has no `limit`.
 const LIMIT: usize = 100;
 
-/// Lists the newest that fit the query's `source` and `status`, at most its `limit`, and counts all that fit.
+/// Lists the newest rejections that match the query's `source` and `status`, up to its `limit`. Also returns the total
+/// number of matches.
 pub(super) fn list(
     rejects: &RejectLog,
     tenants: &Tenants,
@@ -25,7 +26,8 @@ pub(super) fn list(
         let is_served = names.is_some_and(|(tenant, name)| tenants.find(tenant, name).is_some());
         if all.is_empty() && !is_served {
             return not_found(
-                "it serves no such source\nhint: write it as TENANT/SOURCE; `--status 404` lists requests to unknown ones",
+                "the gateway serves no such source\nhint: write the source as TENANT/SOURCE; \
+                 `--status 404` lists requests to unknown sources",
             );
         }
     }
@@ -36,13 +38,14 @@ pub(super) fn list(
     (StatusCode::OK, page)
 }
 
-/// Shows the refusal of the delivery with this id.
+/// Returns the rejection record of the delivery with this id.
 pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
     let (delivery, all) = (delivery.parse::<Uuid>().ok(), rejects.newest());
     match all.iter().find(|reject| Some(reject.delivery) == delivery) {
         Some(reject) => (StatusCode::OK, json!(**reject)),
         None => not_found(
-            "no refusal of that delivery is kept\nhint: each gateway keeps its own newest ones until it stops; \
+            "no rejection is recorded for that delivery\n\
+             hint: each gateway keeps only its own most recent rejections, until it stops; \
              `hookgate rejects list` shows them",
         ),
     }

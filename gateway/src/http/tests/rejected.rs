@@ -1,12 +1,13 @@
-//! What is refused unread ends its connection, and says so; what is read leaves it open.
+//! Tests that a request with an unread body gets `Connection: close`, and that a fully read request leaves the
+//! connection open.
 
 use super::*;
 
-/// Sends requests on one connection that nobody but the gateway would close, and reads all that comes.
+/// Sends requests on one connection and reads the responses until the gateway closes it.
 async fn all(rig: &TestServer, requests: &[u8]) -> String {
     timeout(Duration::from_secs(20), rig.exchange(requests))
         .await
-        .expect("the gateway closes what it does not read, and what is idle")
+        .expect("the gateway should close idle connections and connections with an unread body")
 }
 
 const CLOSE: &str = "connection: close\r\n";
