@@ -1,5 +1,6 @@
-//! The pair of a claim store and a queue, chosen at start: two seams side by side, or one database that
-//! holds both and accepts an event in one transaction.
+//! The backend, which combines the claim store and the queue that were chosen at startup.
+//!
+//! They are either two separate services, or one database that holds both and accepts an event in a single transaction.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -13,54 +14,56 @@ use crate::queue::{Browse, EventQueue};
 use crate::store::memory::MemoryStore;
 use crate::store::{Claim, ClaimStore, ClaimToken, ReopenRequest, StoreError};
 
-/// A claim as accepted, and its message: one transaction, or nothing.
+/// An accepted claim and its message, which are written together in one transaction.
 #[derive(Debug, Clone)]
 pub struct AcceptRequest {
     /// The claim's key.
     pub key: String,
-    /// The record as it is to stand.
+    /// The claim record to write, in the accepted state.
     pub claim: Claim,
-    /// The message.
+    /// The message to enqueue.
     pub message: Message,
-    /// The open record that this acceptance closes, by its token, where one was found before.
+    /// The token of the record that this request replaces, if an earlier call returned [`AcceptResult::Open`].
     pub closes: Option<ClaimToken>,
 }
 
-/// What an acceptance finds inside its transaction.
+/// The result of an atomic accept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AcceptResult {
-    /// Nothing: claim and message are durable now.
+    /// The event is new. Its claim and message are now durable.
     New,
-    /// The event was accepted before. Nothing has changed.
+    /// The event has already been accepted. Nothing was changed.
     Duplicate(Box<Claim>),
-    /// A record that is not accepted, whose generation and group the message must carry. Nothing has changed.
+    /// The event has a record that is not accepted yet. The caller must retry with that record's generation and group.
+    /// Nothing was changed.
     Open(Box<Claim>),
 }
 
-/// Claim and message in one durable transaction: an optional capability of a pair.
+/// An optional backend capability: writing a claim and its message in one durable transaction.
 ///
 /// # Cancel safety
 ///
-/// A call that is dropped was perhaps done, but never by halves: once handed over, its transaction goes on. The next
-/// acceptance of the event finds either claim and message, or neither.
+/// If a call is dropped, it may or may not have been applied, but it is never applied partially: once submitted, the
+/// transaction runs to completion. The next attempt to accept the event finds either both the claim and the message, or
+/// neither.
 pub trait AtomicAccept: Send + Sync + 'static {
-    /// Accepts an event unless it is a duplicate. Durable once it returns [`AcceptResult::New`].
+    /// Accepts an event unless it is a duplicate. The event is durable when this returns [`AcceptResult::New`].
     fn accept(
         &self,
         acceptance: AcceptRequest,
     ) -> impl Future<Output = Result<AcceptResult, StoreError>> + Send;
 
-    /// Works as [`ClaimStore::forget`].
+    /// Reopens an accepted event, like [`ClaimStore::forget`].
     fn forget(
         &self,
         key: &str,
         asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
-    /// Works as [`ClaimStore::look`].
+    /// Reads a claim record, like [`ClaimStore::look`].
     fn look(&self, key: &str) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
 
-    /// Returns the queue's name, as claims record it.
+    /// Returns the name that identifies the queue in claim records.
     fn queue_name(&self) -> &str;
 }
 
@@ -82,45 +85,43 @@ impl AtomicAccept for Infallible {
     }
 }
 
-/// A store-and-queue pair.
+/// A claim store and a queue that are used together.
 ///
-/// # What this does not do
-///
-/// It does not say how the two are used: the pipeline asks [`Backend::fused`] first, and claims, sends and settles by
-/// the other two where there is no such capability.
+/// The pipeline decides how to use them. It accepts events atomically if [`Backend::fused`] returns that capability.
+/// Otherwise it claims, sends and settles through the separate store and queue.
 pub trait Backend: Send + Sync + 'static {
-    /// Its claim store.
+    /// The type of the claim store.
     type Store: ClaimStore;
-    /// Its queue.
+    /// The type of the queue.
     type Queue: EventQueue;
-    /// What it is where both are one.
+    /// The type that accepts events atomically, or [`Infallible`] if the backend cannot do that.
     type Fused: AtomicAccept;
 
-    /// Returns its claim store.
+    /// Returns the claim store.
     fn store(&self) -> &Self::Store;
 
-    /// Returns its queue.
+    /// Returns the queue.
     fn queue(&self) -> &Self::Queue;
 
-    /// Returns both in one, where one transaction can hold claim and message.
+    /// Returns the atomic interface if the backend can write a claim and its message in one transaction.
     fn fused(&self) -> Option<&Self::Fused> {
         None
     }
 
-    /// Returns its queue's messages, where they can be looked at.
+    /// Returns read-only access to the queue's messages, if the queue supports browsing.
     fn browse(&self) -> Option<&dyn Browse>;
 }
 
-/// The reference pair. Nothing in it is durable.
+/// The in-memory reference backend, which is not durable.
 pub struct MemoryPair {
-    /// The claims.
+    /// The in-memory claim store.
     pub store: MemoryStore,
-    /// The messages.
+    /// The in-memory queue.
     pub queue: MemoryQueue,
 }
 
 impl MemoryPair {
-    /// Makes an empty pair with this deduplication window.
+    /// Creates an empty backend with the given deduplication window.
     pub fn new(clock: &SharedClock, window: std::time::Duration) -> Self {
         Self {
             store: MemoryStore::new(Arc::clone(clock)),

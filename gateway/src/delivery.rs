@@ -1,4 +1,5 @@
-//! The data of a delivery on its way to the queue: the request, the event's key, and the message. No I/O.
+//! The data types for a delivery (one inbound webhook request): the request, the event's key and the queue message.
+//! This module performs no I/O.
 //!
 //! The types that plugins work with are defined in [`hookgate_plugin_host::delivery`], and the message format in
 //! [`hookgate_message`]. Both are re-exported here.

@@ -1,16 +1,20 @@
-//! The embedded store and queue: one database file that holds claims and messages, so that an event is
-//! accepted in one durable transaction. It is each of the two seams alone too.
+//! The embedded claim store and queue.
 //!
-//! One writer thread commits whatever waits as one batch (group commit): acceptances, settlements and sends.
-//! "Processing" exists only in this process's memory. The file's lock makes that safe: a second process is
-//! refused. Used as a claim store alone, a kill between send and settle therefore loses the claim: a retry
-//! inside the window is deduplicated by the queue, one behind it is a second message without a flag.
+//! One database file holds both claims and messages, so an event is accepted in a single durable transaction. The
+//! database can also be used as only a claim store or only a queue.
 //!
-//! redb was chosen by measurement (32 clients, 2.5 KiB messages, fsync before each answer, interleaved runs
-//! on 2 cores). Against redb's 1.0: fjall 2.7, SQLite (WAL, FULL) 1.1, LMDB 1.1 accepted events a second. But
-//! with a damaged log fjall and SQLite opened without the last acknowledged events and said nothing, and LMDB
-//! has no checksums and lets a second process in. redb reports damage when the check at opening is on, except
-//! in the last commit before a kill; that one is found by the sequence noted beside it.
+//! A single writer thread commits all pending acceptances, settlements and sends as one batch (group commit). Claims
+//! that are being processed exist only in memory. This is safe because the file lock keeps a second process from
+//! opening the database. When the database is used only as a claim store, killing the process between send and settle
+//! therefore loses the claim. The queue then deduplicates a retry within its deduplication window, but a later retry
+//! produces a second message without the `possible-duplicate` flag.
+//!
+//! redb was chosen after a benchmark (32 clients, 2.5 KiB messages, fsync before each response, interleaved runs on 2
+//! cores). Relative to redb, fjall accepted 2.7 times as many events per second, and SQLite (WAL, FULL) and LMDB each
+//! 1.1 times as many. However, with a damaged log, fjall and SQLite opened without error and silently lost the last
+//! acknowledged events. LMDB has no checksums and allows a second process to open the file. With its integrity check
+//! enabled, redb reports damage when the file is opened, except in the last commit before a kill. That case is detected
+//! with the separate `SEQUENCE` file.
 
 mod batch;
 mod browse;
@@ -54,19 +58,20 @@ use writer::Writer;
 
 pub use file::{DatabaseOpenError, last_sequence, try_directory};
 
-/// Requests that may wait for the writer; more wait in their own tasks.
+/// The capacity of the channel to the writer thread. When it is full, callers wait in their own tasks.
 const WAITING: usize = 1024;
 
-/// The queue's name, as claims record it.
+/// The name that identifies the embedded queue in claim records.
 pub const QUEUE_NAME: &str = "embedded";
 
-/// The database, open as long as it works. The writer closes it after a failed commit and opens it anew.
+/// The shared database handle, which is empty while the database is closed. The writer closes the database after a
+/// failed commit and reopens it later.
 type SharedDatabase = Arc<ArcSwapOption<Database>>;
 
-/// Opens the database, checked.
+/// A function that opens the database and checks its integrity.
 type Opener = Box<dyn Fn() -> Result<OpenDatabase, DatabaseOpenError> + Send>;
 
-/// The embedded store and queue.
+/// The embedded claim store and queue.
 pub struct Embedded {
     database: SharedDatabase,
     processing: Arc<InFlightClaims>,
@@ -77,29 +82,30 @@ pub struct Embedded {
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the writer is asked for, and where its result goes.
+/// An operation for the writer thread, and the channel for its result.
 struct WriteRequest {
     ask: WriteOperation,
     result: oneshot::Sender<Result<WriteResult, StoreError>>,
 }
 
-/// What takes a transaction. Records are written by those who ask, many at once, and not by the one writer.
+/// An operation that the writer thread performs. Callers serialize their records beforehand, so that serialization runs
+/// in parallel instead of on the single writer thread.
 enum WriteOperation {
     Accept(Box<(AcceptRequest, Vec<u8>, EncodedMessage)>),
     Settle(Box<(Settlement, Vec<u8>)>),
     Forget(String, ReopenRequest),
-    /// By deduplication id.
+    /// Enqueues a message with the given deduplication id, unless the lease has expired.
     Send(String, EncodedMessage, Deadline),
-    /// To open the database again, if it is closed after an error.
+    /// Reopens the database if it was closed after an error.
     Open,
-    /// On behalf of a consumer.
+    /// Performs an operation for a consumer.
     Consume(consume::ConsumeOperation),
-    /// To give space back, if that is due.
+    /// Compacts the database if a compaction is due.
     Tidy,
 }
 
 impl WriteOperation {
-    /// Returns the most disk space that its new message takes.
+    /// Returns an upper bound on the disk space that this operation's new message needs, or 0 if it adds no message.
     fn disk_space(&self) -> u64 {
         match self {
             Self::Accept(accept) => accept.2.disk_space(),
@@ -109,23 +115,24 @@ impl WriteOperation {
     }
 }
 
-/// What came of it, durably.
+/// The result of a write operation, which is returned only after the commit.
 enum WriteResult {
     Accepted(AcceptResult),
     Settled,
     Forgotten(bool),
     Sent(SendResult),
     LeaseEnded,
-    /// Nothing was written. The writer answers this as a refusal.
+    /// Nothing was written because the disk is full. The writer converts this into [`StoreError::Refused`].
     DiskFull,
     Opened,
     Consumed(consume::ConsumeResult),
 }
 
 impl Embedded {
-    /// Opens the database in this directory, or makes it where there has never been one, and checks all of
-    /// it: what is damaged is an error, never a smaller database. `window` is how long a deduplication id is
-    /// remembered beyond its claim.
+    /// Opens the database in `directory`, or creates it if the directory has never held one.
+    ///
+    /// The whole file is checked, and damage causes an error instead of silent data loss. `window` is the deduplication
+    /// window: how long the queue remembers a deduplication id independently of its claim.
     pub fn open(
         directory: &Path,
         clock: SharedClock,
@@ -134,7 +141,7 @@ impl Embedded {
         Self::open_with(directory, clock, window, QueuePolicy::default())
     }
 
-    /// Works as [`Self::open`], with another policy for consumers.
+    /// Like [`Self::open`], but with the given queue policy instead of the default.
     pub fn open_with(
         directory: &Path,
         clock: SharedClock,
@@ -203,10 +210,11 @@ impl Embedded {
         })
     }
 
-    /// Lets the database give space back if that is due, and does not wait for it. To be called every few seconds.
+    /// Asks the writer to compact the database if a compaction is due, without waiting for it. Call this every few
+    /// seconds.
     pub fn tidy(&self) {
         let (ask, (result, _)) = (WriteOperation::Tidy, oneshot::channel());
-        // A writer with that much to do has no time for it.
+        // If the channel is full, the writer is too busy to compact, so the request is dropped.
         let _ = self.writer.try_send(WriteRequest { ask, result });
     }
 
@@ -217,7 +225,8 @@ impl Embedded {
         answer.await.map_err(|_| ended())?
     }
 
-    /// Returns the database. Waits for the writer where it is being compacted, or closed after an error.
+    /// Returns the database handle. Waits for the writer if the database is being compacted or was closed after an
+    /// error.
     async fn database(&self) -> Result<Arc<Database>, StoreError> {
         loop {
             if let Some(database) = self.database.load_full() {
@@ -232,7 +241,8 @@ fn ended() -> StoreError {
     StoreError::Ambiguous("the writer has ended".into())
 }
 
-/// Of reading, and of what was not handed to the writer: a commit that fails is another matter.
+/// This conversion is for errors from reading, or from before a request reaches the writer, when nothing has changed. A
+/// failed commit is ambiguous and must not use it.
 impl From<RecordError> for StoreError {
     fn from(error: RecordError) -> Self {
         Self::Refused(error.to_string())
@@ -243,12 +253,13 @@ fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>, StoreErro
     Ok(record::read_claim(database, key)?)
 }
 
-/// Waits for the writer, which holds the database too: only the last holder closes it cleanly.
+/// Waits for the writer thread to exit. The writer also holds the database, which is closed cleanly only when its last
+/// handle is dropped.
 impl Drop for Embedded {
     fn drop(&mut self) {
         let (closed, _) = mpsc::channel(1);
         drop(std::mem::replace(&mut self.writer, closed));
-        // A panic in there ends the process.
+        // The result can be ignored, because a panic in the writer aborts the process.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }
@@ -278,11 +289,13 @@ impl AtomicAccept for Embedded {
 }
 
 impl Inspect for Embedded {
-    /// Tells its limits: what could be wrong with its file, opening it has told. It takes messages of any size.
+    /// Reports the queue's limits; there is no limit on message size. There are no findings, because any problem with
+    /// the file was reported when it was opened.
     async fn inspect(&self) -> Inspection {
         Inspection {
             findings: Vec::new(),
-            // Without limits no message is ever deleted, and no claim can outlive them all.
+            // If retention never takes effect, messages never expire, so there is no retention period for the claim TTL
+            // to exceed.
             queue: self.queues.policy.limited().map(|retention| QueueFacts {
                 retention,
                 max_message: usize::MAX,

@@ -1,10 +1,21 @@
-//! The one story: authenticate -> identify -> join -> accept, or claim -> enqueue -> answer -> settle.
+//! The ingest pipeline, which takes a delivery (one inbound webhook request) from authentication to the queue.
 //!
-//! From the claim on, a delivery's work owns its memory and its place in the drain count. A connection does it
-//! while it waits, and its end cancels nothing: the work goes on in a task of its own. Generic over the seams:
-//! nothing here knows a plugin's runtime, a backend or an HTTP server. The parts of the story are one file each.
+//! A delivery is authenticated, and its event is identified. If this process is already handling that event, the
+//! delivery shares the outcome. Otherwise the event is accepted in one of two ways:
 //!
-//! Log lines here name no tenant, source or delivery: [`About`](hookgate_process::log::LogContext) adds those to each.
+//! - If the claim store and the queue are one database, a single transaction writes the claim and the message.
+//! - Otherwise the pipeline claims the event (becomes its owner in the claim store), enqueues the message, responds to
+//!   the sender, and settles the claim (records that the message is in the queue).
+//!
+//! From the claim onward, the work on a delivery owns its share of the memory budget, and a graceful shutdown waits for
+//! it. The connection's task polls that work while it waits for the outcome. Closing the connection cancels nothing,
+//! because the work then continues in a separate task.
+//!
+//! The pipeline depends only on traits, not on a particular plugin runtime, backend or HTTP server. Each step has its
+//! own submodule.
+//!
+//! Log calls in this module omit the tenant, source and delivery, because
+//! [`LogContext`](hookgate_process::log::LogContext) adds them to every line.
 
 mod atomic;
 mod authenticate;
@@ -59,49 +70,50 @@ pub use timing::Timing;
 /// A resource that a delivery holds until its task ends, such as its share of the memory budget.
 pub type DeliveryResource = Box<dyn Send + Sync>;
 
-/// The gateway: everything that deliveries share.
+/// The state that all deliveries share, and the entry point of the pipeline.
 pub struct Gateway<B> {
-    /// The live tenants.
+    /// The current tenants and their sources.
     pub tenants: ArcSwap<Tenants>,
     /// The claim store and the queue.
     pub backend: B,
-    /// Time.
+    /// The source of wall-clock and monotonic time.
     pub clock: SharedClock,
-    /// Metrics.
+    /// The gateway's metrics.
     pub telemetry: SharedTelemetry,
-    /// Bounds.
+    /// The timeouts and other time limits of the delivery protocol.
     pub timing: Timing,
     /// The limits that the queue last reported.
     pub queue_limits: ArcSwap<QueueLimits>,
-    /// The gate that refuses new events while too many wait.
+    /// Backpressure, which rejects new events while the queue or this process is overloaded.
     pub pressure: Pressure,
-    /// True while this machine's clock is known to be wrong: signed times prove nothing by it.
+    /// True while this machine's clock is known to be wrong. A signature that appears too old or too new is then
+    /// rejected with 503 instead of permanently.
     pub clock_is_wrong: AtomicBool,
-    /// The newest refusals of each source.
+    /// The most recently rejected deliveries of each source.
     pub rejects: RejectLog,
     recent: RecentBodies,
-    /// The rate limit on each source's handshakes, which anybody can send.
+    /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
-    /// Plugins that take long.
+    /// Runs slow plugin calls on separate threads.
     apart: OffloadPool,
     running: SingleFlight,
     unsettled: PendingSettlements,
-    /// True if the queue answered the last send.
+    /// True if the queue responded to the last send without throttling it.
     queue_answers: AtomicBool,
-    /// The claim store, for sources that do without it where it is out of reach.
+    /// The claim store's circuit breaker. While it is open, sources with `claim_outage = "forward"` skip the store.
     store_breaker: CircuitBreaker<Duration>,
-    /// Deliveries' work, settling included.
+    /// Tracks the work on all deliveries, including settlement, so that a graceful shutdown can wait for it.
     tasks: TaskTracker,
 }
 
 /// The limits that a queue last reported.
 #[derive(Debug, Clone)]
 pub struct QueueLimits {
-    /// The largest message that it takes, in bytes.
+    /// The maximum message size that the queue accepts, in bytes.
     pub max_message: usize,
     /// The queue's retention; `None` until the queue has reported it.
     pub retention: Option<Retention>,
-    /// The shortest lifetime of claims whose TTL follows the queue.
+    /// The minimum lifetime of claims whose TTL is derived from the queue's retention.
     pub claims_live: Duration,
 }
 
@@ -124,15 +136,15 @@ struct PendingEvent {
     group: String,
     /// The digest of the event's content.
     fingerprint: Fingerprint,
-    /// The same, as records have it.
+    /// The content digest in the forms that claim records store.
     content: ContentDigests,
-    /// True if nothing but its content tells the event from others.
+    /// True if the event has no id and is identified only by its content.
     by_content: bool,
-    /// True if each delivery is an event of its own, whatever came before.
+    /// True if the source treats every delivery as a new event, without deduplication (`repeat = "deliver"`).
     is_single: bool,
     /// The flags that every message of this delivery carries.
     flags: Flags,
-    /// True if the signature covers all of the body.
+    /// True if the signature covers the entire body.
     is_body_signed: bool,
     tokens: Vec<CarriedSecret>,
     response: Response,
@@ -141,29 +153,29 @@ struct PendingEvent {
     _hold: DeliveryResource,
 }
 
-/// The result of one step of the work.
+/// The result of one pipeline step.
 enum StepResult {
-    /// It goes on.
+    /// The delivery continues with the next step.
     Goes,
-    /// It is over.
+    /// The delivery has finished with this outcome.
     Ended(Outcome),
-    /// The key is that of another event, with another content.
+    /// The event key already belongs to another event with different content.
     OtherEvent,
 }
 
-/// When senders that are refused under pressure come again, in seconds: spread, so that they do not all come
-/// at once.
+/// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
+/// so that the senders do not all retry at the same time.
 const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
 
-/// A source's handshakes in a second, and at once. Providers try an endpoint a few times when it is set up, and once
-/// in hours from then on.
+/// The handshake rate limit of each source: 5 per second, with a burst of 20. Providers verify an endpoint a few times
+/// when it is set up, and only every few hours after that.
 const HANDSHAKES: Quota = match (NonZeroU32::new(5), NonZeroU32::new(20)) {
     (Some(rate), Some(burst)) => Quota::per_second(rate).allow_burst(burst),
     _ => unreachable!(),
 };
 
 impl<B: Backend> Gateway<B> {
-    /// Makes a gateway without tenants yet.
+    /// Creates a gateway with no tenants.
     pub fn new(backend: B, clock: SharedClock, telemetry: SharedTelemetry, timing: Timing) -> Self {
         let limits = pressure::PressureLimits::default();
         let pressure = Pressure::new(limits, Arc::clone(&clock), Arc::clone(&telemetry));
@@ -189,11 +201,12 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Takes a delivery to its outcome.
+    /// Runs a delivery through the pipeline and returns its outcome.
     ///
     /// # Cancel safety
     ///
-    /// Dropped before the claim, it has written nothing. From the claim on, the work goes on in a task of its own.
+    /// If the future is dropped before the event is claimed, nothing has been written. If it is dropped later, the work
+    /// continues in a separate task.
     pub async fn deliver(
         self: &Arc<Self>,
         source: &Arc<Source>,
@@ -225,27 +238,30 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Waits until every delivery's task has ended, settling included, or `at_most` has passed.
+    /// Waits up to `at_most` for the work on all deliveries to finish, including settlement. Returns false on timeout.
     pub async fn drain(&self, at_most: Duration) -> bool {
         self.unsettled.drains.store(true, Ordering::SeqCst);
         self.tasks.close();
         timeout(at_most, self.tasks.wait()).await.is_ok()
     }
 
-    /// Shares the outcome of a delivery of the same event that is at work here, or begins the work.
+    /// Processes the event. If another delivery of the same event is already in flight in this process, shares that
+    /// delivery's outcome instead.
     async fn join(self: &Arc<Self>, source: &Source, work: PendingEvent) -> Outcome {
         let deadline = work.deadline;
         loop {
             let (place, outcome) = match self.running.enter(&work.who()) {
                 FlightRole::Follower(other) if is_apart(&work, &other) => {
-                    // Another event: its own place is free once that one's is.
+                    // A different event is in flight under the same key. Wait until it releases the key, then try
+                    // again.
                     if other.leaves(deadline).await {
                         continue;
                     }
                     return self.told(source, &work.delivery, Outcome::InFlight);
                 }
                 FlightRole::Follower(other) => {
-                    // Not held while it waits: a flood of copies must not hold a body each.
+                    // Drop the request before waiting, so that a flood of duplicates does not keep one body each in
+                    // memory.
                     let arrival = (work.delivery.id, work.delivery.received_at);
                     drop(work);
                     return self.told_copy(source, arrival, shared(other, deadline).await);
@@ -260,7 +276,8 @@ impl<B: Backend> Gateway<B> {
             });
             let mut outcome = std::pin::pin!(outcome.by(deadline));
             let outcome = tokio::select! {
-                // The work first: mostly it is over with its first poll, and nothing was waited for.
+                // Poll the work first. It usually completes on the first poll, so there is no need to wait for the
+                // outcome.
                 biased;
                 () = &mut work => outcome.await,
                 outcome = &mut outcome => outcome,
@@ -268,7 +285,7 @@ impl<B: Backend> Gateway<B> {
             let outcome = match outcome {
                 Some(LeaderProgress::Ended(outcome)) => outcome,
                 Some(LeaderProgress::Waiting) => Outcome::InFlight,
-                // Its task goes on: the provider's next attempt finds what came of it.
+                // Unfinished work continues in the background, and the provider's next attempt will find its result.
                 Some(LeaderProgress::Working) | None => Outcome::Unavailable,
             };
             return self.told(source, &delivery, outcome);
@@ -305,7 +322,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Ids that change with each retry make a new event of each: all that shows is one content under two ids.
+    /// Logs and counts a newly accepted event whose content recently arrived under another id. This is the only symptom
+    /// of a provider that changes the id on every retry, which turns each retry into a new event.
     fn watch_ids(&self, work: &PendingEvent, outcome: &Outcome) {
         let is_new = matches!(outcome, Outcome::Accepted(_)) && !work.by_content;
         let (of, now) = (work.source.names(), self.clock.wall_ms());
@@ -316,15 +334,15 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Returns whether the delivery's content came under another id minutes before.
+    /// Returns whether the delivery's content arrived under another event id in the last few minutes.
     fn is_under_other_id(&self, work: &PendingEvent) -> bool {
         let (of, now) = (work.source.names(), self.clock.wall_ms());
         let (content, id) = (&work.fingerprint.0, work.key.claim_key());
         !work.by_content && self.recent.is_of_other(of, content, id, now)
     }
 
-    /// Asks whether a new event may begin. Under pressure the store is only read: what is known already is answered or
-    /// finished, and nothing new is begun.
+    /// Decides whether work on the event may start. Under backpressure this only reads the claim store: known events
+    /// get a response or are allowed to finish, and new events are rejected.
     async fn admit<L>(&self, look: impl FnOnce() -> L, work: &PendingEvent) -> StepResult
     where
         L: Future<Output = Result<Option<Claim>, StoreError>>,
@@ -335,7 +353,7 @@ impl<B: Backend> Gateway<B> {
         let now = self.clock.wall_ms();
         let claim = match timeout(self.timing.claim_timeout, look()).await {
             Ok(Ok(claim)) => claim,
-            // The claim finds out whether the source has to do without the store.
+            // Continue: the claim step will find out whether this source has to send without the claim store.
             _ if work.source.policy.claim_outage == ClaimOutage::Forward => {
                 return StepResult::Goes;
             }
@@ -378,9 +396,9 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Returns whether a first message of the generation may be older than the broker's memory when this one is
-    /// signed: an owner may be stopped until just before its lease ends, so the lease's rest counts too, and
-    /// the first claim's time may be by another clock.
+    /// Returns whether the queue's deduplication window for an earlier copy of this message may have passed by the time
+    /// this attempt is signed. The remaining lease counts because the owner may be paused until just before its lease
+    /// expires. Clock skew counts because another machine may have recorded the time of the first claim.
     fn is_late(&self, grant: &Grant, lease_left: Duration) -> bool {
         let age = Duration::from_millis(self.clock.wall_ms().saturating_sub(grant.first_at));
         age + lease_left + self.timing.enqueue_timeout + 2 * self.timing.skew >= self.timing.window
@@ -405,19 +423,20 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-/// Returns whether a delivery is another event than the one at work under its key. Then it waits, and the record tells.
+/// Returns whether a delivery is a different event from the one in flight under the same key. Such a delivery waits for
+/// the other to finish, and is then compared with the claim record.
 fn is_apart(work: &PendingEvent, other: &LeaderHandle) -> bool {
     other.fingerprint != work.fingerprint && work.source.policy.same_id != SameIdPolicy::Alone
 }
 
-/// Returns what a sender is told whose event is not begun because too much waits.
+/// Returns the outcome for a new event that is rejected under backpressure.
 fn overloaded() -> Outcome {
     Outcome::Overloaded {
         retry_after: fastrand::u64(RETRY_AFTER),
     }
 }
 
-/// Returns the outcome of the delivery that works on the same event.
+/// Waits until `deadline` for the outcome of the delivery that is processing the same event.
 async fn shared(other: LeaderHandle, deadline: Instant) -> Outcome {
     match other.outcome.by(deadline).await {
         Some(LeaderProgress::Ended(outcome)) => outcome.shared(),
@@ -434,7 +453,7 @@ impl PendingEvent {
         }
     }
 
-    /// Returns what the first owner of an event sends with.
+    /// Returns the send parameters for the first owner of an event.
     fn first_grant(&self, queue: &str, now: u64) -> Grant {
         Grant {
             generation: 0,

@@ -1,9 +1,11 @@
-//! Whether a queue takes new events: its depth against two water marks, and what this process feels itself.
+//! Backpressure: decides whether to accept new events, based on the queue's depth and this process's own load.
 //!
-//! Below the low mark everybody is served; between the marks, tenants within their fair share of what is
-//! accepted; above the high mark nobody, until half of the way down is worked off. A reading that is stale
-//! counts for nothing: a queue that cannot be asked is judged by what sending to it is like. Duplicates are
-//! no business of this file, and nothing here waits.
+//! Below the low water mark, all events are accepted. Between the two marks, each tenant is limited to its fair share
+//! of the accepted events. At the high water mark, all new events are rejected until the depth has fallen below the
+//! midpoint between the marks.
+//!
+//! A stale depth reading is ignored. If the depth cannot be read, the queue is judged by the latency and throttling of
+//! sends. This module does not handle duplicates and never waits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
@@ -16,23 +18,24 @@ use crate::delivery::Name;
 use crate::queue::{QueueDepth, QueueError};
 use crate::telemetry::SharedTelemetry;
 
-/// A reading this many polls old is stale.
+/// The number of poll intervals after which a depth reading is stale.
 const STALE_AFTER: u32 = 6;
 
-/// When new events are refused.
+/// The thresholds at which new events are rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PressureLimits {
-    /// The depth from which on nobody's new events are taken.
+    /// The queue depth from which all new events are rejected.
     pub high_water: u64,
-    /// The depth from which on only those of tenants within their fair share are.
+    /// The queue depth from which each tenant is limited to its fair share of new events.
     pub low_water: u64,
-    /// How often the depth is read, and shares are reckoned.
+    /// The interval at which the queue depth is read and the fair share is recalculated.
     pub poll: Duration,
-    /// The most events at work in this process.
+    /// The maximum number of events in flight in this process.
     pub max_running: usize,
-    /// The average time of sending from which on it counts as between the marks.
+    /// The average send latency from which each tenant is limited to its fair share.
     pub slow_send: Duration,
-    /// What deliveries may hold, in bytes: three quarters of it count as between the marks.
+    /// The memory budget for deliveries, in bytes. Once three quarters of it are in use, each tenant is limited to its
+    /// fair share.
     pub memory_budget: usize,
 }
 
@@ -49,19 +52,19 @@ impl Default for PressureLimits {
     }
 }
 
-/// Whose new events are taken.
+/// The level of backpressure, which determines whose new events are accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PressureLevel {
-    /// Everybody's.
+    /// All new events are accepted.
     Open,
-    /// Those of tenants within their fair share.
+    /// New events are accepted only from tenants that are within their fair share.
     Shared,
-    /// Nobody's.
+    /// All new events are rejected.
     Full,
 }
 
 impl PressureLevel {
-    /// Returns its name in metrics and in `/readyz`.
+    /// Returns the name of the level in metrics and in `/readyz`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Open => "open",
@@ -71,7 +74,7 @@ impl PressureLevel {
     }
 }
 
-/// What this process has taken on.
+/// The number of events in flight in this process, and the memory that deliveries hold.
 #[derive(Debug, Default)]
 pub struct LocalLoad {
     running: AtomicUsize,
@@ -79,27 +82,27 @@ pub struct LocalLoad {
 }
 
 impl LocalLoad {
-    /// One more event is being worked on.
+    /// Increments the number of events in flight.
     pub fn begins(&self) {
         self.running.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// One less event is being worked on.
+    /// Decrements the number of events in flight.
     pub fn ends(&self) {
         self.running.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Deliveries hold so many bytes more.
+    /// Adds `bytes` to the memory that deliveries hold.
     pub fn holds(&self, bytes: usize) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Deliveries hold so many bytes less.
+    /// Subtracts `bytes` from the memory that deliveries hold.
     pub fn frees(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Returns how many events are being worked on.
+    /// Returns the number of events in flight.
     pub fn running(&self) -> usize {
         self.running.load(Ordering::Relaxed)
     }
@@ -110,31 +113,33 @@ impl LocalLoad {
     }
 }
 
-/// A queue's pressure.
+/// The backpressure state of a queue.
 pub struct Pressure {
     limits: PressureLimits,
     load: Arc<LocalLoad>,
     clock: SharedClock,
     telemetry: SharedTelemetry,
-    /// What the last reading said, as a [`PressureLevel`].
+    /// The [`PressureLevel`] that resulted from the last depth reading.
     by_depth: AtomicU8,
-    /// When that was, in ms of the monotonic clock.
+    /// The time of the last depth reading, in milliseconds on the monotonic clock.
     read_at: AtomicU64,
-    /// The average time of sending, in us; zero where nothing was sent since the last poll.
+    /// The moving average of the send latency, in microseconds. It is reset to zero after a poll interval without
+    /// sends.
     send_us: AtomicU64,
-    /// Sends since the last poll, and how many of them were told to come later.
+    /// The number of sends since the last poll. `throttled` counts how many of them the queue throttled.
     sends: AtomicU64,
     throttled: AtomicU64,
-    /// Whether many were in the last whole interval.
+    /// 1 if the queue throttled at least 10% of the sends in the last complete poll interval, otherwise 0.
     is_throttled: AtomicU8,
-    /// New events that were taken since the last poll, by tenant.
+    /// The number of new events admitted since the last poll, by tenant.
     taken: DashMap<Name, u64>,
-    /// A tenant's fair share of those: an equal part of the last interval's.
+    /// The number of events that each tenant may submit per interval under backpressure: the previous interval's total,
+    /// divided by the number of active tenants.
     fair: AtomicU64,
 }
 
 impl Pressure {
-    /// Makes no pressure yet.
+    /// Creates the state with no backpressure.
     pub fn new(limits: PressureLimits, clock: SharedClock, telemetry: SharedTelemetry) -> Self {
         Self {
             limits,
@@ -157,22 +162,23 @@ impl Pressure {
         self.limits = limits;
     }
 
-    /// Returns what this process has taken on: counted by whoever takes it on.
+    /// Returns the load counters of this process. The code that starts work or allocates memory updates them.
     pub fn load(&self) -> &Arc<LocalLoad> {
         &self.load
     }
 
-    /// Brings the metrics of the load up to date, before they are read.
+    /// Updates the load metrics. Call this before the metrics are read.
     pub fn export(&self) {
         self.telemetry.load(self.load.running(), self.load.bytes());
     }
 
-    /// Returns how often [`Self::poll`] is due.
+    /// Returns the interval at which [`Self::poll`] should be called.
     pub fn interval(&self) -> Duration {
         self.limits.poll
     }
 
-    /// Returns whether a tenant's new event may be taken now. If so it counts as taken.
+    /// Returns whether a new event from this tenant may be admitted now. If so, counts the event toward the tenant's
+    /// share.
     pub fn takes(&self, tenant: &Name) -> bool {
         let level = self.level();
         if level == PressureLevel::Full {
@@ -193,7 +199,7 @@ impl Pressure {
         take(&mut self.taken.entry(tenant.clone()).or_insert(0))
     }
 
-    /// Returns whose new events are taken now.
+    /// Returns the current level of backpressure.
     pub fn level(&self) -> PressureLevel {
         let running = self.load.running();
         if running >= self.limits.max_running {
@@ -217,7 +223,8 @@ impl Pressure {
         })
     }
 
-    /// Returns whether the last reading is too old to count. A queue that was never read is not stale: it has none.
+    /// Returns whether the last depth reading is too old to be used. A queue that reports no depth does not become
+    /// stale, because [`Self::poll`] then refreshes the time of the reading.
     pub fn is_stale(&self) -> bool {
         let age = self
             .now()
@@ -232,7 +239,7 @@ impl Pressure {
             || self.is_throttled.load(Ordering::Relaxed) == 1
     }
 
-    /// A message was sent, or not, and that took so long.
+    /// Records the duration of a send attempt, successful or not, and whether the queue throttled it.
     pub fn sent(&self, took: Duration, is_throttled: bool) {
         const WEIGHT: u64 = 16;
         let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX / WEIGHT);
@@ -240,13 +247,13 @@ impl Pressure {
         if is_throttled {
             self.throttled.fetch_add(1, Ordering::Relaxed);
         }
-        // Lost updates among concurrent sends matter to no average.
+        // Concurrent sends can overwrite each other's updates, which is acceptable for an average.
         let average = self.send_us.load(Ordering::Relaxed);
         let average = average - average / WEIGHT + took / WEIGHT;
         self.send_us.store(average, Ordering::Relaxed);
     }
 
-    /// Ends an interval with a new reading of the depth, or none where the queue tells none.
+    /// Ends a poll interval and records a new depth reading. `read` is `None` if the queue does not report a depth.
     pub fn poll(&self, read: Option<Result<QueueDepth, QueueError>>) {
         self.reckon_shares();
         match read {
@@ -262,7 +269,8 @@ impl Pressure {
         let (low, high) = (self.limits.low_water, self.limits.high_water);
         let total = depth.total().saturating_sub(depth.exempt);
         let was_full = self.by_depth.load(Ordering::Relaxed) == PressureLevel::Full as u8;
-        // Halfway down, or a depth at the mark would open and close the gate with every reading.
+        // Once full, stay full until the depth is below the midpoint between the marks. Otherwise a depth near the high
+        // water mark would flip the level with every reading.
         let closes_at = if was_full {
             low + (high - low) / 2
         } else {
@@ -299,7 +307,7 @@ impl Pressure {
         self.fair.store(fair, Ordering::Relaxed);
         let sends = self.sends.swap(0, Ordering::Relaxed);
         let throttled = self.throttled.swap(0, Ordering::Relaxed);
-        // One in ten: a few are every busy queue's.
+        // Require at least 10% of the sends, because any busy queue throttles a few.
         let is_throttled = throttled > 0 && throttled * 10 >= sends;
         self.is_throttled
             .store(u8::from(is_throttled), Ordering::Relaxed);

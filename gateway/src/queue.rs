@@ -1,5 +1,7 @@
-//! The event queue seam: what holds messages durably, in order within their groups, and keeps one of the
-//! copies that carry the same deduplication id inside its window.
+//! The event queue interface.
+//!
+//! A queue stores messages durably, keeps them in order within each message group, and keeps only one of the messages
+//! that have the same deduplication id within its deduplication window.
 
 pub mod consume;
 pub mod memory;
@@ -12,30 +14,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::Message;
 
-/// What a queue says of a message that it holds.
+/// The result of a successful send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SendResult {
-    /// It holds this copy.
+    /// The queue stored this message.
     New,
-    /// It held an equal one already, and keeps that.
+    /// The queue discarded this message because it had already accepted one with the same deduplication id.
     Deduplicated,
-    /// It holds one or the other, and does not tell.
+    /// The queue accepted the message, but does not report whether it was a duplicate.
     Held,
 }
 
-/// Why a queue did not confirm.
+/// An error from a queue operation.
 #[derive(Debug, thiserror::Error)]
 pub enum QueueError {
-    /// It refused, so nothing has changed.
+    /// The queue rejected the request. Nothing was changed.
     #[error("the queue refused: {0}")]
     Refused(String),
-    /// It asks to be asked later, and nothing has changed.
+    /// The queue is temporarily unable to serve the request. Nothing was changed.
     #[error("the queue is busy: {0}")]
     Busy(String),
-    /// Nobody knows whether it holds the message.
+    /// It is unknown whether the queue stored the message.
     #[error("the queue did not confirm: {0}")]
     Ambiguous(String),
-    /// It is not there any more, or may no longer be sent to, so nothing has changed.
+    /// The queue no longer exists, or the gateway may no longer send to it. Nothing was changed.
     #[error("the queue is gone: {0}")]
     Gone(String),
     /// The owner's lease ended before the message was sent.
@@ -44,34 +46,36 @@ pub enum QueueError {
 }
 
 impl QueueError {
-    /// Returns whether the message is certainly not in the queue through this call.
+    /// Returns whether it is certain that the failed call did not enqueue the message.
     pub fn is_definite(&self) -> bool {
         !matches!(self, Self::Ambiguous(_))
     }
 }
 
-/// The queue.
+/// The sending side of a FIFO queue.
 ///
 /// # Cancel safety
 ///
-/// A send that is dropped was perhaps made, as one that ends with [`QueueError::Ambiguous`]. Sent again inside the
-/// deduplication window, with the same deduplication id and group, it is held once.
+/// If a send is dropped, the message may or may not have been enqueued, as with [`QueueError::Ambiguous`]. If it is
+/// sent again within the deduplication window, with the same deduplication id and group id, the queue stores it only
+/// once.
 ///
-/// # What this does not do
+/// # Out of scope
 ///
-/// It does not choose a message's group or deduplication id, or look at how deep it is: the pipeline and
-/// [`crate::pressure`] do. It does not receive: consumers do, by the broker's own protocol.
+/// The pipeline chooses a message's group id and deduplication id, and [`crate::pressure`] reacts to the queue's depth.
+/// Consumers receive messages through the broker's own protocol, not through this trait.
 pub trait EventQueue: Send + Sync + 'static {
-    /// Holds a message, once, durably. The lease is looked at as each attempt is signed: an owner sends
-    /// only while it runs.
+    /// Enqueues a message durably, unless it is a duplicate. An owner may send only while its lease is valid, so
+    /// `lease` is checked when each attempt is signed.
     fn send(
         &self,
         message: &Message,
         lease: &Deadline,
     ) -> impl Future<Output = Result<SendResult, QueueError>> + Send;
 
-    /// Works as [`Self::send`], to the queue that a claim recorded: where that is another one, an earlier owner may have
-    /// sent to it, and only there does the broker know the copy. [`QueueError::Gone`] where it is there no more.
+    /// Like [`Self::send`], but sends to the queue that is recorded in the event's claim. If that is not the currently
+    /// configured queue, an earlier owner may have sent the message there, and only that queue can deduplicate it.
+    /// Returns [`QueueError::Gone`] if the recorded queue is no longer available.
     fn send_recorded(
         &self,
         queue: &str,
@@ -89,89 +93,91 @@ pub trait EventQueue: Send + Sync + 'static {
         }
     }
 
-    /// Returns the queue's name, as claims record it.
+    /// Returns the name that identifies this queue in claim records.
     fn name(&self) -> &str;
 }
 
 /// How many messages a queue holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueDepth {
-    /// To be received.
+    /// Messages that are available to be received.
     pub visible: u64,
-    /// Received, and not deleted yet.
+    /// Messages that have been received but not yet deleted.
     pub in_flight: u64,
-    /// Not to be received yet.
+    /// Messages whose delivery delay has not passed yet.
     pub delayed: u64,
-    /// Those of them that do not count against the water marks, since they were there before the marks held.
+    /// How many of these messages do not count toward the backpressure water marks, because they were enqueued before
+    /// the marks took effect.
     pub exempt: u64,
 }
 
 impl QueueDepth {
-    /// Returns all of them.
+    /// Returns the total number of visible, in-flight and delayed messages.
     pub fn total(self) -> u64 {
         self.visible + self.in_flight + self.delayed
     }
 }
 
-/// A message as a queue that can be looked into holds it.
+/// A message and its metadata, as stored by an in-process queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredMessage {
-    /// Its place in the queue.
+    /// The sequence number, which gives the message's position in the queue.
     pub sequence: u64,
-    /// When it was sent, in ms since 1970.
+    /// When the message was sent, in milliseconds since the Unix epoch.
     pub sent_at: u64,
-    /// How often it was received. Kept apart from the message's record, where it is 0.
+    /// How many times the message has been received. The count is stored separately, and is always 0 in the message's
+    /// own record.
     #[serde(default)]
     pub receives: u32,
-    /// Until when it is hidden from others, in ms since 1970. Kept apart likewise.
+    /// When the message's visibility timeout expires, in milliseconds since the Unix epoch. Like `receives`, it is
+    /// stored separately.
     #[serde(default)]
     pub visible_at: u64,
-    /// The message.
+    /// The message's ids, attributes and body.
     pub message: Message,
 }
 
-/// The state of a queue in this process, as the admin listener tells it.
+/// The state of an in-process queue, as reported by the admin listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueSummary {
-    /// Messages that wait.
+    /// Messages that are available to be received.
     pub visible: u64,
     /// Messages that were received and not deleted yet.
     pub in_flight: u64,
-    /// The age of the oldest of both.
+    /// The age of the oldest visible or in-flight message.
     pub oldest_seconds: u64,
     /// Messages in the dead-letter queue.
     pub dead_letters: u64,
-    /// The standing of retention and water marks.
+    /// Whether retention and the backpressure water marks are in effect.
     pub limits: LimitsStatus,
-    /// True while new events are refused for lack of disk space.
+    /// True while new events are rejected for lack of disk space.
     pub disk_full: bool,
 }
 
-/// The standing of retention and water marks in a queue of this process.
+/// Whether retention and the backpressure water marks are in effect for an in-process queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LimitsStatus {
-    /// They never begin: nobody can consume.
+    /// The limits never take effect, because consuming is disabled.
     Off,
-    /// They begin with the first receive.
+    /// The limits will take effect with the first receive request.
     Pending,
-    /// They hold.
+    /// The limits are in effect.
     On,
 }
 
-/// A queue that can be looked into without receiving from it.
+/// A queue whose messages can be inspected without receiving them.
 ///
-/// # What this does not do
-///
-/// It hides, counts as received and deletes nothing. Two looks may see different messages: there is no snapshot.
+/// Browsing does not hide or delete messages, or change their receive counts. There is no snapshot across calls, so two
+/// calls may see different messages.
 pub trait Browse: Send + Sync {
-    /// Returns at most `limit` messages after the place `after`, in their order.
+    /// Returns up to `limit` messages whose sequence number is greater than `after`, in order.
     fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError>;
 
-    /// Counts the messages that stand in it.
+    /// Returns the number of messages in the queue.
     fn count(&self) -> Result<u64, QueueError>;
 
-    /// Sums it up, or returns `None` if no consumer could ever take from such a queue.
+    /// Returns a summary of the queue's state, or `None` if this kind of queue does not support consumers.
     fn summary(&self) -> Option<QueueSummary> {
         None
     }

@@ -1,9 +1,14 @@
-//! The claim store seam: the record that says what became of an event key, and the five ways to touch it.
+//! The claim store interface: the claim record, which holds the state of one event, and the five operations on it.
 //!
-//! Every backend keeps the same rules and passes one suite. Expiry is part of each condition, never left to
-//! the store's own deletion; `<= now` is expired. What makes two owners at once harmless is the broker's
-//! window with the same deduplication id and group, not the lease: an early takeover is safe, a late send is
-//! the danger.
+//! A delivery *claims* an event to become its owner for a limited time, the *lease*. After it has enqueued the message,
+//! it *settles* the claim, which marks the event as accepted.
+//!
+//! Every backend implements the same rules and passes the same test suite. Every condition checks expiry itself instead
+//! of relying on the store to delete expired records, and a time `<= now` counts as expired.
+//!
+//! The lease is not what makes two concurrent owners harmless. They are harmless because both send the same
+//! deduplication id and group id within the queue's deduplication window. An early takeover is therefore safe, whereas
+//! a late send can create a duplicate.
 
 pub mod claims;
 pub mod dynamodb;
@@ -19,24 +24,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::Response;
 
-/// The record's format. Version 1, of release 0.1.0, has the same fields; its `body_sha256` is the raw body's digest.
+/// The version of the record format. Version 1, written by release 0.1.0, has the same fields, but its `body_sha256` is
+/// the digest of the raw body.
 pub const RECORD_VERSION: u32 = 2;
 
-/// A lease that ends later than now, plus this, is impossible: its writer's clock was wrong. It counts as
-/// lapsed. The longest lease (30 s) and twice the skew at which a gateway is unready (10 s).
+/// The longest plausible remaining lease: the maximum lease (30 s) plus twice the clock skew at which a gateway reports
+/// itself as not ready (10 s). A lease that ends further in the future was written with a wrong clock and counts as
+/// expired.
 pub const IMPOSSIBLE_LEASE: Duration = Duration::from_secs(30 + 2 * 10);
 
-/// Who holds a claim: random, made anew for every delivery that claims.
+/// A random token that identifies the owner of a claim. Each delivery that claims an event generates a new token.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClaimToken(uuid::Uuid);
 
 impl ClaimToken {
-    /// Returns the token that this text names.
+    /// Parses a token, or returns `None` if the text is not a UUID.
     pub fn parse(text: &str) -> Option<Self> {
         uuid::Uuid::try_parse(text).ok().map(Self)
     }
 
-    /// Makes a token that nobody has.
+    /// Generates a new random token.
     #[allow(clippy::new_without_default, reason = "two tokens are never equal")]
     pub fn new() -> Self {
         Self(uuid::Uuid::new_v4())
@@ -49,18 +56,18 @@ impl fmt::Debug for ClaimToken {
     }
 }
 
-/// What is known of an event.
+/// The state of an event in the claim store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClaimState {
-    /// Somebody works on it, or died doing so.
+    /// An owner is processing the event, or failed while doing so.
     Processing,
-    /// Its message is in the queue.
+    /// The event's message is in the queue.
     Accepted,
 }
 
 impl ClaimState {
-    /// Returns its name in records.
+    /// Returns the name of the state as it is stored in records.
     pub fn name(self) -> &'static str {
         match self {
             Self::Processing => "processing",
@@ -69,67 +76,68 @@ impl ClaimState {
     }
 }
 
-/// The claim record. Its key is the deduplication id of generation 0.
+/// The claim record, which holds the state of one event. Its key is the event's deduplication id for generation 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The record's format.
+    /// The version of the record format.
     pub version: u32,
-    /// What is known.
+    /// Whether the event is still being processed or has been accepted.
     pub state: ClaimState,
     /// The owner's token.
     pub token: ClaimToken,
-    /// Until when others let the owner work, in ms since 1970.
+    /// When the owner's lease expires, in milliseconds since the Unix epoch.
     pub lease_until: u64,
-    /// When the generation was first claimed, in ms since 1970.
+    /// When this generation was first claimed, in milliseconds since the Unix epoch.
     pub first_at: u64,
-    /// When it was accepted, in ms since 1970.
+    /// When the event was accepted, in milliseconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub accepted_at: Option<u64>,
-    /// 0, or higher after a second message was asked for.
+    /// Starts at 0 and increases each time the event is deliberately sent again.
     pub generation: u32,
-    /// The group that every owner sends with.
+    /// The message group id that every owner must use.
     pub group: String,
     /// The queue that the first owner sent to.
     pub queue: String,
     /// The digest of the event's content, in hexadecimal.
     pub body_sha256: String,
-    /// The first answer, for duplicates.
+    /// The response to the first delivery, which is repeated for duplicates.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub response: Option<Response>,
-    /// From when on the record counts as absent, in seconds since 1970.
+    /// When the record expires and counts as absent, in seconds since the Unix epoch.
     pub expires_at: u64,
 }
 
 impl Claim {
-    /// Returns whether the record counts as absent at this moment, in ms since 1970.
+    /// Returns whether the record has expired at `now_ms` (milliseconds since the Unix epoch).
     pub fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_at.saturating_mul(1000) <= now_ms
     }
 
-    /// Returns how long the owner's lease still runs at this moment, in ms since 1970; `None` once it lapsed.
+    /// Returns the time left on the owner's lease at `now_ms` (milliseconds since the Unix epoch), or `None` if the
+    /// lease has expired.
     pub fn lease_left(&self, now_ms: u64) -> Option<Duration> {
         let left = Duration::from_millis(self.lease_until.saturating_sub(now_ms));
         (!left.is_zero() && left <= IMPOSSIBLE_LEASE).then_some(left)
     }
 }
 
-/// What makes a delivery's event, as records hold it.
+/// The digest of an event's content, in the form that each record version stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ContentDigests {
-    /// Its digest, in hexadecimal.
+    /// The digest that current records store, in hexadecimal.
     pub digest: String,
-    /// What stands in its place in a record of version 1, where that is something else: the raw body's digest, or nothing
-    /// where more than the body is content, which such a record says nothing of.
+    /// The value to compare with version 1 records, if it differs from `digest`. This is the digest of the raw body. It
+    /// is empty if the content includes the method, path or query, which version 1 records do not cover.
     pub of_version_1: Option<String>,
 }
 
 impl ContentDigests {
-    /// Returns whether a record is that of an event with this content.
+    /// Returns whether a claim record belongs to an event with this content.
     pub fn is_of(&self, claim: &Claim) -> bool {
         claim.body_sha256 == self.in_version(claim.version)
     }
 
-    /// Returns what stands in a record of this version.
+    /// Returns the digest that a record of the given version stores for this content.
     pub fn in_version(&self, version: u32) -> &str {
         match &self.of_version_1 {
             Some(older) if version < RECORD_VERSION => older,
@@ -138,160 +146,164 @@ impl ContentDigests {
     }
 }
 
-/// Returns a moment in ms, as the whole second that does not come before it.
+/// Converts a timestamp from milliseconds to seconds, rounding up.
 pub fn whole_seconds_up(ms: u64) -> u64 {
     ms.div_ceil(1000)
 }
 
-/// What a delivery asks of the store.
+/// A delivery's request to become the owner of an event.
 #[derive(Debug, Clone)]
 pub struct ClaimRequest {
     /// The record's key.
     pub key: String,
-    /// The delivery's token. A request that is sent again carries the same one.
+    /// The delivery's token. A retried request uses the same token.
     pub token: ClaimToken,
-    /// How long the delivery wants to work.
+    /// The requested lease duration.
     pub lease: Duration,
-    /// The group, where this is the first claim.
+    /// The message group id to record if this is the event's first claim.
     pub group: String,
-    /// The queue, where this is the first claim.
+    /// The queue to record if this is the event's first claim.
     pub queue: String,
-    /// What makes the event.
+    /// The digests of the event's content.
     pub content: ContentDigests,
-    /// Whether a record of another content is the event's all the same.
+    /// If true, an existing record belongs to this event even if its content digest differs.
     pub any_content: bool,
-    /// How long the record lives.
+    /// The time to live of the record.
     pub ttl: Duration,
-    /// Take the claim over from this owner although its lease runs.
+    /// The token of an owner whose claim is to be taken over even if its lease has not expired.
     pub take_over: Option<ClaimToken>,
 }
 
-/// What one conditional round trip yields.
+/// The result of a claim request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClaimResult {
-    /// The delivery is the owner.
+    /// The delivery now owns the event.
     Owner(Grant),
-    /// The event was accepted before.
+    /// The event has already been accepted.
     Duplicate(Box<Claim>),
-    /// The key is that of another event, with another content. Nothing has changed.
+    /// The key belongs to another event with different content. The record is unchanged.
     OtherEvent,
-    /// Another owner is at work.
+    /// Another owner holds an unexpired lease on the event.
     InFlight {
-        /// How long others let it work.
+        /// The time left on the other owner's lease.
         lease_left: Duration,
-        /// Its token, for a takeover.
+        /// The other owner's token, which is needed for a takeover.
         owner: ClaimToken,
     },
 }
 
-/// What an owner must send with: the record's facts, which survive any number of takeovers.
+/// The parameters with which an owner must send the event's message. They come from the claim record, which preserves
+/// them across any number of takeovers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
     /// The generation to send.
     pub generation: u32,
-    /// The recorded group.
+    /// The message group id from the claim record.
     pub group: String,
-    /// The recorded queue.
+    /// The queue from the claim record.
     pub queue: String,
-    /// When the generation was first claimed, in ms since 1970.
+    /// When this generation was first claimed, in milliseconds since the Unix epoch.
     pub first_at: u64,
-    /// Whether another owner may have sent before.
+    /// True if another owner may already have sent the message.
     pub taken_over: bool,
 }
 
-/// Leave to send, as long as it runs. Counted from the moment before the claim was sent.
+/// Time-limited permission to send an event's message. The time is measured from just before the claim request was
+/// sent.
 #[must_use = "a lease is settled or released"]
 pub struct Lease {
     /// The record's key.
     pub key: String,
     /// The owner's token.
     pub token: ClaimToken,
-    /// What to send with.
+    /// The parameters with which the message must be sent.
     pub grant: Grant,
-    /// When sending ends.
+    /// The deadline after which the owner must not send.
     pub span: Deadline,
-    /// Whether it stands on a claim; else nobody knows what others do.
+    /// True if the lease is backed by a claim record. Otherwise other gateways may be sending the same event.
     pub is_claimed: bool,
 }
 
-/// A fact to record: the message is in the queue.
+/// A request to record that an event's message is in the queue.
 #[derive(Debug, Clone)]
 pub struct Settlement {
     /// The record's key.
     pub key: String,
-    /// The accepted record as it is to stand.
+    /// The record to write, in the accepted state.
     pub claim: Claim,
 }
 
-/// One more message that is asked for.
+/// A request to reopen an accepted event, so that its next delivery sends another message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReopenRequest {
     /// The generation that was accepted.
     pub generation: u32,
-    /// The queue that the next one goes to; the recorded one where nobody says.
+    /// The queue for the next generation, or `None` to keep the recorded queue.
     pub queue: Option<String>,
 }
 
-/// How a claim ends without a message.
+/// How to release a claim whose message was not confirmed by the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Release {
-    /// As if it had never been: nothing was sent, by anybody.
+    /// Delete the record, because no owner has sent the message.
     Delete,
-    /// The record stays, its lease over: something may have been sent.
+    /// End the lease but keep the record, because the message may have been sent.
     EndLease,
 }
 
-/// How a settlement is kept.
+/// How well a settlement was replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replication {
-    /// As the store was asked to.
+    /// The store wrote the settlement with the configured durability.
     Safely,
-    /// By fewer replicas than were to confirm it: a failover may forget it.
+    /// Fewer replicas than configured confirmed the settlement, so a failover may lose it.
     ByTooFew,
 }
 
-/// Why a store did not answer as asked. Always the dependency's fault, and a retry helps.
+/// An error from the claim store. It is always the store's fault and not the sender's, so a later retry can succeed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// It refused, so nothing has changed.
+    /// The store rejected the operation. Nothing was changed.
     #[error("the claim store refused: {0}")]
     Refused(String),
-    /// It asks to be asked later, and nothing has changed.
+    /// The store is temporarily unable to serve the operation. Nothing was changed.
     #[error("the claim store is busy: {0}")]
     Busy(String),
-    /// Nobody knows whether it did what was asked.
+    /// It is unknown whether the store applied the operation.
     #[error("the claim store did not answer: {0}")]
     Ambiguous(String),
 }
 
-/// The claim store.
+/// Stores one claim record per event, which gateways use to recognize duplicates and to decide which delivery sends the
+/// event.
 ///
 /// # Cancel safety
 ///
-/// A call that is dropped was perhaps done, as one that ends with [`StoreError::Ambiguous`]. Never by halves: each is one
-/// conditional write. Asked again with the same token, a claim finds its own record and owns it, and the other calls are
-/// done once however often they are asked for.
+/// If a call is dropped, the operation may or may not have been applied, as with [`StoreError::Ambiguous`]. It is never
+/// applied partially, because each operation is one conditional write. A claim that is retried with the same token
+/// finds its own record and becomes the owner. The other operations are idempotent.
 ///
-/// # What this does not do
+/// # Out of scope
 ///
-/// It does not wait for another owner, send anything, or decide what a sender is told. It deletes nothing that has
-/// expired: an expired record counts as absent in every condition, whether or not a store still holds it.
+/// The store does not wait for another owner, send messages or choose the HTTP response. It does not delete expired
+/// records either: every condition treats an expired record as absent, whether or not the backend still stores it.
 pub trait ClaimStore: Send + Sync + 'static {
-    /// Claims an event with one conditional round trip. A request that meets its own write owns the claim.
+    /// Claims an event in one conditional round trip. A retried request that finds its own earlier write becomes the
+    /// owner.
     fn claim(
         &self,
         request: &ClaimRequest,
     ) -> impl Future<Output = Result<ClaimResult, StoreError>> + Send;
 
-    /// Records that the message is in the queue. Holds over an absent record, over a lapsed one, and over
-    /// another owner's of the same generation; an accepted record and one of a higher generation stay as
-    /// they are, which is a success too.
+    /// Records that the event's message is in the queue. The settlement is written if the record is absent or expired,
+    /// or is still being processed in the same generation, even by another owner. An accepted record or a record of a
+    /// higher generation is left unchanged, which also counts as success.
     fn settle(
         &self,
         settlement: &Settlement,
     ) -> impl Future<Output = Result<Replication, StoreError>> + Send;
 
-    /// Gives a claim up, if the token still holds it.
+    /// Releases a claim if `token` still owns it.
     fn release(
         &self,
         key: &str,
@@ -299,20 +311,22 @@ pub trait ClaimStore: Send + Sync + 'static {
         how: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send;
 
-    /// Asks for one more message of an event that was accepted in this generation: its record becomes one of
-    /// the next generation that waits for an owner. False where the record is another by now, or absent.
+    /// Reopens an event that was accepted in the given generation, so that its next delivery sends another message. The
+    /// record advances to the next generation and has no owner. Returns false if the record is absent or has changed in
+    /// the meantime.
     fn forget(
         &self,
         key: &str,
         asked: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
-    /// Reads without claiming; `None` where nothing is recorded or it has expired.
+    /// Reads a record without claiming it. Returns `None` if the record is absent or expired.
     fn look(&self, key: &str) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
 }
 
-/// The rules of the five calls as pure functions of the record found, for backends that can run code next to
-/// their data. Remote ones say the same in their own conditions.
+/// The rules of the claim store operations, as pure functions of the existing record.
+///
+/// In-process backends call these functions directly. Remote backends express the same rules as server-side conditions.
 pub mod rules {
     use super::{
         Claim, ClaimRequest, ClaimResult, ClaimState, ClaimToken, Grant, RECORD_VERSION,
@@ -320,7 +334,7 @@ pub mod rules {
     };
     use hookgate_process::clock::millis;
 
-    /// Returns what a claim finds, and the record to write, if any.
+    /// Returns the result of a claim request, and the record to write, if any.
     pub fn claim(
         found: Option<Claim>,
         request: &ClaimRequest,
@@ -347,7 +361,8 @@ pub mod rules {
                 },
                 None,
             ),
-            // A call that meets its own write may have met its own takeover too.
+            // This is reported as a takeover even if the token is the request's own, because the earlier attempt of a
+            // retried request may itself have been a takeover.
             _ => {
                 found.token = request.token;
                 found.lease_until = lease_until;
@@ -384,7 +399,7 @@ pub mod rules {
         }
     }
 
-    /// Returns whether a settlement is written over what is found.
+    /// Returns whether a settlement overwrites the existing record.
     pub fn settles(found: Option<&Claim>, settlement: &Claim, now: u64) -> bool {
         match found.filter(|claim| !claim.is_expired(now)) {
             None => true,
@@ -394,7 +409,7 @@ pub mod rules {
         }
     }
 
-    /// Returns the record of the next generation, where this one was accepted.
+    /// Returns the record for the next generation if the existing record is accepted in the requested generation.
     pub fn forget(found: Option<&Claim>, asked: &ReopenRequest, now: u64) -> Option<Claim> {
         let found = found.filter(|claim| !claim.is_expired(now))?;
         let generation = asked.generation;
@@ -412,7 +427,7 @@ pub mod rules {
         })
     }
 
-    /// Returns whether this token may release what is found.
+    /// Returns whether `token` may release the existing record.
     pub fn releases(found: &Claim, token: ClaimToken) -> bool {
         found.state == ClaimState::Processing && found.token == token
     }

@@ -1,7 +1,7 @@
-//! The live snapshot of tenants and their sources: read without a lock, swapped whole.
+//! The current snapshot of all tenants and their sources. It is read without locking and replaced as a whole.
 //!
-//! A source that cannot work (no plugin, no secret) is in the snapshot too: it answers 503 and says why to
-//! the operator, and stops no other.
+//! A source that cannot work, for example because its plugin or secret is missing, is also part of the snapshot. It
+//! responds with 503 and reports the reason to the operator, without affecting other sources.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use crate::delivery::{EventPart, Name, Ordering};
 use crate::telemetry::SourceMetrics;
 
-/// Every source by tenant and name.
+/// All sources, indexed by tenant name and source name.
 #[derive(Default)]
 pub struct Tenants {
     by_tenant: HashMap<Name, HashMap<Name, Arc<Source>>>,
@@ -27,14 +27,15 @@ impl Tenants {
         self.by_tenant.get(tenant)?.get(source)
     }
 
-    /// Counts the sources that do not work.
+    /// Returns the number of unavailable sources.
     pub fn unavailable(&self) -> usize {
         self.sources()
             .filter(|source| source.state.is_err())
             .count()
     }
 
-    /// Counts the sources that others than their own provider's customer can send to.
+    /// Returns the number of sources that would also accept deliveries from someone other than the intended customer of
+    /// the provider, because an option is not set.
     pub fn forgeable(&self) -> usize {
         let ready = self
             .sources()
@@ -42,7 +43,8 @@ impl Tenants {
         ready.filter(|ready| !ready.unguarded.is_empty()).count()
     }
 
-    /// Takes over what was learnt of the sources' plugins before: a reload of the configuration is no new start.
+    /// Copies from the previous snapshot which sources have slow plugin calls, so that a configuration reload does not
+    /// reset this information.
     pub fn follow(&self, before: &Self) {
         for source in self.sources() {
             let (tenant, name) = source.names();
@@ -54,14 +56,14 @@ impl Tenants {
         }
     }
 
-    /// Returns all sources, in no order.
+    /// Returns all sources in unspecified order.
     pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
         self.by_tenant.values().flat_map(HashMap::values)
     }
 }
 
 impl Source {
-    /// Returns the names of its tenant and of itself.
+    /// Returns the tenant name and the source name.
     pub fn names(&self) -> (&str, &str) {
         (self.tenant.as_str(), self.name.as_str())
     }
@@ -78,147 +80,156 @@ impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
     }
 }
 
-/// One endpoint of one tenant for one provider.
+/// An endpoint at which one tenant receives webhooks from one provider.
 pub struct Source {
     /// The tenant's name.
     pub tenant: Name,
     /// The source's name.
     pub name: Name,
-    /// What authenticates, or why nothing can.
+    /// The plugin and settings that authenticate deliveries, or the reason why the source is unavailable.
     pub state: Result<ReadySource, UnavailableSource>,
-    /// What holds for its deliveries.
+    /// The rules for handling this source's deliveries.
     pub policy: SourcePolicy,
-    /// Its counters.
+    /// The metrics of this source.
     pub metrics: SourceMetrics,
 }
 
-/// A source that can work.
+/// The plugin and settings of a source that is able to authenticate deliveries.
 pub struct ReadySource {
     /// The provider's plugin.
     pub plugin: Arc<dyn Plugin>,
-    /// What the plugin is told.
+    /// The source's configuration, which is passed to each plugin call.
     pub setup: Arc<SourceSetup>,
-    /// The headers that carry signatures, which do not travel in messages.
+    /// The headers that carry signatures. They are omitted from queue messages.
     pub signature_headers: Vec<HeaderName>,
-    /// By what its events are told from one another.
+    /// The rules for distinguishing this source's events from each other.
     pub identity: IdentityRules,
-    /// Options that are missing, each with what happens without it: somebody else is believed.
+    /// The unset options without which the source also accepts deliveries from unintended senders, as (option name,
+    /// consequence).
     pub unguarded: Vec<(String, String)>,
-    /// Until when its plugin is expected to take long, in ms of the monotonic clock; 0 where it never did.
+    /// The time until which this source's plugin calls are expected to be slow and are offloaded, in milliseconds on
+    /// the monotonic clock. 0 if no call has been slow.
     pub long_until: AtomicU64,
 }
 
-/// By what a source's events are told from one another: the facts of its provider, and what its options say.
+/// The rules for distinguishing a source's events from each other, derived from the provider's manifest and the
+/// source's options.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IdentityRules {
-    /// Whether each attempt has another id, so that it is not the event's.
+    /// True if the provider sends a different id with each attempt, so that the id cannot identify the event.
     pub id_per_attempt: bool,
-    /// What the signature does not cover.
+    /// The parts of an event that the signature does not cover.
     pub unsigned: Vec<EventPart>,
-    /// JSON pointers into the body to what changes from attempt to attempt.
+    /// JSON pointers to the body fields that change between attempts. These fields are excluded from the content
+    /// digest.
     pub varying: Vec<String>,
-    /// Headers that are content.
+    /// The headers that are included in the content digest.
     pub content_headers: Vec<HeaderName>,
-    /// Parameters of the query that hold a token or a signature: no content, and in no message.
+    /// The query parameters that contain a token or a signature. They are excluded from the content digest and from
+    /// messages.
     pub hidden_parameters: Vec<String>,
-    /// The query of the source's `public_url`, whose order is no content.
+    /// The query string of the source's `public_url`. A request with the same parameters in a different order has the
+    /// same content.
     pub told_query: Option<String>,
 }
 
-/// Why a source cannot work, for the operator.
+/// The reason why a source is unavailable, for reporting to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnavailableSource {
-    /// The reason, without any secret's value.
+    /// A description of the problem. It never contains the value of a secret.
     pub reason: String,
 }
 
-/// What holds for the deliveries of a source.
+/// The rules for handling a source's deliveries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourcePolicy {
-    /// What stays in order.
+    /// Which events stay in order in the queue.
     pub ordering: Ordering,
-    /// How old a signature may be, inclusive.
+    /// The maximum age of a signed timestamp, inclusive.
     pub max_age: Duration,
-    /// How far ahead of the gateway's clock a signature may be, inclusive.
+    /// How far a signed timestamp may be ahead of the gateway's clock, inclusive.
     pub max_future: Duration,
-    /// What to do with an event that has no id.
+    /// How to handle an event that has no id.
     pub no_event_id: NoEventId,
-    /// What an id stands for.
+    /// How to handle a delivery that has a known id but different content.
     pub same_id: SameIdPolicy,
-    /// What an equal delivery is.
+    /// How to handle a delivery that is identical to an earlier one.
     pub repeat: RepeatPolicy,
-    /// How long a claim lives at least.
+    /// The minimum time to live of a claim.
     pub claim_ttl: Duration,
-    /// Whether it lives longer where the queue keeps messages for longer.
+    /// Whether the claim TTL is extended if the queue's retention requires it.
     pub claim_ttl_follows_queue: bool,
-    /// How long the claim of an event that is known by its content lives: equal genuine events within it
-    /// count as one.
+    /// The claim TTL for events that are identified by their content. Separate events with identical content count as
+    /// one event within this time.
     pub content_ttl: Duration,
-    /// How long an owner may work.
+    /// How long the owner of a claim has to enqueue the event.
     pub lease: Duration,
-    /// When a delivery that still waits is answered.
+    /// The time after its arrival at which a delivery gets a response even if it has no outcome yet.
     pub answer_deadline: Duration,
-    /// What a delivery does about an owner that is still at work when it has waited.
+    /// What a delivery does if another owner still holds the claim after the delivery has waited for it.
     pub in_flight: InFlightPolicy,
-    /// What to do while the claim store is out of reach.
+    /// How to handle events while the claim store is unreachable.
     pub claim_outage: ClaimOutage,
-    /// How long after its acceptance a delivery of an event asks for one more message; `None` where never.
+    /// The time after an event's acceptance from which another delivery counts as a redelivery and is sent again.
+    /// `None` disables redelivery.
     pub redelivery_after: Option<Duration>,
 }
 
-/// What to do with an authentic event while the claim store is out of reach.
+/// How to handle an authenticated event while the claim store is unreachable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClaimOutage {
-    /// The provider is told to come again.
+    /// Respond with 503, so that the provider retries.
     #[default]
     Reject,
-    /// It is sent, flagged, and settled once the store is back.
+    /// Send the event without a claim, flagged as a possible duplicate, and settle it when the store has recovered.
     Forward,
 }
 
-/// What to do with an authenticated event that has no id.
+/// How to handle an authenticated event that has no id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NoEventId {
-    /// It is known by its content.
+    /// Identify the event by the digest of its content.
     Hash,
-    /// It is not what the provider sends.
+    /// Reject the delivery, because the provider is expected to send an id.
     Reject,
 }
 
-/// What an id stands for.
+/// Whether an event is identified by its id alone, or also by its content.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 pub enum SameIdPolicy {
-    /// Its event, until another content comes under it: that is another event, sent under a key of its own.
+    /// The id is the event key. A later delivery with the same id and different content is another event, and is sent
+    /// under a key that is derived from both.
     #[default]
     #[serde(skip_deserializing)]
     Compared,
-    /// No event without its content: both are the key of each.
+    /// Every event key is derived from both the id and the content.
     #[serde(rename = "distinct")]
     Distinct,
-    /// Its event, whatever comes under it.
+    /// The id alone identifies the event. A delivery with the same id is a duplicate even if its content differs.
     #[serde(rename = "duplicate")]
     Alone,
 }
 
-/// What a delivery is that equals an earlier one.
+/// How to handle a delivery that is identical to an earlier one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RepeatPolicy {
-    /// A copy of it.
+    /// Treat the delivery as a duplicate.
     #[default]
     Duplicate,
-    /// Another event, whatever came before: its provider says no more than that something changed, again.
+    /// Treat every delivery as a new event. This is for providers that send the same "something changed" notification
+    /// for each change.
     Deliver,
 }
 
-/// What a delivery does about an owner that is still at work when it has waited.
+/// What a delivery does if another owner still holds the claim after the delivery has waited for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InFlightPolicy {
-    /// It tells the provider to come again.
+    /// Ask the provider to retry later.
     Wait,
-    /// It takes the claim over: the provider would not come again.
+    /// Take over the claim, because the provider cannot be relied on to retry.
     TakeOver,
 }

@@ -1,15 +1,15 @@
-//! Event keys, their effects, and their mapping to a broker's deduplication and group ids.
+//! Event keys, and the deduplication ids, group ids and idempotency keys (`effect`) that are derived from them.
 //!
-//! The mapping is injective, so that two tenants, two sources or two events never meet in the broker, and it
-//! keeps to SQS FIFO's rules itself, since stand-ins do not check them.
+//! The mapping is injective, so the ids of different tenants, sources or events never collide in the queue. This module
+//! enforces the SQS FIFO rules for ids itself, because emulators do not check them.
 
 use data_encoding::BASE64URL_NOPAD;
 use hookgate_message::{EventId, Fingerprint, Identity, MAX_BROKER_ID, Name};
 use hookgate_plugin_host::crypto::{self, Sha256};
 use serde::{Deserialize, Serialize};
 
-/// Returns the event id that a provider gave, or the digest of one that SQS would not carry; `None` for empty text, which
-/// is no id.
+/// Converts a provider's id into an event id. An id that SQS cannot carry is replaced by its digest. Returns `None` for
+/// an empty string.
 pub fn event_id(id: &str) -> Option<EventId> {
     if id.is_empty() {
         return None;
@@ -17,7 +17,8 @@ pub fn event_id(id: &str) -> Option<EventId> {
     Some(EventId::new(id).unwrap_or_else(|| EventId::of_digest(crypto::sha256(id.as_bytes()))))
 }
 
-/// Returns the identity that an operator writes, as consumers see it or as the provider gave it.
+/// Parses an event identity that an operator entered, either in the form that consumers see (`ce-id`) or as the
+/// provider sent it.
 pub fn identity_of(text: &str) -> Option<Identity> {
     Identity::parse(text).or_else(|| event_id(text).map(Identity::Id))
 }
@@ -26,28 +27,29 @@ pub fn identity_of(text: &str) -> Option<Identity> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Ordering {
-    /// Events with the same ordering key stay in order; an event without one is ordered with none.
+    /// Events with the same ordering key stay in order. An event without an ordering key is not ordered relative to any
+    /// other.
     #[default]
     Key,
     /// All events of the source stay in order.
     Source,
-    /// No order is promised.
+    /// No order is guaranteed.
     None,
 }
 
-/// What an event is known by: (tenant, source, identity).
+/// The unique key of an event: its tenant, its source, and its identity within that source.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct EventKey {
     tenant: Name,
     source: Name,
     identity: Identity,
-    // Made once: a delivery needs each of them several times.
+    // These two strings are cached, because a delivery needs each of them several times.
     text: String,
     claim_key: String,
 }
 
 impl EventKey {
-    /// Makes the key of an event.
+    /// Creates the key of an event.
     pub fn new(tenant: Name, source: Name, identity: Identity) -> Self {
         let mut key = Self {
             tenant,
@@ -70,12 +72,12 @@ impl EventKey {
         &self.source
     }
 
-    /// Returns what tells it from the source's other events.
+    /// Returns the identity that distinguishes the event from the source's other events.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Returns the event's id as consumers see it (`ce-id`): the same whatever the attempt.
+    /// Returns the event's id as consumers see it (`ce-id`). It is the same for every delivery attempt.
     pub fn public_id(&self) -> &str {
         &self.text
     }
@@ -111,9 +113,11 @@ impl EventKey {
         hashed_id(&self.tenant, &self.source, kind, &self.text, generation)
     }
 
-    /// Returns the text by which consumers make the event's effect once. `content` is `None` where the id alone stands
-    /// for the event; `first_at` is the claim's where only the content does, since equal contents are new events once it
-    /// is forgotten.
+    /// Returns the `effect` value, which is the idempotency key that consumers use to process the event only once.
+    ///
+    /// `content` is `None` if the id alone identifies the event. `first_at` is the time of the first claim, and is set
+    /// if only the content identifies the event, because identical content counts as a new event after the claim has
+    /// expired.
     pub fn effect(
         &self,
         content: Option<Fingerprint>,
@@ -136,7 +140,7 @@ impl EventKey {
         BASE64URL_NOPAD.encode(&digest.finish())
     }
 
-    /// Returns the group id that the source's ordering gives the event.
+    /// Returns the event's message group id for the source's ordering mode.
     pub fn group_id(&self, ordering: Ordering, ordering_key: Option<&str>) -> String {
         let (tenant, source) = (&self.tenant, &self.source);
         let value = match (ordering, ordering_key) {
@@ -150,7 +154,8 @@ impl EventKey {
     }
 }
 
-/// Returns `tenant.source.value`, where SQS takes its characters and it cannot be mistaken for another form.
+/// Returns `tenant.source.value`, or `None` if `value` contains a character that SQS does not allow in ids, or a `~`,
+/// which is reserved for generations and hashed ids.
 fn plain_id(tenant: &Name, source: &Name, value: &str) -> Option<String> {
     value
         .bytes()
@@ -158,7 +163,7 @@ fn plain_id(tenant: &Name, source: &Name, value: &str) -> Option<String> {
         .then(|| [tenant.as_str(), ".", source.as_str(), ".", value].concat())
 }
 
-/// Returns `~` and the digest of the parts, each after its length.
+/// Returns `~` followed by the base64url SHA-256 of the length-prefixed parts.
 fn hashed_id(tenant: &Name, source: &Name, kind: &str, value: &str, generation: u32) -> String {
     let mut digest = Sha256::new();
     for part in [
@@ -176,7 +181,7 @@ fn hashed_id(tenant: &Name, source: &Name, kind: &str, value: &str, generation: 
 }
 
 fn length_prefixed(digest: &mut Sha256, part: &[u8]) {
-    // Bodies are bounded far below 4 GiB by configuration.
+    // The parts are names, ids and digests, which are all far smaller than 4 GiB.
     digest.update(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
     digest.update(part);
 }

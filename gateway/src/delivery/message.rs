@@ -1,4 +1,4 @@
-//! Writes the message that stands in the queue for an event. What a message is, its crate says.
+//! Builds the queue message for an event. The message format is defined in [`hookgate_message`].
 
 use std::borrow::Cow;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,59 +13,59 @@ use serde::Serialize;
 use super::identity::event_id;
 use super::{CarriedSecret, Delivery, Event, EventKey, EventPart, redact};
 
-/// The largest `hookgate` attribute, in bytes, path and query aside. Headers beyond it are left out, and a flag says
-/// so.
+/// The maximum size of the `hookgate` attribute in bytes, unless a long path or query requires more. Headers that
+/// exceed the limit are omitted, and the `headers-cut` flag is set.
 const MAX_CONTEXT: usize = 8 * 1024;
 
-/// What headers have at least of it, however long path and query are.
+/// The minimum space for headers in the `hookgate` attribute, in bytes, regardless of the length of the path and query.
 const HEADERS_AT_LEAST: usize = 1024;
 
-/// What a message is made of.
+/// The inputs from which a queue message is built.
 #[derive(Debug, Clone)]
 pub struct Envelope<'a> {
     /// The delivery that was accepted.
     pub delivery: &'a Delivery,
-    /// Its event as the plugin named it.
+    /// The event that the plugin extracted from the delivery.
     pub event: &'a Event,
     /// The event's key.
     pub key: &'a EventKey,
-    /// The group fixed by the event's claim.
+    /// The message group id from the event's claim.
     pub group_id: &'a str,
-    /// The plugin's name, which is the provider's.
+    /// The plugin's name, which is also the provider's name.
     pub plugin: &'a str,
     /// The plugin's version.
     pub plugin_version: &'a str,
-    /// 0, or higher after a second message was asked for.
+    /// Starts at 0 and increases each time the event is deliberately sent again.
     pub generation: u32,
-    /// By what consumers make the event's effect once.
+    /// The idempotency key that consumers use to process the event only once.
     pub effect: String,
-    /// What consumers are warned of.
+    /// The warnings for consumers.
     pub flags: Flags,
     /// The headers that carry this source's signatures.
     pub signature_headers: &'a [HeaderName],
-    /// What the signature does not cover, the body aside.
+    /// The parts of the event, other than the body, that the signature does not cover.
     pub unsigned: &'a [EventPart],
-    /// Whether it covers all of the body.
+    /// Whether the signature covers the entire body.
     pub is_body_signed: bool,
-    /// Parameters of the query that hold a token or a signature.
+    /// The query parameters that contain a token or a signature, and are omitted from the message.
     pub hidden_parameters: &'a [String],
-    /// The tokens that the delivery proved itself by.
+    /// The secret tokens that authenticated the delivery, which are redacted from the message.
     pub tokens: &'a [CarriedSecret],
 }
 
-/// What consumers are warned of.
+/// The warnings that a message carries for consumers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Flags {
-    /// The same event may have been sent before, and the broker does not know.
+    /// The event may have been sent before, and the queue may not have deduplicated this message.
     pub possible_duplicate: bool,
-    /// Another event has the id.
+    /// An earlier event with different content has the same id.
     pub same_id: bool,
-    /// The content came under another id, and neither is signed.
+    /// The same content recently arrived under a different id, and the signature does not cover the id.
     pub same_content: bool,
 }
 
 impl Envelope<'_> {
-    /// Returns the message. It still has to be checked against the queue's size limit.
+    /// Builds the message. The caller must still check it against the queue's size limit.
     pub fn message(&self) -> Message {
         let (body, encoding) = Encoding::encode(redact::body(&self.delivery.body, self.tokens));
         let event = self.event;
@@ -119,7 +119,7 @@ impl Envelope<'_> {
         value.to_str().ok().map(str::to_owned)
     }
 
-    /// Returns the `hookgate` attribute: JSON, written in one pass. Headers are cut where they would pass its limit.
+    /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
     fn context(&self, encoding: Encoding) -> String {
         const LONGEST_END: &str =
             r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut"]}"#;
@@ -163,7 +163,8 @@ impl Envelope<'_> {
         let mut json = Vec::with_capacity(1024);
         write_json(&mut json, &context);
         json.pop();
-        // Path and query are content, and never cut: the limit is the headers'.
+        // The path and query are part of the event's content and are never truncated. The limit applies only to the
+        // headers.
         let limit = MAX_CONTEXT.max(json.len() + HEADERS_AT_LEAST);
         json.extend_from_slice(b",\"headers\":[");
         let is_cut = self.write_headers(&mut json, limit - LONGEST_END.len());
@@ -177,11 +178,12 @@ impl Envelope<'_> {
         json.extend_from_slice(b"],\"flags\":");
         write_json(&mut json, &flags.map(|(_, flag)| flag).collect::<Vec<_>>());
         json.push(b'}');
-        // JSON is UTF-8.
+        // `serde_json` always produces valid UTF-8.
         String::from_utf8(json).unwrap_or_default()
     }
 
-    /// Writes `[name,value]` of each header that travels, up to `limit` bytes in all; says whether any was cut.
+    /// Appends `[name,value]` for each header that may be forwarded, until `json` would exceed `limit` bytes. Returns
+    /// whether headers were omitted because of the limit.
     fn write_headers(&self, json: &mut Vec<u8>, limit: usize) -> bool {
         let start = json.len();
         for (name, value) in &self.delivery.headers {
@@ -205,12 +207,13 @@ impl Envelope<'_> {
     }
 }
 
-/// Strings and numbers always serialise, and memory takes whatever is written to it.
+/// Appends `value` as JSON. This cannot fail, because strings and numbers always serialize and writing to a `Vec`
+/// always succeeds.
 fn write_json(json: &mut Vec<u8>, value: &impl Serialize) {
     let _ = serde_json::to_writer(json, value);
 }
 
-/// Returns a header's value as text that a queue carries.
+/// Converts a header value to text that SQS accepts, replacing invalid UTF-8 and noncharacters with U+FFFD.
 fn header_text(value: &HeaderValue) -> Cow<'_, str> {
     let text = String::from_utf8_lossy(value.as_bytes());
     if text.is_ascii() || !text.contains(NONCHARACTERS) {
@@ -219,7 +222,8 @@ fn header_text(value: &HeaderValue) -> Cow<'_, str> {
     text.replace(NONCHARACTERS, "\u{fffd}").into()
 }
 
-/// Returns a provider's id as it was sent, where it is text of a sane length; else as an attribute can carry it.
+/// Returns a provider's id unchanged if SQS accepts its characters and it is at most 1024 bytes long. Otherwise returns
+/// its digest.
 fn as_sent(id: &str) -> Option<Cow<'_, str>> {
     const LONGEST: usize = 1024;
     if id.len() <= LONGEST && is_queue_text(id.as_bytes()) {
@@ -228,18 +232,21 @@ fn as_sent(id: &str) -> Option<Cow<'_, str>> {
     carried(id).map(Cow::Owned)
 }
 
-/// Returns what a provider wrote, as an attribute can carry it: by the rule of event ids.
+/// Makes provider-supplied text safe for a message attribute. As with event ids, text that SQS cannot carry is replaced
+/// by its digest.
 fn carried(text: &str) -> Option<String> {
     event_id(text).map(|id| id.as_str().to_owned())
 }
 
 fn rfc3339(ms: u64) -> String {
-    // Beyond the year 9999 there is no RFC 3339; a plugin's nonsense must not end the delivery.
+    // RFC 3339 cannot represent years after 9999. Clamp the time, so that an invalid timestamp from a plugin does not
+    // fail the delivery.
     const LAST: u64 = 253_402_300_799_999;
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(LAST))).to_string()
 }
 
-/// Returns whether it is `00-` 32 hex digits `-` 16 hex digits `-` 2 hex digits (W3C Trace Context).
+/// Returns whether `value` is a W3C Trace Context `traceparent`: four groups of 2, 32, 16 and 2 lowercase hex digits,
+/// separated by hyphens.
 fn is_traceparent(value: &str) -> bool {
     let hex = |part: &str, length: usize| {
         part.len() == length

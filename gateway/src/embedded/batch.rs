@@ -1,8 +1,9 @@
-//! What one transaction does: each request decided inside it, earlier ones of the batch included, and the
-//! expired records swept.
+//! Applies a batch of write operations in one transaction, and removes expired records.
 //!
-//! A deduplication id is remembered by its row in `sent`; generation 0's also by the claim that accepted it,
-//! whose key it is, so that an acceptance writes no row for it.
+//! Each operation is evaluated inside the transaction, so it sees the effects of earlier operations in the batch.
+//!
+//! A deduplication id is remembered by a row in the `sent` table. The id for generation 0 is also the key of the claim
+//! record, so an accepted claim serves the same purpose, and an atomic acceptance writes no `sent` row for it.
 
 use std::sync::Arc;
 
@@ -19,30 +20,32 @@ use crate::queue::SendResult;
 use crate::queue::consume::QueueId;
 use crate::store::{Claim, ClaimState, ReopenRequest, Settlement, rules};
 
-/// The most requests that one commit carries.
+/// The maximum number of requests in one commit.
 pub(super) const BATCH: usize = 256;
 
-/// The most expired records that one commit takes along: more than it adds, so that none pile up.
+/// The maximum number of expired records that one commit removes from each table. This is more than a commit can add,
+/// so expired records do not accumulate.
 pub(super) const SWEEP: usize = 2 * BATCH;
 
-/// A transaction under way.
+/// The state of a write transaction in progress.
 pub(super) struct WriteBatch<'a, 'tables> {
     pub(super) tables: &'a mut Tables<'tables>,
     pub(super) processing: &'a InFlightClaims,
-    /// What can be received. Changed at once: it is read anew after a commit that fails.
+    /// The in-memory message index. It is updated before the commit, and is reloaded from the database if the commit
+    /// fails.
     pub(super) index: &'a mut MessageIndex,
-    /// The one moment that everything in it happens at, in ms since 1970.
+    /// The timestamp for all operations in the batch, in milliseconds since the Unix epoch.
     pub(super) now: u64,
-    /// The deduplication window in ms.
+    /// The deduplication window in milliseconds.
     pub(super) window: u64,
-    /// The sequence of the next message.
+    /// The sequence number of the next message.
     pub(super) next: u64,
-    /// Keys of the claims that it records as accepted.
+    /// The keys of the claims that this batch records as accepted.
     pub(super) accepted: Vec<String>,
 }
 
 impl WriteBatch<'_, '_> {
-    /// Decides about one request.
+    /// Applies one operation and returns its result.
     pub(super) fn ask(&mut self, ask: &WriteOperation) -> Result<WriteResult, RecordError> {
         match ask {
             WriteOperation::Accept(ask) => self.accept(&ask.0, &ask.1, &ask.2),
@@ -111,7 +114,8 @@ impl WriteBatch<'_, '_> {
         let Some(next) = rules::forget(recorded.as_ref(), asked, self.now) else {
             return Ok(false);
         };
-        // What the claim remembered of its message, it no longer does.
+        // The accepted claim was the only record of when generation 0 was sent. Copy that time to the `sent` table
+        // before the claim is overwritten.
         let sent_at = recorded.and_then(|claim| claim.accepted_at);
         if let Some(sent_at) = sent_at.filter(|_| asked.generation == 0) {
             self.tables.remember(key, sent_at, number_of(key))?;
@@ -120,7 +124,8 @@ impl WriteBatch<'_, '_> {
         Ok(true)
     }
 
-    /// Looks at the lease: what follows is one commit.
+    /// Enqueues a message unless it is a duplicate. The lease is checked here because only the commit remains after
+    /// this point.
     fn send(
         &mut self,
         id: &str,
@@ -142,7 +147,8 @@ impl WriteBatch<'_, '_> {
         Ok(WriteResult::Sent(SendResult::New))
     }
 
-    /// Returns whether a deduplication id was sent inside the window; `first` is the claim whose key it is.
+    /// Returns whether a deduplication id was sent within the deduplication window. `first` is the claim whose key
+    /// equals that id, if any.
     fn is_remembered(&self, id: &str, first: Option<&Claim>) -> Result<bool, RecordError> {
         let accepted =
             first.filter(|claim| claim.state == ClaimState::Accepted && claim.generation == 0);
@@ -152,7 +158,8 @@ impl WriteBatch<'_, '_> {
         Ok(sent_at.is_some_and(is_inside) || accepted_at.is_some_and(is_inside))
     }
 
-    /// `number` tells apart the claims that expire in the same second: a sequence of its own, if it has one.
+    /// Writes a claim and its entry in the expiry index. `number` distinguishes claims that expire in the same second,
+    /// and is the sequence number of the claim's message if this operation stores one.
     fn record(
         &mut self,
         key: &str,
@@ -183,15 +190,15 @@ impl WriteBatch<'_, '_> {
         Ok(())
     }
 
-    /// Removes records whose time is over; says whether any are left. Conditions never rely on it: it only
-    /// keeps the file small.
+    /// Removes a limited number of expired records, and returns whether more may remain. This only keeps the file
+    /// small; the claim and deduplication rules check expiry themselves.
     pub(super) fn sweep(&mut self) -> Result<bool, RecordError> {
         let ends = (self.now / 1000, u64::MAX);
         let expired = Tables::due(&self.tables.expiry, ends, SWEEP)?;
         let mut any_left = expired.len() == SWEEP;
         for (at, key) in expired {
             self.tables.expiry.remove(at)?;
-            // A claim of a later generation lives on under the same key.
+            // Check the claim itself, because a later generation with a later expiry may be stored under the same key.
             let claim = self.tables.claim(&key)?;
             if claim.is_some_and(|claim| claim.is_expired(self.now)) {
                 self.tables.claims.remove(key.as_str())?;
@@ -214,7 +221,8 @@ impl WriteBatch<'_, '_> {
     }
 }
 
-/// Returns a number of a key that has no message of its own, beyond all sequences.
+/// Derives a number from a key, for index entries that have no message sequence number. The top bit is set so that the
+/// number cannot collide with a sequence number.
 fn number_of(key: &str) -> u64 {
     let digest = crypto::sha256(key.as_bytes());
     let first = digest.first_chunk().copied().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! An operator's look into the queue. It receives nothing, and does not pass through the writer.
+//! Read-only access to the embedded queue for operators. Browsing does not receive messages or involve the writer
+//! thread.
 
 use redb::{ReadTransaction, ReadableDatabase, ReadableTableMetadata};
 

@@ -1,36 +1,38 @@
-//! The rule by which the database gives space back.
+//! Decides when to compact the database file.
 //!
-//! Free pages are used again at once, but the file shrinks only by a compaction. That stops all writing for a time that
-//! grows with what is still stored, so the more is stored, the longer the gateway must have been idle.
+//! Free pages are reused immediately, but only a compaction shrinks the file. A compaction blocks all writes for a time
+//! that grows with the amount of live data. The more data there is, the longer the gateway must therefore have been
+//! idle.
 
 use std::time::Duration;
 
-/// The least gain that is worth a pause, in bytes.
+/// The minimum number of reclaimable bytes that justifies pausing writes.
 const WORTH: u64 = 1 << 20;
 
-/// The bytes that are compacted even under load.
+/// The amount of live data, in bytes, that may be compacted even under load.
 const UNDER_LOAD: u64 = 16 << 20;
 
-/// The bytes that each idle second adds to those.
+/// The additional live data, in bytes, that may be compacted for each second of idle time.
 const PER_IDLE_SECOND: u64 = 2 << 20;
 
-/// The idle time that a start counts as: no request waits yet, but providers do.
+/// The idle time that is assumed at startup. It is finite because providers are waiting for the gateway, even though no
+/// request is pending yet.
 pub(super) const AT_START: Duration = Duration::from_mins(5);
 
-/// The bytes of messages and claims in a database.
+/// The total size of the messages and claims in a database, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct StoredBytes {
     pub(super) now: u64,
-    /// The most since the last compaction, which the file still has room for.
+    /// The peak size since the last compaction. The file still occupies this much space.
     pub(super) peak: u64,
 }
 
 impl StoredBytes {
-    /// Returns whether to compact after so long without a commit.
+    /// Returns whether the database should be compacted, given the time since the last commit.
     pub(super) fn is_due(self, idle: Duration, is_disk_full: bool) -> bool {
         let freed = self.peak.saturating_sub(self.now);
         if is_disk_full {
-            // No event waits for it: all are refused until there is room.
+            // A long compaction delays no event, because new events are rejected anyway until space is freed.
             return freed > self.peak / 32;
         }
         let affordable = PER_IDLE_SECOND

@@ -1,8 +1,8 @@
-//! How messages come out of the database: what consumers ask for, done in the writer's transactions, and told after
-//! their commit.
+//! Implements receiving and deleting messages for the embedded queue. Consumer operations run in the writer's
+//! transactions, and their results are returned after the commit.
 //!
-//! A receive is as durable as a deletion: until when a message is hidden, and by which handle, outlives this process,
-//! so that a restart gives no second consumer what one is at work on.
+//! A receive is as durable as a delete. A message's visibility timeout and receipt handle survive a restart, so that a
+//! second consumer does not receive a message that is still in flight.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -24,10 +24,10 @@ use crate::queue::consume::{LimitsFrom, QueueState, ReceivedMessage};
 use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage};
 use crate::store::StoreError;
 
-/// Messages that one transaction deletes or moves on behalf of one request.
+/// The maximum number of messages that one transaction deletes or moves for one request.
 pub(super) const AT_ONCE: usize = 2_000;
 
-/// What a consumer asks the writer for.
+/// A consumer operation for the writer thread.
 pub(super) enum ConsumeOperation {
     Receive {
         queue: QueueId,
@@ -37,11 +37,12 @@ pub(super) enum ConsumeOperation {
     },
     Delete(Vec<ReceiptHandle>),
     Hide(Vec<(ReceiptHandle, u64)>),
-    /// What is before this sequence.
+    /// Deletes the queue's messages whose sequence number is below the given one.
     Purge(QueueId, u64),
-    /// Dead letters before this sequence, so many.
+    /// Moves dead letters back to the event queue. The fields are an exclusive upper bound on the sequence number and
+    /// the maximum number of messages.
     Revive(u64, usize),
-    /// To remove what was kept for long enough.
+    /// Deletes messages that have exceeded their retention period.
     Expire,
 }
 
@@ -51,20 +52,20 @@ impl ConsumeOperation {
     }
 }
 
-/// What came of it, durably.
+/// The result of a consumer operation, which is returned only after the commit.
 pub(super) enum ConsumeResult {
     Given(Vec<(u64, MessageState)>),
     Each(Vec<Result<(), HandleError>>),
     Removed(usize),
 }
 
-/// What the writer and those who wait for messages share.
+/// The queue state that is shared between the writer thread and waiting consumers.
 pub(super) struct SharedQueues {
     index: Mutex<MessageIndex>,
-    /// Told after each commit.
+    /// Notified after each commit.
     pub(super) changed: Notify,
     pub(super) policy: QueuePolicy,
-    /// Held while the database is away to be compacted.
+    /// Locked while the writer has exclusive use of the database for compaction.
     pub(super) compacting: Mutex<()>,
 }
 
@@ -82,7 +83,8 @@ impl SharedQueues {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads what there is anew. That takes seconds for a deep queue, so the lock is taken only at the end.
+    /// Rebuilds the message index from the database. This takes seconds for a deep queue, so the index is locked only
+    /// for the final swap.
     pub(super) fn load(&self, database: &Database, now: u64) -> Result<(), RecordError> {
         let mut index = MessageIndex::new(self.policy.clone());
         let transaction = database.begin_read()?;
@@ -146,7 +148,7 @@ impl MessageState {
 }
 
 impl WriteBatch<'_, '_> {
-    /// Does what a consumer asks for.
+    /// Applies a consumer operation.
     pub(super) fn consume(
         &mut self,
         asked: &ConsumeOperation,
@@ -220,7 +222,9 @@ impl WriteBatch<'_, '_> {
         }
         Ok(match self.index.delete(handle, self.now) {
             Err(error) => Err(error),
-            // Without its receipt the message was another consumer's, or is a dead letter that may come back.
+            // The message is no longer in the queue. Succeed only if this handle matches a stored receipt, which makes
+            // this a repeated delete. Otherwise another consumer received the message, or it became a dead letter that
+            // may be moved back.
             Ok(false) => match self
                 .tables
                 .received
@@ -260,7 +264,7 @@ impl WriteBatch<'_, '_> {
         Ok(())
     }
 
-    /// Moves a message to the end of the other queue. Moved back, it counts as never received.
+    /// Moves a message to the end of the other queue. Moving it back to the event queue resets its receive count.
     fn move_to(
         &mut self,
         to: QueueId,
@@ -289,7 +293,7 @@ impl WriteBatch<'_, '_> {
         Ok(())
     }
 
-    /// Removes some receipts whose time is over. Returns whether more may be left.
+    /// Removes a limited number of expired receipts, and returns whether more may remain.
     pub(super) fn sweep_receipts(&mut self) -> Result<bool, RecordError> {
         for _ in 0..AT_ONCE {
             let Some(sequence) = self.index.forget_receipt(self.now) else {
@@ -300,7 +304,7 @@ impl WriteBatch<'_, '_> {
         Ok(true)
     }
 
-    /// Removes at most `limit` messages that were kept for long enough: how many.
+    /// Deletes up to `limit` messages that have exceeded their retention period, and returns how many were deleted.
     pub(super) fn expire(&mut self, queue: QueueId, limit: usize) -> Result<usize, RecordError> {
         let expired = self.index.expire(queue, limit, self.now);
         for sequence in &expired {
@@ -327,7 +331,7 @@ impl Embedded {
         told(self.ask(WriteOperation::Consume(asked)).await)
     }
 
-    /// Returns the messages that were given out, read after the commit that hides them.
+    /// Reads the messages that a receive selected. This is called after the commit that hides them.
     async fn read(
         &self,
         queue: QueueId,
@@ -363,7 +367,8 @@ impl Embedded {
         read().map_err(|error| QueueError::Refused(error.to_string()))
     }
 
-    /// Returns the depth to compare with the water marks, or `None` while they do not hold.
+    /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
+    /// effect.
     pub async fn pressing(&self) -> Option<Result<QueueDepth, QueueError>> {
         if self.queues.index().limits() != LimitsStatus::On {
             return None;
@@ -372,7 +377,7 @@ impl Embedded {
         Some(state.map(|state| state.depth))
     }
 
-    /// Returns how many messages there are, after those are gone that were kept for long enough.
+    /// Deletes the messages that have exceeded their retention period, and then returns the queue's state.
     pub async fn swept_state(&self, queue: QueueId) -> Result<QueueState, QueueError> {
         if self.queues.index().has_expired(self.clock.wall_ms()) {
             while let ConsumeResult::Removed(AT_ONCE..) =
@@ -434,7 +439,7 @@ impl Consume for Embedded {
                     return self.read(queue, given).await;
                 }
             }
-            // A message comes back when its visibility ends, of which no commit tells.
+            // Also wake up when the next visibility timeout expires, because no commit signals that.
             let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
             let wakes = next.map_or(ends, |next| ends.min(Instant::now() + next));
             if Instant::now() >= ends {
@@ -504,7 +509,7 @@ impl Consume for Embedded {
 }
 
 impl Embedded {
-    /// Returns the sequence of the next message, as of the last commit.
+    /// Returns the sequence number of the next message, as of the last commit.
     pub(super) async fn next_sequence(&self) -> Result<u64, QueueError> {
         let database = self.database().await.map_err(refused)?;
         let next = record::next_sequence(&database);

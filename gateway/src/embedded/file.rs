@@ -1,7 +1,7 @@
-//! The database's directory: made once, opened with care.
+//! Creates, opens and validates the files in the database directory.
 //!
-//! A marker tells "never been" from "gone": where it stands, a missing or empty file is an error, never a new
-//! database.
+//! The marker file `FORMAT` distinguishes a new directory from one whose database has been lost. If the marker exists,
+//! a missing or empty database file is an error, and no new database is created.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,86 +17,86 @@ const DATABASE: &str = "hookgate.redb";
 const MARKER: &str = "FORMAT";
 const MARK: &str = "SEQUENCE";
 const MARKER_TEXT: &str = "Hookgate embedded store and queue, format 1\n";
-/// Pages that are kept in memory, in bytes.
+/// The size of the page cache, in bytes.
 const CACHE: usize = 64 << 20;
-/// The size from which opening takes long enough to be told, in bytes.
+/// The file size, in bytes, above which opening takes long enough to justify a log message.
 const SLOW_TO_OPEN: u64 = 256 << 20;
 
-/// Why the database cannot be used.
+/// An error from opening the embedded database.
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseOpenError {
-    /// The directory or a file in it cannot be used.
+    /// The directory or a file in it cannot be accessed.
     #[error("cannot use {}: {reason}\nhint: {}", path.display(), hint(reason))]
     Io {
-        /// What was used.
+        /// The path that could not be accessed.
         path: PathBuf,
-        /// The system's word for it.
+        /// The underlying I/O error.
         #[source]
         reason: io::Error,
     },
-    /// Another process has it.
+    /// Another process has the database open.
     #[error(
         "{} is open in another process\n\
          hint: stop the other gateway, or give this one its own `store.path`",
         path.display()
     )]
     InUse {
-        /// The file.
+        /// The path of the database file.
         path: PathBuf,
     },
-    /// The directory was used before, but the file is not there.
+    /// The directory has been used before, but the database file is missing or empty.
     #[error(
         "{} is missing, although its directory was used before\n\
          hint: restore it from a backup; only if its events may be lost, remove {} and start anew",
         path.display(), marker.display()
     )]
     Missing {
-        /// The file.
+        /// The path of the database file.
         path: PathBuf,
-        /// The marker.
+        /// The path of the `FORMAT` marker file.
         marker: PathBuf,
     },
-    /// Made by another format.
+    /// The directory was written in an unsupported format.
     #[error(
         "{} says {:?}, which this gateway does not read\n\
          hint: start the version that wrote it, or give this one its own `store.path`",
         marker.display(), found.trim_end()
     )]
     Format {
-        /// The marker.
+        /// The path of the `FORMAT` marker file.
         marker: PathBuf,
-        /// What it says.
+        /// The contents of the marker file.
         found: String,
     },
-    /// The file holds less than was acknowledged.
+    /// The database is missing messages that were acknowledged.
     #[error(
         "{} ends at message {held}, but message {last} was acknowledged: its last commits are damaged\n\
          hint: keep a copy and restore from a backup; then, or if what is missing may be lost, remove {}",
         path.display(), mark.display()
     )]
     Behind {
-        /// The database.
+        /// The path of the database file.
         path: PathBuf,
-        /// Where the last sequence is noted.
+        /// The path of the `SEQUENCE` file, which records how far the database had been committed.
         mark: PathBuf,
-        /// The last message that was acknowledged.
+        /// The sequence number of the last acknowledged message.
         last: u64,
-        /// The last message that is there.
+        /// The sequence number of the last message that the database has a record of.
         held: u64,
     },
-    /// The file is damaged.
+    /// The database file is damaged.
     #[error(
         "{} is damaged: {reason}\n\
          hint: its contents were not changed; keep a copy and restore from a backup",
         path.display()
     )]
     Damaged {
-        /// The file.
+        /// The path of the database file.
         path: PathBuf,
-        /// What was found.
+        /// A description of the damage.
         reason: String,
     },
-    /// A message in it cannot be read.
+    /// A stored message cannot be read.
     #[error(
         "the queue cannot be read: {0}\n\
          hint: its contents were not changed; keep a copy and restore from a backup"
@@ -118,13 +118,13 @@ fn hint(reason: &io::Error) -> &'static str {
 /// An open database.
 pub(super) struct OpenDatabase {
     pub(super) database: Database,
-    /// The sequence of the next message.
+    /// The sequence number of the next message.
     pub(super) next: u64,
-    /// Where that is noted after each commit, if anywhere.
+    /// The file to which `next` is written after each commit, if any.
     pub(super) mark: Option<SequenceFile>,
 }
 
-/// Opens the database of this directory and checks every page of it; makes it where there has never been one.
+/// Opens the database in `directory` and checks every page. Creates the database if the directory has never held one.
 pub(super) fn open(directory: &Path) -> Result<OpenDatabase, DatabaseOpenError> {
     let database = open_file(directory)?;
     let path = directory.join(DATABASE);
@@ -152,8 +152,9 @@ pub(super) fn open(directory: &Path) -> Result<OpenDatabase, DatabaseOpenError> 
     }
 }
 
-/// Looks whether the database of this directory could be opened, and changes nothing: a running gateway has it, or none
-/// was ever there. Damage inside the file, and whether another process has it, shows only to whoever opens it.
+/// Checks whether the database in `directory` could be opened, without changing anything, because a running gateway may
+/// be using it or it may not exist yet. Damage inside the file and a lock held by another process are detected only by
+/// actually opening the database.
 pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
     let unusable = |path: &Path, reason: io::Error| DatabaseOpenError::Io {
         path: path.to_owned(),
@@ -163,7 +164,7 @@ pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
         let may = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK;
         rustix::fs::access(path, may).map_err(|error| unusable(path, error.into()))
     };
-    // What is not there yet is made in the nearest directory that is.
+    // If the directory does not exist yet, check its nearest existing ancestor, in which it would be created.
     let mut there = directory;
     let is_directory = loop {
         match fs::metadata(there) {
@@ -197,15 +198,17 @@ pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
     }
 }
 
-/// Returns the sequence of the last message, or `None` if there has been none. Does not open the database.
+/// Returns the sequence number of the last message, or `None` if there has been none. Does not open the database.
 pub fn last_sequence(directory: &Path) -> Option<u64> {
     let next = fs::read(directory.join(MARK)).ok()?;
     u64::from_be_bytes(*next.first_chunk()?).checked_sub(1)
 }
 
-/// The next sequence, noted in a file of its own after each commit. It is not synced: it may be behind the
-/// database, after a power cut, but never ahead of it. Where it is ahead, acknowledged commits are gone: the
-/// database takes a damaged last commit for one that was never finished.
+/// A separate file that records the next sequence number after each commit, to detect lost commits.
+///
+/// The file is not synced, so after a power failure it may lag behind the database, but it is never written ahead of
+/// it. If it is ahead, acknowledged commits have been lost. The database cannot detect this itself, because it treats a
+/// damaged last commit as one that never completed.
 pub(super) struct SequenceFile {
     file: File,
     next: Option<u64>,
@@ -229,7 +232,7 @@ impl SequenceFile {
         Ok(Self { file, next })
     }
 
-    /// Notes the next sequence, after the commit that made it so.
+    /// Records the next sequence number. This must be called only after the commit that advanced it.
     pub(super) fn set(&self, next: u64) -> io::Result<()> {
         self.file.write_all_at(&next.to_be_bytes(), 0)
     }
@@ -257,7 +260,8 @@ fn open_file(directory: &Path) -> Result<Database, DatabaseOpenError> {
     }
 }
 
-/// Opens a database that is there. One of an earlier release gets the tables that it lacks; that release still reads it.
+/// Opens an existing database. If an earlier release created it, the missing tables are added, and that release can
+/// still read it.
 fn existing(path: PathBuf, marker: PathBuf) -> Result<Database, DatabaseOpenError> {
     match fs::metadata(&path) {
         Ok(metadata) if metadata.len() > 0 => {
@@ -303,14 +307,15 @@ fn unwritten(path: &Path, error: RecordError) -> DatabaseOpenError {
 
 fn builder() -> Builder {
     let mut builder = Builder::new();
-    // Without it, damage inside a cleanly closed file would show as wrong answers.
+    // Without the integrity check, damage inside a cleanly closed file would cause wrong results instead of an error.
     builder
         .set_check_integrity_on_open(true)
         .set_cache_size(CACHE);
     builder
 }
 
-/// Syncs both: the marker follows the database onto the disk, never the other way round.
+/// Writes the marker file. The directory is synced before and after, so that the marker never reaches the disk before
+/// the database file.
 fn write_marker(directory: &Path, marker: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()?;
     fs::write(marker, MARKER_TEXT)?;

@@ -1,9 +1,11 @@
-//! Which messages there are, which of them are hidden, and which group gives out the next: in memory, rebuilt from the
-//! database whenever that is opened.
+//! The in-memory index of the embedded queues. It tracks which messages exist, which are hidden, and which message
+//! group is delivered next. It is rebuilt whenever the database is opened.
 //!
-//! Only the writer's thread changes it, inside the transaction that makes the same change durable. After a commit that
-//! failed it says too much, until the database is opened anew: nothing of such a batch was told to anybody.
-//! A group with a message in flight gives out nothing after it.
+//! Only the writer thread changes the indexed state, within the transaction that makes the same change durable. After a
+//! failed commit, the index contains uncommitted changes until the database is reopened, but no result of the failed
+//! batch has been returned to a caller.
+//!
+//! While a message is in flight, no later message of its group is delivered.
 
 mod queue;
 
@@ -20,27 +22,28 @@ use queue::QueueIndex;
 
 pub(super) use queue::MessageState;
 
-/// The longest time for which a delete can be repeated: far longer than an SDK retries.
+/// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
 const RECEIPT_KEPT: Duration = Duration::from_mins(5);
 
-/// Both queues.
+/// The index of the event queue and the dead-letter queue.
 pub(super) struct MessageIndex {
     lines: [QueueIndex; 2],
     policy: QueuePolicy,
-    /// The receipts of deleted messages, by when they are forgotten. Until then their deletes can be repeated.
+    /// The receipts of deleted messages, as (expiry time, sequence number). A delete can be repeated until its receipt
+    /// expires.
     receipts: BTreeSet<(u64, u64)>,
-    /// The moment from which retention counts at the earliest, in ms since 1970: when the limits began, or the database was
-    /// opened after that. `None` before they begin.
+    /// The earliest time from which retention is measured, in milliseconds since the Unix epoch. This is when the
+    /// limits took effect or when the database was opened, whichever is later. `None` until the limits take effect.
     limited_since: Option<u64>,
-    /// True while no message may be written, and so none moved.
+    /// True while the disk is full, in which case messages can be neither written nor moved.
     pub(super) is_disk_full: bool,
 }
 
-/// What a receive takes, by sequence.
+/// The messages that a receive selected, with their sequence numbers.
 #[derive(Debug, Default)]
 pub(super) struct ReceiveSelection {
     pub(super) given: Vec<(u64, MessageState)>,
-    /// Received too often: to be moved to the dead-letter queue.
+    /// Messages that have reached the maximum receive count and must be moved to the dead-letter queue.
     pub(super) dead: Vec<(u64, MessageState)>,
 }
 
@@ -59,19 +62,20 @@ impl MessageIndex {
         &mut self.lines[queue as usize]
     }
 
-    /// Keeps the receipt of a message that was deleted in flight.
+    /// Keeps the receipt of a message that was deleted while in flight, so that the delete can be repeated.
     pub(super) fn keep_receipt(&mut self, sequence: u64, hidden_until: u64, now: u64) {
         let until = hidden_until.min(now + millis(RECEIPT_KEPT));
         self.receipts.insert((until, sequence));
     }
 
-    /// Forgets a receipt whose time is over, and returns its sequence.
+    /// Removes one expired receipt, if there is one, and returns its sequence number.
     pub(super) fn forget_receipt(&mut self, now: u64) -> Option<u64> {
         self.receipts.first().filter(|(until, _)| *until <= now)?;
         self.receipts.pop_first().map(|(_, sequence)| sequence)
     }
 
-    /// Lets retention count from now, and the water marks from this sequence.
+    /// Puts the limits into effect. Retention is measured from `now`, and messages from sequence number `from` onward
+    /// count toward the backpressure water marks.
     pub(super) fn begin_limits(&mut self, from: u64, now: u64) {
         self.limited_since = Some(now);
         let line = self.line(QueueId::Events);
@@ -87,7 +91,7 @@ impl MessageIndex {
         }
     }
 
-    /// Returns whether a message's time in a queue is over.
+    /// Returns whether a message has exceeded the queue's retention period.
     fn is_over(&self, queue: QueueId, entry: &MessageState, now: u64) -> bool {
         let since = self
             .limited_since
@@ -96,13 +100,13 @@ impl MessageIndex {
         since.is_some_and(|since| since.max(entry.since).saturating_add(kept) <= now)
     }
 
-    /// Takes a message in.
+    /// Adds a message to a queue's index.
     pub(super) fn add(&mut self, queue: QueueId, sequence: u64, entry: MessageState, now: u64) {
         self.line(queue).add(sequence, entry, now);
     }
 
-    /// Returns whether a receive would find something, what is kept for too long aside; and when that changes by itself, if
-    /// it does, in ms since 1970.
+    /// Returns whether a receive would find a message, ignoring retention. Also returns when the next visibility
+    /// timeout expires, if any, in milliseconds since the Unix epoch.
     pub(super) fn is_ready(
         &mut self,
         queue: QueueId,
@@ -116,7 +120,8 @@ impl MessageIndex {
         (is_repeated || line.next_group().is_some(), next)
     }
 
-    /// Picks messages in order, as many of one group as there are before the next group, and hides them.
+    /// Selects up to `max` messages in order and hides them. All available messages of one group are taken before the
+    /// next group is considered.
     pub(super) fn pick(
         &mut self,
         queue: QueueId,
@@ -131,7 +136,7 @@ impl MessageIndex {
         };
         let line = self.line(queue);
         line.wake(now);
-        // Hidden at least for a moment, or it would not be in flight at all.
+        // Hide the messages for at least 1 ms, because otherwise they would never count as in flight.
         let until = now.saturating_add(hide_ms.max(1));
         if let Some(again) = attempt.and_then(|attempt| line.again(attempt, now)) {
             let given = again.into_iter().filter_map(|sequence| {
@@ -176,7 +181,8 @@ impl MessageIndex {
         picked
     }
 
-    /// Removes a message that is in flight by this handle, and keeps its receipt. `false` where the queue no longer has it.
+    /// Removes the in-flight message that `handle` refers to, and keeps its receipt. Returns `false` if the message is
+    /// no longer in the queue.
     pub(super) fn delete(&mut self, handle: ReceiptHandle, now: u64) -> Result<bool, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
@@ -188,7 +194,7 @@ impl MessageIndex {
         Ok(true)
     }
 
-    /// Hides a message that is in flight by this handle for so long from now on.
+    /// Sets the visibility timeout of the in-flight message that `handle` refers to, to `hide_ms` from now.
     pub(super) fn hide(
         &mut self,
         handle: ReceiptHandle,
@@ -206,7 +212,7 @@ impl MessageIndex {
         hidden.ok_or(HandleError::Expired)
     }
 
-    /// Removes at most `limit` messages that were there for as long as the queue keeps them and are not in flight.
+    /// Removes up to `limit` messages that have exceeded the retention period and are not in flight.
     pub(super) fn expire(&mut self, queue: QueueId, limit: usize, now: u64) -> Vec<u64> {
         self.line(queue).wake(now);
         let entries = self.lines[queue as usize].entries.iter();
@@ -219,17 +225,18 @@ impl MessageIndex {
         expired
     }
 
-    /// Returns whether [`Self::expire`] would remove something.
+    /// Returns whether [`Self::expire`] would remove a message.
     pub(super) fn has_expired(&self, now: u64) -> bool {
         QueueId::ALL.into_iter().any(|queue| {
             let first = self.lines[queue as usize].entries.first_key_value();
-            // One whose visibility has ended is held by nobody, although nothing has looked since.
+            // `is_hidden` is updated lazily, so also check whether the visibility timeout has expired.
             let is_held = |entry: &MessageState| entry.is_hidden && entry.hidden_until > now;
             first.is_some_and(|(_, entry)| !is_held(entry) && self.is_over(queue, entry, now))
         })
     }
 
-    /// Removes at most `limit` messages before this sequence, in flight or not, and keeps their receipts.
+    /// Removes up to `limit` messages with a sequence number below `before`, including in-flight messages, and keeps
+    /// the receipts of those that have been received.
     pub(super) fn purge(
         &mut self,
         queue: QueueId,
@@ -252,7 +259,8 @@ impl MessageIndex {
         found
     }
 
-    /// Returns whether a queue may be purged now; that counts as done.
+    /// Returns whether a queue may be purged now, which is allowed once per minute. If so, records the time of the
+    /// purge.
     pub(super) fn may_purge(&mut self, queue: QueueId, now: u64) -> bool {
         const REST: Duration = Duration::from_mins(1);
         let line = self.line(queue);
@@ -264,7 +272,8 @@ impl MessageIndex {
         may
     }
 
-    /// Removes at most `limit` messages before this sequence that are not in flight, for them to be moved.
+    /// Removes and returns up to `limit` messages that have a sequence number below `before` and are not in flight, so
+    /// that the caller can move them to the other queue.
     pub(super) fn leave(
         &mut self,
         queue: QueueId,
@@ -284,18 +293,18 @@ impl MessageIndex {
         left.collect()
     }
 
-    /// Returns the size of all messages.
+    /// Returns the total size of the messages in both queues, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.lines.iter().map(|line| line.bytes).sum()
     }
 
-    /// Returns the last sequence of a queue.
+    /// Returns the highest sequence number in a queue.
     pub(super) fn last(&self, queue: QueueId) -> Option<u64> {
         let last = self.lines[queue as usize].entries.last_key_value();
         last.map(|(sequence, _)| *sequence)
     }
 
-    /// Tells what a queue looks like.
+    /// Returns the depth of a queue and the age of its oldest message.
     pub(super) fn state(&self, queue: QueueId, now: u64) -> QueueState {
         let line = &self.lines[queue as usize];
         let in_flight = line.deadlines.range((now + 1, 0)..).count() as u64;

@@ -1,35 +1,39 @@
-//! Claims at work: in this process's memory alone. The file's lock makes that safe, and a start begins
-//! without any, so claims of an earlier boot are dead.
+//! The claims that are being processed, which the embedded store keeps only in memory.
 //!
-//! What is durable comes first: once an event is recorded as accepted, a claim that is left here means
-//! nothing. Read and decide under one lock, or an owner could be made of an event just settled.
+//! This is safe because the file lock excludes other processes. The table starts empty, so a restart discards all
+//! claims that were in flight.
+//!
+//! The database takes precedence: once an event is durably accepted, any entry for it in this table is ignored. Reading
+//! the database and deciding on a claim must happen under the table's lock. Otherwise a delivery could become the owner
+//! of an event that has just been settled.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::store::{Claim, ClaimRequest, ClaimResult, ClaimState, ClaimToken, Release, rules};
 
-/// Claims that are held before the expired ones are first looked for.
+/// The table size at which expired claims are first removed.
 const SWEEP_FROM: usize = 1024;
-/// Claims that are held before lapsed ones go that the queue knows no copy of any more: a later owner of one sends
-/// a second message without a flag.
+/// The table size from which claims are also removed if their lease has expired and the queue's deduplication window
+/// has passed. A later owner of such an event sends a second message without the `possible-duplicate` flag.
 const LAPSED_FROM: usize = 16_384;
 
-/// Claims at work, by key.
+/// The claims that are being processed, by key.
 pub(super) struct InFlightClaims {
     table: Mutex<ClaimTable>,
 }
 
 struct ClaimTable {
     claims: HashMap<String, Claim>,
-    /// How long the queue knows a copy, in ms. A lapsed claim that is older says nothing that a flag does not.
+    /// The queue's deduplication window, in milliseconds. An abandoned claim that is older than this serves only to
+    /// flag the next message as a possible duplicate.
     window: u64,
-    /// How many claims there may be before expired ones are removed.
+    /// The table size that triggers the next cleanup.
     sweep_at: usize,
 }
 
 impl InFlightClaims {
-    /// Makes none yet; the queue knows a copy for `window` ms.
+    /// Creates an empty table. `window` is the queue's deduplication window in milliseconds.
     pub(super) fn new(window: u64) -> Self {
         let claims = HashMap::new();
         Self {
@@ -45,7 +49,7 @@ impl InFlightClaims {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Claims an event. `durable` reads what the database says of it.
+    /// Claims an event. `durable` reads the event's record from the database, and is called under the table's lock.
     pub(super) fn claim<E>(
         &self,
         request: &ClaimRequest,
@@ -62,12 +66,12 @@ impl InFlightClaims {
         Ok(claimed)
     }
 
-    /// Returns what is known of an event whose durable record, if any, is `durable`.
+    /// Returns the current claim of an event, given its record in the database, if any.
     pub(super) fn find(&self, key: &str, durable: Option<Claim>, now: u64) -> Option<Claim> {
         current(durable, self.table().claims.get(key), now)
     }
 
-    /// Like [`Self::find`], where what is durable may just be changing.
+    /// Like [`Self::find`], but reads the database under the table's lock, for callers that may race with a commit.
     pub(super) fn look<E>(
         &self,
         key: &str,
@@ -78,7 +82,7 @@ impl InFlightClaims {
         Ok(current(durable()?, table.claims.get(key), now))
     }
 
-    /// Gives a claim up, if the token holds it.
+    /// Releases a claim if `token` still owns it.
     pub(super) fn release(&self, key: &str, token: ClaimToken, how: Release) {
         let mut table = self.table();
         let claim = table.claims.get_mut(key);
@@ -89,14 +93,15 @@ impl InFlightClaims {
         }
     }
 
-    /// The event is durably accepted.
+    /// Removes the in-memory claim of an event that has been durably accepted.
     pub(super) fn remove(&self, key: &str) {
         self.table().claims.remove(key);
     }
 }
 
 impl ClaimTable {
-    /// Conditions never rely on it: it bounds the memory, at a constant cost for each claim.
+    /// Removes old claims to bound memory use, at an amortized constant cost per claim. The claim rules check expiry
+    /// themselves and do not rely on this.
     fn sweep(&mut self, now: u64) {
         if self.claims.len() >= self.sweep_at.max(SWEEP_FROM) {
             let window = self.window;
@@ -112,7 +117,8 @@ impl ClaimTable {
     }
 }
 
-/// Returns an accepted record, else the claim at work, else an open record that an operator left, whose lease is over.
+/// Returns the current claim of an event. An accepted record in the database takes precedence, followed by the
+/// in-memory claim, followed by a record that was reopened by `forget`, whose lease counts as expired.
 fn current(durable: Option<Claim>, at_work: Option<&Claim>, now: u64) -> Option<Claim> {
     let durable = durable.filter(|claim| !claim.is_expired(now));
     match durable {
@@ -161,7 +167,7 @@ mod tests {
     fn lapsed_claims_that_the_queue_knows_no_copy_of_do_not_pile_up() {
         let processing = InFlightClaims::new(WINDOW);
         for n in 0..10 * LAPSED_FROM {
-            // Their owners die, a hundred in a second, with a queue that keeps copies for five minutes.
+            // Simulate 100 abandoned claims per second, with a deduplication window of five minutes.
             claim(&processing, n, NOON + 10 * n as u64);
         }
         let kept = processing.table().claims.len();

@@ -1,7 +1,8 @@
-//! What stands in the database's tables, and how it is written.
+//! The tables of the embedded database, and the encoding of their records.
 //!
-//! Few tables, and only one of them keyed by what providers choose: each random key of a batch costs a page.
-//! Messages are in the order of their sequence, which is every group's order too.
+//! There are few tables, and accepting an event writes to only one that is keyed by provider-chosen ids, because each
+//! random key in a batch dirties another page. Messages are stored in sequence order, which is also their order within
+//! each message group.
 
 use std::sync::Arc;
 
@@ -19,30 +20,32 @@ use crate::store::Claim;
 
 /// Claim records as JSON, by claim key.
 const CLAIMS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("claims");
-/// Claim keys by (`expires_at` in seconds, a number that tells equal ones apart).
+/// Claim keys by (`expires_at` in seconds, a number that distinguishes claims with the same expiry).
 const EXPIRY: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("expiry");
-/// Messages by sequence: the length of the JSON head in 4 bytes, the head, the body.
+/// Messages by sequence number. A record consists of the length of the JSON header in 4 bytes, the header, and the
+/// body.
 pub(super) const MESSAGES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("messages");
-/// Messages of the dead-letter queue, in the same form.
+/// The messages of the dead-letter queue, in the same format as [`MESSAGES`].
 const DEAD: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dead-messages");
-/// What became of a message of either queue, by its sequence: see [`ReceiveRecord`].
+/// The receive state of the messages in both queues, by sequence number. See [`ReceiveRecord`].
 pub(super) const RECEIVED: TableDefinition<'_, u64, ReceiveRecord> =
     TableDefinition::new("received");
-/// When deduplication ids that no claim remembers were sent (ms since 1970).
+/// When each deduplication id was sent, in milliseconds since the Unix epoch. Ids that an accepted claim already
+/// records need no row.
 const SENT: TableDefinition<'_, &str, u64> = TableDefinition::new("sent");
-/// Those ids by (when they were sent, the sequence of their message).
+/// The ids in [`SENT`] by (send time, message sequence number), for removing them in order of age.
 const SENT_ORDER: TableDefinition<'_, (u64, u64), &str> = TableDefinition::new("sent-order");
-/// Numbers of the database itself.
+/// Database-wide counters, by name.
 const NUMBERS: TableDefinition<'_, &str, u64> = TableDefinition::new("numbers");
 
 const NEXT_SEQUENCE: &str = "next-sequence";
 const LIMITED_FROM: &str = "consumed-from";
 const PEAK: &str = "peak-bytes";
 
-/// The usual size of a claim with its entry in `expiry`, in bytes.
+/// The typical size of a claim record plus its entry in the `expiry` table, in bytes.
 const CLAIM_BYTES: u64 = 512;
 
-/// What is wrong with a record, or with the database under it.
+/// An error from the database, or a damaged record.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecordError {
     #[error(transparent)]
@@ -70,12 +73,20 @@ from_redb!(
     redb::CompactionError
 );
 
-/// When a message came into its queue (0: as its record says), how often it was received, when first and last, the
-/// number of that receive, and until when it is hidden (ms since 1970). Absent for one that was never received. The
-/// row of a deleted message stays for a while, as the receipt by which a repeated delete is known.
+/// The receive state of a message. Times are in milliseconds since the Unix epoch. The fields are:
+///
+/// 1. when the message entered its queue, or 0 to use the time in the message's record
+/// 2. the receive count
+/// 3. when the message was first received
+/// 4. when the message was last received
+/// 5. the nonce in the latest receipt handle
+/// 6. when the visibility timeout expires
+///
+/// A message that has never been received or moved has no row. The row of a deleted message is kept for a while as a
+/// receipt, so that a repeated delete can be recognized.
 pub(super) type ReceiveRecord = (u64, u32, u64, u64, u64, u64);
 
-/// An entry of an order: where it stands, and what it names.
+/// An entry of a time-ordered table: its (time, number) key, and the claim key or deduplication id that it refers to.
 pub(super) type ExpiryEntry = ((u64, u64), String);
 
 /// The tables, open for writing.
@@ -91,7 +102,7 @@ pub(super) struct Tables<'a> {
 }
 
 impl<'a> Tables<'a> {
-    /// Opens the tables, making those that are not there.
+    /// Opens the tables, creating any that do not exist.
     pub(super) fn open(transaction: &'a WriteTransaction) -> Result<Self, RecordError> {
         Ok(Self {
             claims: transaction.open_table(CLAIMS)?,
@@ -120,14 +131,14 @@ impl<'a> Tables<'a> {
             .transpose()
     }
 
-    /// Remembers that a deduplication id was sent, with the message of that sequence.
+    /// Records that a deduplication id was sent at `now`, in the message with sequence number `next`.
     pub(super) fn remember(&mut self, id: &str, now: u64, next: u64) -> Result<(), RecordError> {
         self.sent.insert(id, now)?;
         self.sent_order.insert((now, next), id)?;
         Ok(())
     }
 
-    /// Returns at most `limit` entries of an order, up to and including `ends`.
+    /// Returns up to `limit` entries of a time-ordered table whose keys are less than or equal to `ends`.
     pub(super) fn due(
         order: &Table<'a, (u64, u64), &'static str>,
         ends: (u64, u64),
@@ -140,13 +151,13 @@ impl<'a> Tables<'a> {
         due.collect()
     }
 
-    /// Notes the first message that counts against the water marks.
+    /// Records the sequence number of the first message that counts toward the backpressure water marks.
     pub(super) fn set_limited_from(&mut self, from: u64) -> Result<(), RecordError> {
         self.numbers.insert(LIMITED_FROM, from)?;
         Ok(())
     }
 
-    /// Returns how much is stored, given the bytes of the messages.
+    /// Returns the current and peak size of the stored data. `messages` is the total size of the messages in bytes.
     pub(super) fn stored(&self, messages: u64) -> Result<StoredBytes, RecordError> {
         stored_in(&self.claims, &self.numbers, messages)
     }
@@ -162,7 +173,8 @@ impl<'a> Tables<'a> {
     }
 }
 
-/// Returns how much is stored as of the last commit, given the bytes of the messages.
+/// Returns the current and peak size of the stored data as of the last commit. `messages` is the total size of the
+/// messages in bytes.
 pub(super) fn stored(database: &Database, messages: u64) -> Result<StoredBytes, RecordError> {
     let read = database.begin_read()?;
     stored_in(
@@ -183,7 +195,7 @@ fn stored_in(
     })
 }
 
-/// Makes a change in a transaction of its own.
+/// Runs `change` in a new write transaction and commits it.
 pub(super) fn change(
     database: &Database,
     change: impl FnOnce(&mut Tables<'_>) -> Result<(), RecordError>,
@@ -193,7 +205,7 @@ pub(super) fn change(
     Ok(transaction.commit()?)
 }
 
-/// Names the table of a queue's messages.
+/// Returns the definition of the table that holds a queue's messages.
 pub(super) fn queue(queue: QueueId) -> TableDefinition<'static, u64, &'static [u8]> {
     match queue {
         QueueId::Events => MESSAGES,
@@ -201,13 +213,14 @@ pub(super) fn queue(queue: QueueId) -> TableDefinition<'static, u64, &'static [u
     }
 }
 
-/// Returns the sequence of the first message that counts against the water marks; `None` before the limits begin.
+/// Returns the sequence number of the first message that counts toward the backpressure water marks, or `None` if the
+/// limits have not taken effect yet.
 pub(super) fn limited_from(transaction: &ReadTransaction) -> Result<Option<u64>, RecordError> {
     let numbers = transaction.open_table(NUMBERS)?;
     Ok(numbers.get(LIMITED_FROM)?.map(|from| from.value()))
 }
 
-/// Returns the sequence of the next message.
+/// Returns the sequence number of the next message.
 pub(super) fn next_sequence(database: &Database) -> Result<u64, RecordError> {
     let transaction = database.begin_read()?;
     let numbers = transaction.open_table(NUMBERS)?;
@@ -223,7 +236,7 @@ pub(super) fn read_claim(database: &Database, key: &str) -> Result<Option<Claim>
         .transpose()
 }
 
-/// Counts how many deduplication ids are remembered, and how many of them in their order.
+/// Returns the number of rows in the `sent` and `sent-order` tables.
 #[cfg(test)]
 pub(super) fn remembered(database: &Database) -> Result<(u64, u64), RecordError> {
     let transaction = database.begin_read()?;
@@ -234,12 +247,12 @@ pub(super) fn remembered(database: &Database) -> Result<(u64, u64), RecordError>
     Ok((ids.len()?, order.len()?))
 }
 
-/// Returns a claim's record.
+/// Serializes a claim for storage.
 pub(super) fn encode_claim(claim: &Claim) -> Result<Vec<u8>, RecordError> {
     Ok(serde_json::to_vec(claim)?)
 }
 
-/// A message, written as far as it can be while its place is not known.
+/// A message that is serialized except for its sequence number and send time, which the writer assigns later.
 pub(super) struct EncodedMessage {
     json: Vec<u8>,
     body: Bytes,
@@ -255,13 +268,13 @@ impl EncodedMessage {
         })
     }
 
-    /// Returns the most disk space that storing it takes: its record rounded up to a power of two, and the pages that its
-    /// claim changes.
+    /// Returns an upper bound on the disk space that storing the message needs. It allows for the record being rounded
+    /// up to a power of two, and for the pages that writing its claim changes.
     pub(super) fn disk_space(&self) -> u64 {
         2 * (self.json.len() + self.body.len()) as u64 + (32 << 10)
     }
 
-    /// Returns the record of a [`StoredMessage`] that was sent now and not received yet.
+    /// Returns the record of a [`StoredMessage`] that was sent at `now` and has not been received yet.
     pub(super) fn record(&self, sequence: u64, now: u64) -> Vec<u8> {
         let front = format!(
             r#"{{"sequence":{sequence},"sent_at":{now},"receives":0,"visible_at":0,"message":"#
@@ -277,7 +290,7 @@ impl EncodedMessage {
     }
 }
 
-/// Returns a message without its body.
+/// Decodes a message record without its body.
 pub(super) fn read_head(record: &[u8]) -> Result<StoredMessage, RecordError> {
     let (length, rest) = record.split_first_chunk().ok_or(RecordError::Short)?;
     let length = u32::from_be_bytes(*length) as usize;

@@ -1,7 +1,8 @@
-//! Dead letters moved back to the events, at a rate, until all that were there at the beginning are moved.
+//! Moves messages from the dead-letter queue back to the event queue at a limited rate. A move task covers only the
+//! dead letters that existed when it started.
 //!
-//! A move lives in this process alone: what it has moved is durable, and after a restart another one does the rest. It
-//! holds the database open no longer than each of its steps takes.
+//! Move tasks are not persisted. The messages that a task has moved are durable, but after a restart a new task must be
+//! started for the rest. A task keeps the database open only for the duration of each step.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,17 +17,17 @@ use crate::queue::consume::{Consume as _, MoveStatus, MoveTask, QueueId};
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::embedded::moves";
 
-/// The most that are moved in a second (SQS API reference, StartMessageMoveTask: 500).
+/// The maximum number of messages moved per second (SQS API reference, StartMessageMoveTask: 500).
 const MOST_PER_SECOND: u32 = 500;
 
-/// How often a move takes a step.
+/// The interval between the steps of a move task.
 const STEP: Duration = Duration::from_millis(100);
 const STEPS_PER_SECOND: u32 = 10;
 
-/// Moves that are remembered (SQS API reference, ListMessageMoveTasks: 10).
+/// The number of move tasks that are kept for listing (SQS API reference, ListMessageMoveTasks: 10).
 const REMEMBERED: usize = 10;
 
-/// The moves of this process, the newest first.
+/// The recent move tasks of this process, newest first.
 #[derive(Default)]
 pub(super) struct MoveTasks(Mutex<Vec<MoveTask>>);
 
@@ -102,14 +103,15 @@ impl Embedded {
         Some(handle)
     }
 
-    /// Returns the sequence after the last dead letter: what comes later is not this move's.
+    /// Returns the sequence number that follows the last dead letter. The move task ignores dead letters that arrive
+    /// later.
     fn last_dead(&self) -> u64 {
         let last = self.queues.index().last(QueueId::Dead);
         last.map_or(0, |last| last + 1)
     }
 }
 
-/// One move on its way.
+/// The state of a running move task.
 struct RunningMove {
     moves: Arc<MoveTasks>,
     writer: mpsc::WeakSender<WriteRequest>,
@@ -121,7 +123,8 @@ impl RunningMove {
     async fn run(self, before: u64) {
         let mut steps = interval(STEP);
         steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // What a step of a slow move is short of a whole message is kept for the next.
+        // At low rates a step is entitled to a fraction of a message. `due` carries the remainder over to the next
+        // step.
         let mut due = 0;
         loop {
             steps.tick().await;
@@ -144,7 +147,8 @@ impl RunningMove {
         }
     }
 
-    /// Moves so many. `None` where that failed, or the queue is closed.
+    /// Moves up to `limit` messages and returns how many were moved, or `None` if the operation failed or the queue is
+    /// closed.
     async fn step(&self, before: u64, limit: usize) -> Option<usize> {
         let writer = self.writer.upgrade()?;
         let (result, answer) = oneshot::channel();

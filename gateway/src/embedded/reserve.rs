@@ -1,7 +1,9 @@
-//! Disk space set aside for consumers. The database copies on write, so even a delete needs room.
+//! Reserves disk space so that consumers can drain the queue when the disk is full. The database is copy-on-write, so
+//! even a delete needs free space.
 //!
-//! New events are refused before the disk runs out, since a failed commit closes the database for everybody. From then on
-//! the reserve is lent to each transaction and taken back after it, so that no other program can keep it.
+//! New events are rejected before the disk actually runs out, because a failed commit closes the database for all
+//! users. While the disk is full, the reserve is released before each transaction and reclaimed after it, so that no
+//! other program can keep the space.
 
 use std::fs::File;
 use std::io;
@@ -14,13 +16,14 @@ use rustix::process::{Resource, getrlimit};
 
 const FILE: &str = "RESERVE";
 
-/// The size of the reserve, in bytes; an eighth of a disk that is too small for that.
+/// The size of the reserve, in bytes. On a small disk it is limited to one eighth of the disk.
 const SIZE: u64 = 8 << 20;
 
-/// The time for which the disk counts as full after it refused a write. A quota does not show in its free space.
+/// How long the disk counts as full after a write failed for lack of space. This is needed because the reported free
+/// space does not reflect quotas.
 const REFUSED: Duration = Duration::from_secs(5);
 
-/// The file that holds the space.
+/// A file that occupies the reserved disk space.
 pub(super) struct DiskReserve {
     file: File,
     size: u64,
@@ -30,7 +33,7 @@ pub(super) struct DiskReserve {
 }
 
 impl DiskReserve {
-    /// Sets as much aside as there is room for.
+    /// Creates the reserve file, and allocates as much of the reserve as the free space allows.
     pub(super) fn open(directory: &Path) -> io::Result<Self> {
         let file = File::create(directory.join(FILE))?;
         let disk = fstatvfs(&file)?;
@@ -48,21 +51,24 @@ impl DiskReserve {
         Ok(reserve)
     }
 
-    /// Frees the reserve that an earlier process left. Returns whether there was one.
+    /// Deletes the reserve file that an earlier process left behind. Returns whether there was one.
     pub(super) fn remove(directory: &Path) -> bool {
         std::fs::remove_file(directory.join(FILE)).is_ok()
     }
 
-    /// Returns the free bytes as `df` counts them, with the reserve's own. A disk that tells no size has no limit.
+    /// Returns the free space as `df` reports it, plus the space held by the reserve, in bytes. A file system that
+    /// reports no size is treated as unlimited.
     fn room(&self) -> u64 {
         let disk = fstatvfs(&self.file).ok().filter(|disk| disk.f_blocks > 0);
         let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         free.saturating_add(self.held)
     }
 
-    /// Returns whether the disk is too full for so many new bytes, and lends the reserve if it is.
+    /// Returns whether the disk is too full to store `bytes` more bytes. If so, releases the reserve for the next
+    /// transaction.
     pub(super) fn lend_if_full(&mut self, bytes: u64) -> bool {
-        // Wider on the way out, or the answer would change with every transaction.
+        // Leaving the full state requires a larger margin than entering it. Otherwise the state could flip with every
+        // transaction.
         let margin = if self.is_full {
             self.size
         } else {
@@ -85,7 +91,8 @@ impl DiskReserve {
         is_full
     }
 
-    /// Takes back what is left of the reserve. Where the file system cannot set space aside, it only stays free.
+    /// Reclaims as much of the reserve as is still free. If the file system does not support preallocation, the space
+    /// is merely left free.
     pub(super) fn take_back(&mut self) {
         if self.held < self.size {
             let _ = fallocate(
@@ -98,13 +105,13 @@ impl DiskReserve {
         }
     }
 
-    /// Notes that a write failed for lack of space.
+    /// Records that a write failed for lack of space.
     pub(super) fn refused(&mut self, clock: &SharedClock) {
         self.refused = Some(Deadline::start(clock, REFUSED));
     }
 }
 
-/// Returns whether an error means that there is no room.
+/// Returns whether an I/O error was caused by a full disk, a quota or a file size limit.
 pub(super) fn lacks_room(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)

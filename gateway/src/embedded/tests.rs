@@ -93,7 +93,7 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
     assert_eq!((held.len(), held[0].sequence), (1, 11));
 }
 
-/// Waits until the writer has let go of the file.
+/// Drops the database and waits until the writer has released the file.
 async fn close(embedded: Embedded) {
     let database = Arc::clone(&embedded.database);
     drop(embedded);
@@ -171,7 +171,7 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     );
     assert_eq!(bodies(&embedded).len(), 2);
 
-    // The claim is lost, as another store could lose it: the window still knows the deduplication id.
+    // Simulate a lost claim, which can happen with other stores. The queue still remembers the deduplication id.
     let mut again = closing.clone();
     again.key = "k2".into();
     again.closes = None;
@@ -236,7 +236,7 @@ async fn damage_is_an_error_or_leaves_every_message_as_it_was() {
     let whole = fs::read(&path).unwrap();
     let expected = bodies(&open(directory.path(), &clock).unwrap());
     let mut damaged = 0;
-    // A page torn by a crash of the machine or a dying disk, at every page of the file.
+    // Corrupt each page of the file in turn, as a machine crash or a failing disk could.
     for start in (0..whole.len()).step_by(4096) {
         let mut torn = whole.clone();
         torn[start..start + 2048].fill(0xa5);
@@ -282,7 +282,7 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
     );
 }
 
-/// A disk that can be full.
+/// An in-memory storage backend that can simulate a full disk.
 #[derive(Debug, Clone)]
 struct Disk {
     inner: Arc<InMemoryBackend>,
@@ -389,7 +389,7 @@ async fn a_full_disk_refuses_until_there_is_room_and_loses_nothing() {
 
     disk.full.store(false, Ordering::SeqCst);
     clock.advance(Duration::from_secs(2));
-    // The provider's retry: accepted now, unless the failed commit had reached the disk after all.
+    // The provider retries. The event is accepted now, or is a duplicate if the failed commit did reach the disk.
     embedded
         .accept(acceptance("during", "b2", NOON))
         .await
@@ -485,7 +485,8 @@ async fn sweeping_rests_only_once_nothing_expired_is_left() {
     assert_eq!(remembered(), batch::SWEEP as u64 + 1);
     send(&embedded, "second").await;
     assert_eq!(remembered(), 2);
-    // Whether there is more is only seen by looking again; then it rests for a second.
+    // The previous sweep reached its limit, so it takes one more to see that nothing is left. Sweeping then pauses for
+    // a second.
     send(&embedded, "third").await;
     clock.advance(WINDOW);
     send(&embedded, "fourth").await;

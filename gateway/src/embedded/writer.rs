@@ -1,7 +1,9 @@
-//! The one thread that writes: takes what waits as one batch, commits it with one sync, then answers.
+//! The single writer thread. It collects pending requests into a batch, commits the batch with one sync, and then
+//! returns the results.
 //!
-//! After a failed commit nobody knows what the file holds, so the whole batch is told just that, and the
-//! database is opened anew before the next. A panic in here ends the process: the next start checks the file.
+//! After a failed commit the contents of the file are unknown. Every request in the batch therefore fails with an
+//! ambiguous error, and the database is reopened before the next batch. A panic in this thread aborts the process, and
+//! the next start checks the file.
 
 mod space;
 
@@ -26,9 +28,9 @@ use super::{Opener, SharedDatabase, WriteOperation, WriteRequest, WriteResult};
 use crate::failpoint;
 use crate::store::StoreError;
 
-/// How long an unusable database is left alone before it is opened again.
+/// The cooldown before an unusable database is reopened.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
-/// How long nothing is swept once nothing expired was left.
+/// How long the removal of expired records pauses after a sweep has removed all of them.
 const SWEEP_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
@@ -39,39 +41,40 @@ pub(super) struct Writer {
     pub(super) clock: SharedClock,
     /// How long a deduplication id is remembered.
     pub(super) window: Duration,
-    /// The sequence of the next message.
+    /// The sequence number of the next message.
     pub(super) next: u64,
-    /// Where that is noted.
+    /// The file to which `next` is written after each commit.
     pub(super) mark: Option<SequenceFile>,
     pub(super) closed: Option<ClosedState>,
-    /// Runs while nothing is swept.
+    /// The time until which the removal of expired records is paused.
     pub(super) swept: Option<Deadline>,
-    /// `None` where nobody consumes.
+    /// The reserved disk space, or `None` if consuming is disabled or the reserve could not be created.
     pub(super) reserve: Option<DiskReserve>,
     pub(super) committed_at: Instant,
-    /// Runs while no compaction is tried.
+    /// The time until which compaction is not retried after a failure.
     pub(super) failed_compaction: Option<Deadline>,
 }
 
-/// Why the database is closed, and for how long it is left alone.
+/// The error that closed the database, and the cooldown before it is reopened.
 pub(super) struct ClosedState {
     reason: String,
     rest: Deadline,
 }
 
-/// What a transaction that is not committed yet will have done.
+/// The effects of a transaction that has been written but not yet committed.
 struct UncommittedBatch {
     results: Vec<WriteResult>,
-    /// The sequence of the next message.
+    /// The sequence number of the next message.
     next: u64,
-    /// Keys of the claims that it records as accepted.
+    /// The keys of the claims that the transaction records as accepted.
     accepted: Vec<String>,
-    /// Whether it removes the last of what has expired.
+    /// True if the transaction removes all remaining expired records.
     is_swept: bool,
 }
 
 impl Writer {
-    /// Starts the thread. It ends when the last sender is gone and all that waited is written.
+    /// Starts the writer thread. It exits after the last sender has been dropped and all pending requests have been
+    /// processed.
     pub(super) fn start(mut self, mut requests: mpsc::Receiver<WriteRequest>) -> JoinHandle<()> {
         let run = move || {
             let written = catch_unwind(AssertUnwindSafe(|| {
@@ -141,7 +144,8 @@ impl Writer {
                     && lacks_room(error)
                     && !is_disk_full
                 {
-                    // New events stay out for a while, so consumers need not wait.
+                    // Reject new events for a while. That makes it safe to skip the reopen cooldown, so that consumers
+                    // do not have to wait.
                     reserve.refused(&self.clock);
                     self.closed = None;
                 }
@@ -151,7 +155,7 @@ impl Writer {
         }
     }
 
-    /// Returns the database, opened anew where it was closed after an error and has rested.
+    /// Returns the database. If it was closed after an error and the cooldown has passed, reopens it first.
     fn open(&mut self) -> Result<Arc<Database>, String> {
         if let Some(database) = self.database.load_full() {
             return Ok(database);
@@ -218,7 +222,8 @@ impl Writer {
         } = self.write(&transaction, requests, is_disk_full)?;
         failpoint::here(failpoint::INSIDE_COMMIT);
         transaction.commit()?;
-        // Not before they are durably accepted: a claim reads the database, then what is at work.
+        // Remove the in-memory claims only after the commit. A claim request reads the database and then the in-memory
+        // table, and must find the event in at least one of them.
         for key in accepted {
             self.processing.remove(&key);
         }
@@ -273,7 +278,7 @@ impl Writer {
     }
 }
 
-/// Answers everybody of a batch. Whoever has gone has its event all the same.
+/// Sends each request its result. If a caller has stopped waiting, its operation still took effect.
 fn answer(
     batch: Vec<WriteRequest>,
     results: impl IntoIterator<Item = Result<WriteResult, StoreError>>,

@@ -1,4 +1,7 @@
-//! A pair that is one database: claim and message in one transaction. "Processing" is no state here.
+//! Accepts an event when the claim store and the queue are one database.
+//!
+//! One transaction writes both the accepted claim and the message, so a new claim never passes through the `processing`
+//! state.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use crate::store::{Claim, ClaimToken, Grant, ReopenRequest};
 use crate::telemetry::Step;
 
 impl<B: Backend> Gateway<B> {
-    /// Accepts an event, unless it is known or too much waits.
+    /// Accepts an event, unless it is a duplicate or is rejected under backpressure.
     pub(super) async fn accept(&self, fused: &B::Fused, work: &PendingEvent) -> StepResult {
         let look = || fused.look(work.key.claim_key());
         match self.admit(look, work).await {
@@ -55,7 +58,8 @@ impl<B: Backend> Gateway<B> {
                     return StepResult::OtherEvent;
                 }
                 Ok(AcceptResult::Open(claim)) => {
-                    // An open record is found once: closing it is part of the transaction that follows.
+                    // The event has a claim record that is not accepted yet. Retry with that record's token, so that
+                    // the next transaction closes the record instead of returning it again.
                     closes = Some(claim.token);
                     grant = next_grant(*claim);
                     continue;
@@ -85,7 +89,7 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-/// Returns what the owner of an open record sends with.
+/// Returns the send parameters for a delivery that takes over a claim record that is not accepted yet.
 fn next_grant(claim: Claim) -> Grant {
     Grant {
         generation: claim.generation,

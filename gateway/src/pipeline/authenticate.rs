@@ -1,5 +1,7 @@
-//! Asks the source's plugin about a delivery, fetches the keys that it needs, and holds the signed time against the
-//! source's tolerance. Knows nothing of events' keys, claims and queues.
+//! Authenticates a delivery: calls the source's plugin, fetches any verification keys that the plugin needs, and checks
+//! the signed timestamp against the source's tolerance.
+//!
+//! This module does not deal with event keys, claims or queues.
 
 mod rejection;
 
@@ -18,11 +20,11 @@ use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::{Step, target};
 use crate::tenants::{ReadySource, Source};
 
-/// The most keys by URL that are fetched for one delivery.
+/// The maximum number of verification keys that are fetched from URLs for one delivery.
 const MAX_FETCHES: u32 = 3;
 
 impl<B: Backend> Gateway<B> {
-    /// Asks the plugin, and holds the signed time against the source's tolerance.
+    /// Calls the source's plugin, and checks the signed timestamp against the source's tolerance.
     pub(super) async fn authenticate(
         &self,
         source: &Source,
@@ -77,7 +79,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Calls the plugin, and again after each key by URL that it lacks is fetched.
+    /// Calls the plugin. Whenever the plugin reports that it needs a key from a URL, fetches that key and calls the
+    /// plugin again.
     async fn ask(
         &self,
         source: &Source,
@@ -107,7 +110,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Has a key by URL fetched that the plugin needs. Its own time is bounded too: this is the provider's.
+    /// Fetches a verification key that the plugin needs from its URL. The fetch has its own timeout; `deadline`
+    /// additionally limits it to the time by which the provider expects a response.
     #[cold]
     async fn fetch(
         &self,
@@ -122,7 +126,8 @@ impl<B: Backend> Gateway<B> {
         fetched.map_err(|_| Outcome::Unavailable)
     }
 
-    /// Returns whether a handshake is answered now: whoever asks is not authentic, and may ask for ever.
+    /// Returns whether the rate limit allows a response to this handshake. Handshakes are not authenticated, so anyone
+    /// could send an unlimited number of them.
     fn takes_handshake(&self, source: &Source) -> bool {
         let of = (source.tenant.clone(), source.name.clone());
         if self.handshakes.check_key(&of).is_ok() {
@@ -139,7 +144,7 @@ impl<B: Backend> Gateway<B> {
         false
     }
 
-    /// Does what a handshake demands before it is answered.
+    /// Calls the confirmation URL of a handshake, which must succeed before the gateway responds to the handshake.
     #[cold]
     async fn confirm(
         &self,
@@ -178,7 +183,8 @@ fn is_bad_signature(handled: &Result<CallResult, PluginFault>) -> bool {
     matches!(verdict, Ok(Verdict::Reject(rejection)) if rejection.kind == RejectKind::BadSignature)
 }
 
-/// Returns how long before its arrival a delivery was signed, in ms; negative from the future.
+/// Returns how long before its arrival a delivery was signed, in milliseconds. The result is negative if the signed
+/// timestamp is in the future.
 fn age(delivery: &Delivery, signed_at: u64) -> i128 {
     i128::from(delivery.received_at) - i128::from(signed_at)
 }

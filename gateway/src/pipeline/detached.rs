@@ -1,8 +1,8 @@
-//! Work that whoever waits for it does meanwhile, and that goes on without them.
+//! A future that runs in the task that awaits it, and moves to its own task if it is dropped early.
 //!
-//! Mostly the work of a delivery is over before anybody else could have taken it up: done where it came, it
-//! costs no task and wakes no other thread. Dropped before its end, for whatever reason, it moves to a task of
-//! its own; so cancelling the waiter cancels nothing. Its log lines stay the delivery's there.
+//! The work on a delivery usually finishes before another thread could have picked it up. Running it inline avoids
+//! spawning a task and waking a thread. If the future is dropped before completion for any reason, the work is spawned
+//! as a task, so cancelling the waiter does not cancel the work. The spawned task keeps the delivery's log context.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -11,11 +11,12 @@ use std::task::{Context, Poll};
 use hookgate_process::log::LogContext;
 use tokio::runtime::Handle;
 
-/// The work, until its end. A panic in it ends it, as it would end a task.
+/// Wraps a future so that it runs to completion even if it is dropped. A panic ends only the wrapped future, as it
+/// would end only a spawned task.
 pub(super) struct DetachOnDrop(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
 
 impl DetachOnDrop {
-    /// Begins when it is polled or dropped.
+    /// Wraps `work`, which starts when the wrapper is first polled or dropped.
     pub(super) fn new(work: impl Future<Output = ()> + Send + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }
@@ -39,7 +40,7 @@ impl Future for DetachOnDrop {
 
 impl Drop for DetachOnDrop {
     fn drop(&mut self) {
-        // Where there is no runtime any more, the process ends.
+        // If there is no runtime any more, the process is exiting and the work is discarded.
         if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
             match LogContext::current() {
                 Some(about) => runtime.spawn(about.during(work)),

@@ -1,7 +1,8 @@
-//! Names an authenticated event: by its id where it has one, else by its content.
+//! Derives the key of an authenticated event from its id or, if it has no id, from its content.
 //!
-//! Losing an event is a hundred times worse than doubling it. So an id never stands for two contents, unless the
-//! source says that it does. Pure but for the log: no store and no queue is asked here.
+//! Losing an event is far worse than delivering it twice. Two deliveries with the same id and different content are
+//! therefore treated as different events, unless the source is configured otherwise. This module logs and updates
+//! metrics, but never calls the claim store or the queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,18 +27,18 @@ use crate::store::{Claim, ContentDigests};
 use crate::telemetry::target;
 use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};
 
-/// The relation of a delivery to an event that was accepted before.
+/// How a delivery relates to a previously accepted event with the same key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Recurrence {
-    /// A copy.
+    /// A duplicate of the accepted event.
     Copy,
-    /// Another event, with the same id and another content.
+    /// A different event with the same id but different content.
     OtherEvent,
-    /// The same event, which somebody asked the provider for.
+    /// The same event, arriving so long after its acceptance that it counts as a manually requested redelivery.
     Redelivery,
 }
 
-/// An authenticated delivery, before it has a name.
+/// An authenticated delivery whose event key has not been derived yet.
 pub(super) struct AuthenticatedDelivery {
     pub(super) delivery: Arc<Delivery>,
     pub(super) event: Event,
@@ -47,7 +48,7 @@ pub(super) struct AuthenticatedDelivery {
 }
 
 impl<B: Backend> Gateway<B> {
-    /// Names the event, and settles all that does not depend on what is known of it.
+    /// Derives the event key and every other property that does not depend on the contents of the claim store.
     pub(super) fn identify(
         &self,
         source: &Arc<Source>,
@@ -66,7 +67,8 @@ impl<B: Backend> Gateway<B> {
         if event.id.is_none() && !is_single && policy.no_event_id == NoEventId::Reject {
             return Err(self.reject(source, &delivery, RejectKind::NoEventId, "no event id"));
         }
-        // An empty one is there, but cannot be read: the content stands for it.
+        // An empty id means that the delivery has an id that the plugin cannot read. The event is then identified by
+        // its content.
         event.id = event.id.filter(|id| !id.is_empty());
         let id = if is_single {
             event_id(&delivery.id.to_string())
@@ -113,7 +115,7 @@ impl<B: Backend> Gateway<B> {
         Ok(work)
     }
 
-    /// Returns how long the claim of an event with an id lives.
+    /// Returns the claim TTL for an event that has an id.
     fn claim_ttl(&self, source: &Source) -> Duration {
         let ttl = source.policy.claim_ttl;
         if !source.policy.claim_ttl_follows_queue {
@@ -122,8 +124,10 @@ impl<B: Backend> Gateway<B> {
         ttl.max(self.queue_limits.load().claims_live)
     }
 
-    /// Gives an event whose id is another event's a key of its own, made of id and content. Fails where it has that: a
-    /// record that contradicts its own key is nobody's.
+    /// Switches an event whose id belongs to another event to a key that is derived from both its id and its content.
+    ///
+    /// Fails if the event already has such a key, because the stored record then contradicts its own key and cannot
+    /// belong to any event.
     pub(super) fn rename(&self, work: &mut PendingEvent) -> Result<(), Outcome> {
         if let Identity::Distinct(..) = work.key.identity() {
             let key = work.key.claim_key();
@@ -143,7 +147,7 @@ impl<B: Backend> Gateway<B> {
         Ok(())
     }
 
-    /// Returns what a delivery is to an event that was accepted before.
+    /// Classifies a delivery by comparing it with the claim of a previously accepted event.
     pub(super) fn known(&self, work: &PendingEvent, claim: &Claim) -> Recurrence {
         if work.is_other_than(claim) {
             return Recurrence::OtherEvent;
@@ -158,14 +162,15 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Tells the operator that a known event is sent once more, and why.
+    /// Logs and counts that a previously accepted event is sent again because of the `redelivery` option.
     pub(super) fn tell_redelivered(&self, work: &PendingEvent) {
         let id = work.event.id.as_deref().unwrap_or("none");
         self.telemetry.redelivered(&work.source.metrics);
         tracing::info!(target: target::PIPELINE, id, hint = "because of `redelivery`", "redelivered");
     }
 
-    /// Returns the outcome of a copy. One of another content is counted and told: it is dropped because of its id.
+    /// Returns the outcome for a duplicate. If its content differs from the accepted event's, it is being dropped only
+    /// because of its id, so it is also counted and logged as a warning.
     pub(super) fn duplicate(&self, work: &PendingEvent, claim: Claim) -> Outcome {
         let id = work.event.id.as_deref().unwrap_or("none");
         if work.content.is_of(&claim) {
@@ -187,7 +192,7 @@ impl<B: Backend> Gateway<B> {
 }
 
 impl PendingEvent {
-    /// Makes id and content the key.
+    /// Replaces the event key with one that is derived from both the id and the content.
     pub(super) fn make_distinct(&mut self) {
         let Identity::Id(id) = self.key.identity() else {
             return;
@@ -203,23 +208,25 @@ impl PendingEvent {
         }
     }
 
-    /// Returns whether a record is that of another event, which has the same id.
+    /// Returns whether a claim record belongs to a different event that has the same id.
     pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
         self.source.policy.same_id != SameIdPolicy::Alone && !self.content.is_of(claim)
     }
 }
 
-/// Returns the digest of what makes the delivery's event, and how records hold it.
+/// Returns the digest of the event's content, and the forms of that digest that claim records store.
 ///
-/// Of a plain POST that is the SHA-256 of its body, as release 0.1.0 has it. Where the request or the manifest has more,
-/// or less, it is made of parts, each with its name and length, so that no two deliveries' parts run together.
+/// For a plain POST, the digest is the SHA-256 of the body, as in release 0.1.0. If the request or the plugin's
+/// manifest adds to the content or excludes some of it, the digest covers a list of parts. Each part is prefixed with
+/// its name and length, so that different lists of parts never produce the same input.
 fn content(
     delivery: &Delivery,
     event: &Event,
     verified: &Verification,
     rules: &IdentityRules,
 ) -> (Fingerprint, ContentDigests) {
-    // Where fields are signed and not the request, nothing else of it counts: anybody can change that.
+    // If the signature covers only selected fields, the rest of the request is not content, because anyone could change
+    // it.
     let is_whole = verified.content.is_none();
     let query = delivery.query().filter(|_| is_whole);
     let query = query.map(|came| in_told_order(rules.told_query.as_deref(), came));
@@ -273,12 +280,13 @@ fn content(
     if let Some(content) = &verified.content {
         part("content", &[content]);
     } else {
-        // A retry may be compressed anew, to other bytes.
+        // Use the decompressed body, because a retry may be compressed to different bytes.
         let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
         part("body", &json::without(body, &rules.varying));
     }
     let fingerprint = Fingerprint(digest.finish());
-    // Records of version 1 hold the raw body's digest, which says nothing of what is beside it.
+    // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an
+    // empty digest, which matches no such record.
     let of_version_1 = if has_more {
         String::new()
     } else {
@@ -291,19 +299,19 @@ fn content(
     (fingerprint, content)
 }
 
-/// Returns the digest of a body and what the plugin adds to it, as release 0.1.0 makes it.
+/// Returns the digest of a body and the plugin's `extra` values, computed as in release 0.1.0.
 fn with_extra(body: &[u8], extra: &[(String, String)]) -> [u8; 32] {
     let mut digest = Sha256::new();
     let texts = extra.iter().flat_map(|(name, value)| [name, value]);
     for part in std::iter::once(body).chain(texts.map(String::as_bytes)) {
-        // Bodies are bounded far below 4 GiB by configuration.
+        // The configuration limits bodies to far less than 4 GiB.
         digest.update(&u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
         digest.update(part);
     }
     digest.finish()
 }
 
-/// Adds pieces as one text, after its length.
+/// Feeds the total length of `pieces` into the digest, followed by their concatenation.
 fn length_prefixed(digest: &mut Sha256, pieces: &[&[u8]]) {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     digest.update(&(length as u64).to_be_bytes());
@@ -312,7 +320,7 @@ fn length_prefixed(digest: &mut Sha256, pieces: &[&[u8]]) {
     }
 }
 
-/// Returns the answer where neither the plugin nor the provider demands another.
+/// Returns the response to an accepted event for which the plugin did not supply one.
 fn default_response(key: &EventKey, delivery: &Delivery, status: Option<u16>) -> Response {
     #[derive(serde::Serialize)]
     struct Ids<'a> {
@@ -323,7 +331,7 @@ fn default_response(key: &EventKey, delivery: &Delivery, status: Option<u16>) ->
         delivery_id: delivery.id,
         event_id: key.public_id(),
     };
-    // Text always serialises.
+    // Serializing a UUID and a string cannot fail.
     let body = serde_json::to_vec(&ids).unwrap_or_default();
     Response {
         status,

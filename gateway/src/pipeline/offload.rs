@@ -1,8 +1,9 @@
-//! Plugins that take long, apart from all others. Deliveries share a thread for each core: one that computes for
-//! milliseconds there would hold up everybody behind it.
+//! Runs slow plugin calls on separate threads.
 //!
-//! Such calls have threads of their own, of which a tenant has a part, so that the system's scheduler is fair to those
-//! that are quick. Which calls these are is told by the body's size, and by what the source's last ones cost.
+//! Deliveries share one runtime thread per core, so a plugin call that computes for milliseconds would delay every
+//! other delivery on its thread. Slow calls run on blocking threads instead, with a concurrency limit per tenant, so
+//! that the operating system's scheduler treats fast calls fairly. A call is expected to be slow if the body is large
+//! or compressed, or if a recent call for the same source was expensive.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -21,15 +22,16 @@ use crate::delivery::{Delivery, Name};
 use crate::outcome::Outcome;
 use crate::tenants::ReadySource;
 
-/// From this size on a body is read apart: its digest alone takes much longer than to change threads.
+/// The body size from which the plugin call is offloaded. Just hashing such a body takes much longer than switching
+/// threads.
 const LARGE: usize = 128 << 10;
-/// The fuel of a call that is long: about a millisecond.
+/// The fuel consumption from which a plugin call counts as slow. This is about one millisecond of computation.
 const LONG: u64 = 1_000_000;
-/// For how long a source's deliveries are read apart once one was long. Whoever sends one at will holds up others for
-/// one call in that time.
+/// How long a source's plugin calls are offloaded after a slow call. A sender that triggers slow calls on purpose can
+/// therefore block a runtime thread for only one call per period.
 const REMEMBERED: Duration = Duration::from_mins(1);
 
-/// Returns whether a call took so long that the source's next ones may, too.
+/// Returns whether a call was so slow that the source's next calls may be slow too.
 fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
     match handled {
         Ok(handled) => handled.fuel >= LONG,
@@ -42,11 +44,11 @@ fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
     }
 }
 
-/// The threads that tenants have for long calls.
+/// Limits how many threads each tenant can use for slow plugin calls.
 #[derive(Debug)]
 pub(super) struct OffloadPool {
     tenants: DashMap<Name, Arc<Semaphore>>,
-    /// How many each has at once.
+    /// The maximum number of concurrent offloaded calls per tenant.
     each: usize,
 }
 
@@ -61,8 +63,10 @@ impl Default for OffloadPool {
 }
 
 impl OffloadPool {
-    /// Asks the plugin: here where that is quick, else on another thread, once the tenant has one. Cancel safe: a call
-    /// that has begun goes on, and keeps its place until it ends.
+    /// Calls the plugin. A call that is expected to be fast runs on the current thread. Any other call waits for one of
+    /// the tenant's permits and runs on a blocking thread.
+    ///
+    /// This method is cancel safe: a call that has started runs to completion and holds its permit until then.
     pub(super) async fn ask(
         &self,
         tenant: &Name,
@@ -72,7 +76,7 @@ impl OffloadPool {
         now: impl Fn() -> Duration,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
         let until = ready.long_until.load(Ordering::Relaxed);
-        // A coded body may stand for a thousand times its size.
+        // A compressed body may expand to a thousand times its size.
         let is_long = delivery.body.len() >= LARGE
             || delivery.headers.contains_key(CONTENT_ENCODING)
             || until > 0 && now() < Duration::from_millis(until);
@@ -114,7 +118,7 @@ impl OffloadPool {
         let called = tokio::task::spawn_blocking(call).await;
         called.map_err(|error| match error.try_into_panic() {
             Ok(panic) => resume_unwind(panic),
-            // The runtime ends.
+            // The runtime is shutting down.
             Err(_) => Outcome::Unavailable,
         })
     }
@@ -135,13 +139,13 @@ mod tests {
     use crate::testing::{FakePlugin, event, policy, source};
     use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
 
-    /// Computes over a large body until it is told to end. Tells on which threads it ran.
+    /// A plugin that blocks on a large body until it receives a signal, and records the threads that it ran on.
     struct Computes {
         plain: FakePlugin,
         fuel: u64,
         ends: Mutex<Receiver<()>>,
         ran_on: Mutex<Vec<ThreadId>>,
-        /// Whose delivery its log lines would name.
+        /// The log context of each call.
         about: Mutex<Vec<Option<String>>>,
     }
 
@@ -225,7 +229,7 @@ mod tests {
         matches!(asked, Ok(Ok(_)))
     }
 
-    /// Its runtime has one thread: a call that went on there would let nothing else happen.
+    /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
     #[tokio::test]
     async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
         let apart = OffloadPool {

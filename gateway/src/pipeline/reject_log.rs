@@ -1,5 +1,5 @@
-//! Keeps each refused delivery for `rejects`, and logs those that are refused through no fault of their sender's, who is
-//! mostly told to come again.
+//! Records rejected deliveries for the `rejects` command, and logs the rejections that are not the sender's fault. Most
+//! of those rejections ask the sender to retry.
 
 use uuid::Uuid;
 
@@ -12,7 +12,7 @@ use crate::telemetry::target;
 use crate::tenants::Source;
 
 impl<B: Backend> Gateway<B> {
-    /// Keeps a refusal, and returns its outcome.
+    /// Records a rejection in the reject log and returns `outcome`.
     pub(super) fn refuse(
         &self,
         source: &Source,
@@ -24,7 +24,7 @@ impl<B: Backend> Gateway<B> {
         outcome
     }
 
-    /// Refuses with 503 what cannot be authenticated now.
+    /// Rejects a delivery with 503 because it cannot be authenticated at the moment.
     pub(super) fn not_now(
         &self,
         source: &Source,
@@ -36,7 +36,7 @@ impl<B: Backend> Gateway<B> {
         self.refuse(source, delivery, cause, Outcome::Unavailable)
     }
 
-    /// Returns the outcome of an authentic event, and tells of it if the event is not taken.
+    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection.
     pub(super) fn told(&self, source: &Source, delivery: &Delivery, outcome: Outcome) -> Outcome {
         match cause(source, &outcome) {
             Some(cause) => self.refuse(source, delivery, cause, outcome),
@@ -44,7 +44,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Does the same for a copy that has given its request up, by its id and time of arrival.
+    /// Like [`Self::told`], for a duplicate that has already dropped its request. `arrival` is the delivery's id and
+    /// arrival time.
     pub(super) fn told_copy(
         &self,
         source: &Source,
@@ -59,7 +60,8 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-/// Logs and returns why an authentic event is not taken. What a store or a queue has said of it has a line of its own.
+/// Logs and returns the reason why an authenticated event was not accepted. Errors from the claim store or the queue
+/// are logged separately.
 fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
     let kind = outcome.label().name();
     let reason = match outcome {
@@ -70,7 +72,7 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
         Outcome::Unavailable => {
             "its event is not in the queue by now: the store or the queue fails, or is slow"
         }
-        // These two were logged as `not sent`, with their details.
+        // These two outcomes were already logged in detail with the message `not sent`.
         Outcome::TooLarge => {
             let reason = "its message is larger than the queue takes (`queue.max_message`)";
             return Some(RejectCause::new(kind, reason));
@@ -86,7 +88,7 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
     Some(logged(source, kind, reason))
 }
 
-/// Logs a delivery whose sender is told to come again.
+/// Logs a temporary rejection, subject to sampling, and returns its cause.
 #[cold]
 fn logged(source: &Source, kind: &'static str, reason: &str) -> RejectCause {
     if let Some(line) = source.metrics.refused(kind) {

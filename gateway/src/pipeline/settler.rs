@@ -1,8 +1,8 @@
-//! Accepted events whose claims are not settled yet.
+//! Settles claims, that is, records in the claim store that an event's message is in the queue, and retries on failure.
 //!
-//! One attempt is made by the delivery's own task. What it does not bring about is kept here, in a bounded table that
-//! answers duplicates, and tried again by one task for all, which counts for no event at work. An unsettled claim is
-//! safe: at worst its event is taken over and sent once more.
+//! The delivery's own task makes the first attempt. A failed settlement is kept in a bounded table, which is also used
+//! to recognize duplicates. A single background task retries all of them, and they do not count as in-flight events. An
+//! unsettled claim is safe: at worst, a later delivery takes it over and sends the event again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,22 +20,22 @@ use crate::store::{Claim, ClaimStore, Replication, Settlement, StoreError};
 use crate::telemetry::{Step, target};
 use crate::tenants::{ClaimOutage, Source};
 
-/// The most settlements that wait. More are not kept: a record of some 500 bytes each.
+/// The maximum number of pending settlements, at about 500 bytes each. Further failed settlements are not retried.
 const MOST: usize = 16_384;
 
-/// Settlements tried at once, so that an outage's worth of them is through soon after it.
+/// The number of settlements that are retried concurrently, so that the backlog clears soon after an outage.
 const AT_ONCE: usize = 16;
 
-/// The longest that settlements wait while the gateway drains.
+/// How long pending settlements are still retried during a graceful shutdown.
 pub(super) const DRAIN: Duration = Duration::from_secs(30);
 
-/// The settlements that wait, by claim key.
+/// The settlements that are waiting to be retried, by claim key.
 #[derive(Default)]
 pub(super) struct PendingSettlements {
     table: DashMap<String, PendingSettlement>,
     /// True while a task retries the settlements.
     is_tried: AtomicBool,
-    /// True once the gateway drains.
+    /// True once a graceful shutdown has started.
     pub(super) drains: AtomicBool,
 }
 
@@ -46,12 +46,12 @@ struct PendingSettlement {
 }
 
 impl PendingSettlements {
-    /// Returns the claim as it is to stand, where it waits.
+    /// Returns the claim that is waiting to be written for `key`, if there is one.
     fn find(&self, key: &str) -> Option<Claim> {
         self.table.get(key).map(|waiting| waiting.claim.clone())
     }
 
-    /// Removes a settlement, unless a newer one of the same event has taken its place.
+    /// Removes a settlement, unless a newer settlement of the same event has replaced it.
     fn remove(&self, key: &str, claim: &Claim) {
         self.table
             .remove_if(key, |_, waiting| waiting.claim.token == claim.token);
@@ -59,7 +59,7 @@ impl PendingSettlements {
 }
 
 impl<B: Backend> Gateway<B> {
-    /// Records that the message is in the queue: now, or as soon as it can be.
+    /// Records in the claim store that the message is in the queue. If that fails, schedules retries in the background.
     pub(super) async fn settle(
         self: &Arc<Self>,
         store: &B::Store,
@@ -107,7 +107,7 @@ impl<B: Backend> Gateway<B> {
         tracing::error!(target: target::PIPELINE, key, "an accepted event could not be settled");
     }
 
-    /// Tries until nothing waits.
+    /// Retries pending settlements until none are left.
     async fn settle_the_rest(self: Arc<Self>) {
         let store = self.backend.store();
         let mut pause = Backoff::new(self.timing.backoff);
@@ -119,7 +119,8 @@ impl<B: Backend> Gateway<B> {
             self.round(store, drain).await;
             if self.unsettled.table.is_empty() {
                 self.unsettled.is_tried.store(false, Ordering::SeqCst);
-                // One may have come in between, and seen that somebody tries.
+                // Check again: a settlement that was added just before the flag was cleared relies on this task to
+                // retry it.
                 let is_needed = !self.unsettled.table.is_empty();
                 if !is_needed || self.unsettled.is_tried.swap(true, Ordering::SeqCst) {
                     return;
@@ -129,7 +130,7 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Tries each that waits once; gives up those whose time is over.
+    /// Retries each pending settlement once, and abandons those whose deadline has passed.
     async fn round(&self, store: &B::Store, drain: Option<Instant>) {
         let waiting = self.unsettled.table.iter();
         let waiting: Vec<_> = waiting
@@ -153,14 +154,14 @@ impl<B: Backend> Gateway<B> {
                 is_settled
             });
             let settled = join_all(tries).await;
-            // A store that takes none of them is asked about the rest later.
+            // If the whole chunk failed, the store is probably still down, so leave the rest for a later round.
             if !settled.contains(&true) && drain.is_none() {
                 return self.end_the_late(&waiting);
             }
         }
     }
 
-    /// Gives up those whose time is over, without asking.
+    /// Abandons the settlements whose deadline has passed, without calling the claim store.
     fn end_the_late(&self, waiting: &[(String, PendingSettlement)]) {
         let now = Instant::now();
         for (key, waiting) in waiting.iter().filter(|(_, waiting)| now >= waiting.until) {
@@ -171,8 +172,9 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Answers a copy of an event that is accepted and not settled. Before another message of its key is sent, the
-    /// store has to know of the last one.
+    /// Checks a delivery against the pending settlements, and ends it as a duplicate if its event is accepted but not
+    /// settled yet. For a redelivery, writes the pending settlement first, because the claim store must have recorded
+    /// the previous message before another is sent for the same key.
     pub(super) async fn settle_first(
         &self,
         store: &B::Store,
@@ -195,7 +197,8 @@ impl<B: Backend> Gateway<B> {
                 self.unsettled.remove(&settlement.key, &settlement.claim);
                 Ok(())
             }
-            // The claim's own failure will tell, and its source does without.
+            // This source may send without the claim store. If the store is still down, the claim step will report
+            // that.
             Err(_) if work.source.policy.claim_outage == ClaimOutage::Forward => Ok(()),
             Err(error) => Err(StepResult::Ended(store_failed(&error))),
         }

@@ -1,7 +1,8 @@
-//! The events being worked on in this process, so that copies of one event share one outcome.
+//! Tracks the events in flight in this process, so that concurrent deliveries of one event share one outcome.
 //!
-//! Entered only after authentication, left by a guard, also on panic: a leader that ends without an outcome
-//! leaves its followers with a closed channel, never waiting.
+//! The first delivery of an event is the *leader* and does the work. Later deliveries are *followers* and wait for it.
+//! A delivery enters the table only after authentication. A guard removes the entry, even on panic, so if a leader ends
+//! without an outcome, its followers see a closed channel and stop waiting.
 
 use std::sync::Arc;
 
@@ -14,30 +15,31 @@ use crate::delivery::Fingerprint;
 use crate::outcome::Outcome;
 use crate::pressure::LocalLoad;
 
-/// What a leader has come to.
+/// The progress of a leader, which is the delivery that processes an event.
 #[derive(Debug, Clone)]
 pub(super) enum LeaderProgress {
-    /// It works.
+    /// The leader is processing the event.
     Working,
-    /// It waits for an owner in another process.
+    /// The leader is waiting for another process that owns the event's claim.
     Waiting,
-    /// It is done.
+    /// The leader has finished with this outcome.
     Ended(Outcome),
 }
 
-/// What those who wait for a leader see of it.
+/// The state that a leader publishes to its followers.
 #[derive(Debug)]
 struct LeaderStatus {
     progress: LeaderProgress,
-    /// How many places it has left for another one.
+    /// How many times the leader has switched to a different event key.
     moves: u32,
 }
 
-/// An outcome to come.
+/// A handle for awaiting a leader's outcome.
 pub(super) struct PendingOutcome(watch::Receiver<LeaderStatus>);
 
 impl PendingOutcome {
-    /// Returns the outcome, or what the leader has come to at the deadline; `None` where it ended without an outcome.
+    /// Waits for the leader's outcome. Returns the leader's current progress if the deadline passes first, or `None` if
+    /// the leader ended without an outcome.
     pub(super) async fn by(mut self, deadline: Instant) -> Option<LeaderProgress> {
         let ended = self
             .0
@@ -48,7 +50,7 @@ impl PendingOutcome {
     }
 }
 
-/// The running events by claim key.
+/// The events in flight in this process, by claim key.
 pub(super) struct SingleFlight {
     table: Arc<DashMap<String, LeaderEntry>>,
     load: Arc<LocalLoad>,
@@ -56,52 +58,53 @@ pub(super) struct SingleFlight {
 
 struct LeaderEntry {
     seen: watch::Receiver<LeaderStatus>,
-    /// Its moves before it took this place.
+    /// How many times the leader had switched keys before it took this entry.
     moves: u32,
     fingerprint: Fingerprint,
 }
 
-/// The delivery that works on an event.
+/// A follower's view of the delivery that is processing an event.
 pub(super) struct LeaderHandle {
-    /// What it will publish.
+    /// The outcome that the leader will publish.
     pub(super) outcome: PendingOutcome,
-    /// Its content.
+    /// The digest of the leader's content.
     pub(super) fingerprint: Fingerprint,
     moves: u32,
 }
 
 impl LeaderHandle {
-    /// Waits until its place is free; false where that is not before the deadline.
+    /// Waits until the leader has released its event key. Returns false if the deadline passes first.
     pub(super) async fn leaves(mut self, deadline: Instant) -> bool {
-        // Its sender is dropped after its place is free.
+        // The wait also ends when the channel closes. The leader drops the channel's sender only after it has removed
+        // its table entry.
         let left = self.outcome.0.wait_for(|seen| seen.moves > self.moves);
         timeout_at(deadline, left).await.is_ok()
     }
 }
 
-/// A delivery's part in its event.
+/// The role of a delivery among the concurrent deliveries of its event.
 pub(super) enum FlightRole {
-    /// It does the work.
+    /// This delivery processes the event.
     Leader {
-        /// Its place in the table.
+        /// The guard for this delivery's table entry.
         place: LeaderGuard,
-        /// What it will publish.
+        /// The outcome that this delivery will publish.
         outcome: PendingOutcome,
     },
-    /// Another one does.
+    /// Another delivery is already in flight under the same key.
     Follower(LeaderHandle),
 }
 
-/// Whose place it is.
+/// The event for which a delivery wants to become the leader.
 pub(super) struct LeaderId<'a> {
     /// The event's claim key.
     pub(super) key: &'a str,
-    /// The delivery's content.
+    /// The digest of the delivery's content.
     pub(super) fingerprint: Fingerprint,
 }
 
 impl SingleFlight {
-    /// Makes an empty table that counts towards this load.
+    /// Creates an empty table. Each entry counts as one in-flight event in `load`.
     pub(super) fn new(load: Arc<LocalLoad>) -> Self {
         Self {
             table: Arc::default(),
@@ -109,7 +112,7 @@ impl SingleFlight {
         }
     }
 
-    /// Enters a delivery of an event.
+    /// Registers a delivery as the leader for its event key, or as a follower if the key already has a leader.
     pub(super) fn enter(&self, who: &LeaderId<'_>) -> FlightRole {
         let (publish, seen) = watch::channel(LeaderStatus {
             progress: LeaderProgress::Working,
@@ -127,7 +130,7 @@ impl SingleFlight {
         }
     }
 
-    /// Moves a leader to another event's place; it follows whoever has that.
+    /// Moves a leader to a different event key. If that key already has a leader, returns a handle for following it.
     pub(super) fn moves(
         &self,
         place: &mut LeaderGuard,
@@ -170,7 +173,7 @@ impl SingleFlight {
     }
 }
 
-/// A key's entry in the table, removed when it is dropped.
+/// Removes a key's entry from the table when dropped.
 struct EntryGuard {
     table: Arc<DashMap<String, LeaderEntry>>,
     load: Arc<LocalLoad>,
@@ -184,24 +187,25 @@ impl Drop for EntryGuard {
     }
 }
 
-/// A leader's place, left when it is dropped; whoever waits for that is told after it, by the order of the fields.
+/// Holds a leader's table entry until dropped. The field order matters: the entry must be removed before the channel
+/// closes and wakes the deliveries that wait for the key.
 pub(super) struct LeaderGuard {
     seat: Option<EntryGuard>,
     publish: watch::Sender<LeaderStatus>,
 }
 
 impl LeaderGuard {
-    /// Tells everybody who waits. The place is still held.
+    /// Publishes the outcome to all waiting deliveries. The table entry remains until the guard is dropped.
     pub(super) fn publish(&self, outcome: Outcome) {
         self.tell(LeaderProgress::Ended(outcome));
     }
 
-    /// Another process's owner is at work on the event.
+    /// Reports that the leader is waiting for another process that owns the event's claim.
     pub(super) fn waits(&self) {
         self.tell(LeaderProgress::Waiting);
     }
 
-    /// The event is this process's now.
+    /// Reports that this process now owns the event's claim.
     pub(super) fn works(&self) {
         self.tell(LeaderProgress::Working);
     }

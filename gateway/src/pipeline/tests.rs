@@ -24,7 +24,7 @@ use crate::testing::{FakePlugin, NOON, event, policy, source};
 
 const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1"}"#;
 
-/// Returns what makes a plain delivery of this body, as records have it.
+/// Returns the content digests that a claim record stores for a plain POST with this body.
 fn content_of(body: &str) -> ContentDigests {
     let digest = hookgate_plugin_host::crypto::sha256(body.as_bytes());
     ContentDigests {
@@ -33,7 +33,7 @@ fn content_of(body: &str) -> ContentDigests {
     }
 }
 
-/// A gateway with one source, and everything that a test turns.
+/// A gateway with one source, together with the clock, plugin and settings that tests control.
 struct TestGateway<B> {
     gateway: Arc<Gateway<B>>,
     clock: Arc<ManualClock>,
@@ -100,7 +100,8 @@ impl<B: Backend> TestGateway<B> {
             .unwrap()
     }
 
-    /// Returns status and kind of each refusal that is kept, in the order of the alphabet: the clock stands still.
+    /// Returns the distinct status and kind of the recorded rejections. They are sorted alphabetically, because the
+    /// test clock does not advance between them.
     fn rejects(&self) -> Vec<String> {
         let kept = self.gateway.rejects.newest().into_iter();
         let kind =
@@ -126,7 +127,7 @@ fn memory() -> TestGateway<MemoryPair> {
     TestGateway::new(|clock| MemoryPair::new(clock, Duration::from_secs(300)))
 }
 
-/// The embedded pair, fused.
+/// A backend that uses the embedded database as both claim store and queue, with atomic acceptance.
 struct Fused {
     embedded: Embedded,
     _directory: tempfile::TempDir,
@@ -263,7 +264,7 @@ async fn an_event_without_an_id_is_refused_or_known_by_its_content() {
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::NoEventId)
     );
-    // One that is there and cannot be read, as plugins say it.
+    // A plugin returns an empty id to signal that the id is present but unreadable.
     rig.says(Ok(Verdict::Accept(Event {
         id: Some(String::new()),
         ..Event::default()
@@ -314,7 +315,8 @@ async fn refusals_and_handshakes_leave_nothing_behind() {
         limit: Duration::ZERO,
     }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginSlow);
-    // What anybody can send is no plugin's fault. It may be genuine, so that its sender is to come again.
+    // Anyone can send a request that exhausts the plugin's limits, so it is not counted as a plugin fault. The request
+    // may be genuine, so the sender is asked to retry.
     let reason = String::new;
     rig.says(Err(PluginFault::Exhausted { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
@@ -425,7 +427,8 @@ async fn an_answer_that_the_plugin_asks_for_is_kept_for_duplicates() {
 async fn a_dropped_connection_does_not_cancel_the_event() {
     let rig = embedded();
     let mut delivery = Box::pin(rig.deliver("{}"));
-    // One poll: authenticated, joined, its task begun. Then the provider hangs up.
+    // One poll authenticates the delivery, registers it as in flight and starts the work. Then the provider
+    // disconnects.
     assert!(futures_poll(delivery.as_mut()).is_pending());
     drop(delivery);
     assert!(rig.gateway.drain(Duration::from_secs(30)).await);
@@ -437,7 +440,7 @@ fn futures_poll<F: Future>(future: std::pin::Pin<&mut F>) -> std::task::Poll<F::
     future.poll(&mut std::task::Context::from_waker(std::task::Waker::noop()))
 }
 
-/// A queue that answers as scripted, then as memory does.
+/// A queue that first returns the scripted results and then behaves like the in-memory queue.
 struct Scripted {
     pair: MemoryPair,
     sends: Mutex<Vec<Send>>,
@@ -471,7 +474,7 @@ impl EventQueue for Scripted {
                 Err(QueueError::Ambiguous("reset".into()))
             }
             Some(Send::Panics) => {
-                // Others may join before.
+                // Let other deliveries join as followers before the panic.
                 tokio::task::yield_now().await;
                 panic!("a bug in an adapter")
             }
@@ -543,7 +546,7 @@ async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record(
         (claim.state, claim.lease_left(NOON)),
         (ClaimState::Processing, None)
     );
-    // The retry takes over and meets its own message in the window.
+    // The retry takes over the claim, and the queue deduplicates its message against the first one.
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 1);
 }
@@ -552,7 +555,7 @@ async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record(
 async fn a_refusal_of_a_taker_is_not_definite_and_keeps_the_record() {
     let rig = scripted(&[Send::LostAfter, Send::Refused, Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
-    // A taker, and all it met was a refusal; its predecessor's message is in the queue.
+    // This delivery took over the claim and saw only a rejection, but the previous owner's message is in the queue.
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     assert_eq!(rig.claim().await.unwrap().first_at, NOON);
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
@@ -593,7 +596,7 @@ async fn a_taker_that_may_send_after_the_window_flags_its_message_from_the_start
     let lost = [Send::LostBefore; 100];
     let rig = scripted(&[&[Send::LostAfter, Send::Refused], &lost[..]].concat());
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
-    // Still inside the window, but its lease of 4 s ends after it.
+    // The takeover starts inside the deduplication window, but its 4 s lease ends after the window.
     rig.clock.advance(Duration::from_millis(297_900));
     let goes_on = async {
         while rig.tried() < 4 {
@@ -638,14 +641,14 @@ async fn followers_of_a_leader_that_panics_are_told_to_come_again() {
     for copy in copies {
         assert_eq!(copy.await.unwrap(), Outcome::Unavailable);
     }
-    // The claim is a dead owner's until its lease lapses; nothing is stuck in this process.
+    // The failed owner holds the claim until its lease expires. After that, nothing in this process blocks the event.
     rig.clock.advance(Duration::from_secs(5));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert!(rig.metric("hookgate_running_deliveries 0"));
 }
 
 impl TestGateway<MemoryPair> {
-    /// Another instance's claim of the event, its lease running.
+    /// Claims the event on behalf of another gateway instance, with an unexpired lease.
     async fn claimed_elsewhere(&self) -> ClaimToken {
         let request = ClaimRequest {
             key: "t.s.e1".into(),
@@ -673,7 +676,7 @@ async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its
     assert_eq!((leader, follower), (Outcome::InFlight, Outcome::InFlight));
     assert_eq!(started.elapsed(), rig.policy.answer_deadline);
     assert!(rig.messages().is_empty());
-    // The copy has given its request up.
+    // The follower dropped its request before waiting, so only one rejection includes the request.
     let kept = rig.gateway.rejects.newest();
     let kept = kept.iter().map(|it| (it.status, it.request.is_some()));
     let mut kept: Vec<_> = kept.collect();
@@ -712,7 +715,7 @@ async fn a_provider_that_never_comes_again_takes_the_claim_over_within_its_deadl
     let outcome = rig.deliver("{}").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     assert_eq!(rig.messages().len(), 1);
-    // The one that lost it cannot give it up any more.
+    // The previous owner can no longer release the claim.
     let store = &rig.gateway.backend.store;
     store
         .release("t.s.e1", stale, Release::Delete)

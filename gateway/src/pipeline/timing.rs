@@ -1,24 +1,24 @@
-//! The bounds on time, all in one place, and the pauses between attempts.
+//! The time limits of the delivery protocol, and the backoff between retries.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Every bound on time that the protocol's guarantees rest on. Operators' values are validated against each
-/// other (see [`Timing::allows`]); tests make their own.
+/// The time limits on which the delivery protocol's guarantees depend. Configured values are validated against each
+/// other (see [`Timing::allows`]). Tests construct their own values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timing {
-    /// How long one call of the claim store may take.
+    /// The timeout for one call to the claim store.
     pub claim_timeout: Duration,
-    /// How long one call of the queue may take.
+    /// The timeout for one call to the queue.
     pub enqueue_timeout: Duration,
     /// How long the broker remembers a deduplication id (SQS FIFO: 300 s).
     pub window: Duration,
-    /// How far clocks may be apart.
+    /// The maximum tolerated difference between the clocks of two machines.
     pub skew: Duration,
-    /// How long settling is tried.
+    /// How long a failed settlement is retried.
     pub settle_for: Duration,
-    /// The pause before a call is tried again; it doubles up to a second.
+    /// The initial delay before a retry. The delay doubles with each retry, up to one second.
     pub backoff: Duration,
 }
 
@@ -36,22 +36,23 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// Returns the shortest lease under which an honest owner can finish.
+    /// Returns the shortest lease that gives an owner enough time to claim an event and enqueue it.
     pub fn lease_floor(&self) -> Duration {
         self.claim_timeout + self.enqueue_timeout + Duration::from_secs(1)
     }
 
-    /// Returns whether a lease leaves room for everything that can go wrong within half the window.
+    /// Returns whether the lease, twice the clock skew and the enqueue timeout together take no more than half of the
+    /// deduplication window.
     pub fn allows(&self, lease: Duration) -> bool {
         lease + 2 * self.skew + self.enqueue_timeout <= self.window / 2
     }
 }
 
-/// A pause that doubles, up to a second; each time half of it at least, the rest by chance, so that those who
-/// failed together do not come back together.
+/// Exponential backoff, capped at one second. Each wait lasts a random 50 to 100% of the current delay, so that callers
+/// that failed together do not retry together.
 pub(super) struct Backoff(Duration);
 
-/// The deadline has come.
+/// The deadline passed before the wait could start.
 pub(super) struct DeadlineExceeded;
 
 impl Backoff {
@@ -64,7 +65,7 @@ impl Backoff {
         self.0 = (self.0 * 2).min(Duration::from_secs(1));
     }
 
-    /// Waits, unless the deadline has come; then not any longer than until it.
+    /// Waits for the next delay, but not past `deadline`. Fails if the deadline has already passed.
     pub(super) async fn before(&mut self, deadline: Instant) -> Result<(), DeadlineExceeded> {
         if Instant::now() >= deadline {
             return Err(DeadlineExceeded);

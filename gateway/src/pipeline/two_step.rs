@@ -1,7 +1,9 @@
-//! A claim store and a queue side by side: claim, send, answer, settle.
+//! Accepts an event when the claim store and the queue are separate services: claims the event, sends the message,
+//! responds to the sender, and settles the claim.
 //!
-//! A lease is looked at as each attempt is signed, and a failure is definite only if every attempt of every owner
-//! was: after an ambiguous one the record stays.
+//! The owner's lease is checked when each send attempt is signed. A failure is *definite*, meaning that the message is
+//! certainly not in the queue, only if every attempt of every owner failed definitely. After an ambiguous attempt, the
+//! claim record is kept.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,25 +28,25 @@ use crate::store::{
 use crate::telemetry::{Step, target};
 use crate::tenants::{ClaimOutage, InFlightPolicy, SameIdPolicy};
 
-/// A claim that the delivery did not get.
+/// The reason why a delivery did not obtain the claim.
 enum ClaimFailure {
-    /// The delivery is over, or another event's.
+    /// The delivery already has an outcome, or its key belongs to a different event.
     Ended(StepResult),
-    /// The store did not do it. With the record that it told of before, where it did.
+    /// The claim store failed. Includes the accepted record that the store returned before the failure, if any.
     Outage(StoreError, Option<Box<Claim>>),
 }
 
-/// A message that the queue did not confirm.
+/// A send that the queue did not confirm.
 struct SendFailure {
     /// The outcome for the sender.
     outcome: Outcome,
-    /// True if every attempt was certainly without effect.
+    /// True if it is certain that none of the attempts enqueued the message.
     definite: bool,
 }
 
 impl<B: Backend> Gateway<B> {
-    /// Claims, sends, publishes the answer, and settles after it. Gives the work back where its key is that of an
-    /// event with another content.
+    /// Claims the event, sends its message, publishes the outcome, and then settles the claim. Returns `work` as the
+    /// error if its key belongs to an event with different content.
     pub(super) async fn claim_and_send(
         self: &Arc<Self>,
         mut work: PendingEvent,
@@ -70,10 +72,12 @@ impl<B: Backend> Gateway<B> {
                 failpoint::here(failpoint::BEFORE_SETTLE);
                 let claim = self.accepted_claim(&work, &grant, lease.token);
                 let source = Arc::clone(&work.source);
-                // An event sent without a claim is known by its id, and by the key that it was sent under.
+                // An event that was sent without a claim is settled under two keys: the key for its id, and the
+                // id-and-content key that it was sent under.
                 let distinct =
                     (work.key.claim_key() != lease.key).then(|| work.key.claim_key().to_owned());
-                // The body and its share of the budget: settling may take as long as an outage.
+                // Release the body and its share of the memory budget now, because settling may take as long as a store
+                // outage.
                 drop(work);
                 let distinct = distinct.map(|key| Settlement {
                     key,
@@ -94,7 +98,7 @@ impl<B: Backend> Gateway<B> {
         Ok(())
     }
 
-    /// Returns the leave to send, or what the delivery ends as.
+    /// Obtains a lease, which permits sending the event, or returns the result that ends this step.
     async fn own(
         &self,
         store: &B::Store,
@@ -125,8 +129,9 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Gives leave to send without a claim: the source prefers that to waiting for the store. Nobody can tell whether
-    /// another event has the id, so the content is part of the key.
+    /// Returns a lease for sending without a claim, for a source that prefers this to waiting for the claim store.
+    /// Without the store there is no way to check whether another event has the same id, so the content becomes part of
+    /// the key.
     fn forward(
         &self,
         queue: &str,
@@ -146,7 +151,7 @@ impl<B: Backend> Gateway<B> {
         lease
     }
 
-    /// Returns leave to send what no claim is known of.
+    /// Returns a lease that is not backed by a claim record.
     fn unclaimed(&self, queue: &str, work: &PendingEvent) -> Lease {
         let mut grant = work.first_grant(queue, self.clock.wall_ms());
         grant.taken_over = true;
@@ -159,7 +164,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Sends an event that nothing before it tells anything of: there is nothing to claim, and nothing to settle.
+    /// Sends an event from a source that treats every delivery as a new event. Such an event is neither claimed nor
+    /// settled.
     pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
         if !self.pressure.takes(&work.source.tenant) {
             return place.publish(overloaded());
@@ -173,7 +179,7 @@ impl<B: Backend> Gateway<B> {
         });
     }
 
-    /// Becomes the owner, or finds out whose the event is.
+    /// Claims the event, retrying until this delivery becomes the owner or has a reason to stop.
     async fn claim(
         &self,
         store: &B::Store,
@@ -185,10 +191,10 @@ impl<B: Backend> Gateway<B> {
         let gives_up = work.waits_until(work.source.policy.claim_outage == ClaimOutage::Forward);
         let mut request = work.claim_request(queue);
         let mut pause = Backoff::new(self.timing.backoff);
-        // The accepted claim of an event that this delivery asked to send once more.
+        // The previously accepted claim, if this delivery asked the store to reopen it for a redelivery.
         let mut reopened: Option<Box<Claim>> = None;
         loop {
-            // The lease counts from before its claim is sent; a call that is sent again starts it anew.
+            // The lease is measured from before the claim request is sent, and restarts with each retry of the request.
             let span = Deadline::start(&self.clock, request.lease);
             let claimed = timeout(self.timing.claim_timeout, store.claim(&request)).await;
             let claimed =
@@ -219,7 +225,7 @@ impl<B: Backend> Gateway<B> {
                 Ok(ClaimResult::Duplicate(claim)) => {
                     let (claim, is_done) = self.reopen(store, queue, work, claim).await?;
                     reopened.get_or_insert(claim);
-                    // Where nobody knows whether it was done, the next claim finds out.
+                    // If it is unknown whether the record was reopened, the next claim attempt will find out.
                     if !is_done && pause.before(work.deadline).await.is_err() {
                         return Err(ClaimFailure::Ended(StepResult::Ended(Outcome::InFlight)));
                     }
@@ -238,7 +244,8 @@ impl<B: Backend> Gateway<B> {
                 Err(error @ StoreError::Refused(_)) => {
                     return Err(ClaimFailure::Outage(error, reopened));
                 }
-                // Busy, or perhaps applied: then the same token meets its own write.
+                // The store is busy, or may have applied the request. The retry uses the same token, so it will
+                // recognize its own write.
                 Err(error) => {
                     if pause.before(gives_up).await.is_err() {
                         return Err(ClaimFailure::Outage(error, reopened));
@@ -248,8 +255,9 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Asks for one more message of an accepted event where somebody wants it again; else the delivery is a duplicate, or
-    /// another event's. Says whether that was done for certain.
+    /// Reopens an accepted claim for a new generation if the delivery is a redelivery. Otherwise ends the step, because
+    /// the delivery is a duplicate or a different event. The returned flag is false if the store did not confirm the
+    /// result.
     async fn reopen(
         &self,
         store: &B::Store,
@@ -289,20 +297,22 @@ impl<B: Backend> Gateway<B> {
         Ok((claim, is_done))
     }
 
-    /// Returns whether the recorded queue knows no copy any more.
+    /// Returns whether the deduplication window has passed since the first claim, so that the recorded queue can no
+    /// longer be relied on to recognize a duplicate.
     fn is_forgotten(&self, grant: &Grant) -> bool {
         self.clock.wall_ms() >= grant.first_at.saturating_add(millis(self.timing.window))
     }
 
-    /// Returns whether a delivery may take a claim over whose lease runs. Not while the queue is unhealthy: the owner
-    /// may be waiting for it, and one more sender helps nobody.
+    /// Returns whether a delivery may take over a claim whose lease has not expired. This is not allowed while the
+    /// queue is unhealthy, because the owner may just be waiting for the queue and a second sender would not help.
     fn takes_over(&self, work: &PendingEvent) -> bool {
         work.source.policy.in_flight == InFlightPolicy::TakeOver
             && self.queue_answers.load(Ordering::Relaxed)
     }
 
-    /// Sends until the queue confirms, with the same ids each time; says what was sent with. An ambiguous attempt is
-    /// followed by another, also after the sender got its 503, while the lease runs.
+    /// Sends the message until the queue confirms it, using the same ids for every attempt, and returns the parameters
+    /// that were used. An ambiguous attempt is retried until the lease expires, even after the provider has received a
+    /// 503.
     async fn enqueue(
         &self,
         queue: &B::Queue,
@@ -314,7 +324,8 @@ impl<B: Backend> Gateway<B> {
         let mut grant = lease.grant.clone();
         let mut pause = Backoff::new(self.timing.backoff);
         loop {
-            // Made for each attempt: meanwhile the broker may forget what an earlier owner sent.
+            // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
+            // passed in the meantime, which changes the `possible-duplicate` flag.
             let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.left());
             let message = self.message(work, &grant, late);
             let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
@@ -327,13 +338,15 @@ impl<B: Backend> Gateway<B> {
             tracing::warn!(target: target::PIPELINE, %error, "enqueue failed");
             definite &= error.is_definite();
             let ends = match error {
-                // The recorded queue is gone: what an earlier owner sent to it nobody can tell.
+                // The recorded queue is gone, so use the current one. It is unknown whether an earlier owner's message
+                // reached the old queue.
                 QueueError::Gone(_) if !moved => {
                     moved = true;
                     queue.name().clone_into(&mut grant.queue);
                     continue;
                 }
-                // Once anything may have been sent, the lease alone ends the attempts.
+                // Once an attempt may have enqueued the message, ignore the response deadline and retry until the lease
+                // expires.
                 QueueError::Busy(_) => definite && Instant::now() >= work.deadline,
                 error => error.is_definite(),
             };
@@ -345,7 +358,8 @@ impl<B: Backend> Gateway<B> {
         }
     }
 
-    /// Makes one attempt, if the lease runs: the loop ends with it, whatever the queue does.
+    /// Makes one send attempt, unless the lease has expired. This check ends the retry loop regardless of how the queue
+    /// behaves.
     async fn send(
         &self,
         queue: &B::Queue,
@@ -363,7 +377,8 @@ impl<B: Backend> Gateway<B> {
         )
         .await
         .unwrap_or_else(|_| Err(QueueError::Ambiguous("no answer in time".into())));
-        // A queue that refuses one message answers: the others' owners wait for nothing.
+        // A queue that rejects a single message is still responsive, so the owners of other events are not stuck
+        // waiting for it.
         let answers = match &sent {
             Ok(_) | Err(QueueError::Refused(_)) => Some(true),
             Err(QueueError::Busy(_) | QueueError::Ambiguous(_)) => Some(false),
@@ -377,7 +392,7 @@ impl<B: Backend> Gateway<B> {
         sent
     }
 
-    /// Gives a claim up after a failure; deletes it only where nothing can have been sent.
+    /// Releases a claim after a failed send. The record is deleted only if no owner can have enqueued the message.
     async fn release(&self, store: &B::Store, lease: Lease, definite: bool) {
         let untouched = definite && !lease.grant.taken_over;
         let how = if untouched {
@@ -386,13 +401,13 @@ impl<B: Backend> Gateway<B> {
             Release::EndLease
         };
         let released = store.release(&lease.key, lease.token, how);
-        // A claim that is not released lapses by itself.
+        // Errors are ignored, because an unreleased lease expires by itself.
         let _ = timeout(self.timing.claim_timeout, released).await;
     }
 }
 
 impl PendingEvent {
-    /// Returns what the delivery asks of the store.
+    /// Builds the delivery's claim request with a new token.
     fn claim_request(&self, queue: &str) -> ClaimRequest {
         let policy = &self.source.policy;
         ClaimRequest {
@@ -408,7 +423,8 @@ impl PendingEvent {
         }
     }
 
-    /// Returns until when the delivery waits for another owner: a takeover needs time to send and answer.
+    /// Returns the time until which the delivery waits for another owner. A delivery that will take over stops waiting
+    /// early, to leave time for sending and responding.
     fn waits_until(&self, takes_over: bool) -> Instant {
         let for_sending = self.source.policy.answer_deadline / 2;
         if takes_over {

@@ -1,19 +1,20 @@
-//! Event ids that are not stable over retries: one body, accepted under another id minutes before.
+//! Detects event ids that change between retries, by noticing a body that was accepted under another id minutes
+//! earlier.
 //!
-//! Remembers a few thousand bodies in a fixed table, without a lock, and forgets by being written over: it
-//! finds most, and proves nothing. Two events may well have equal bodies.
+//! A fixed-size, lock-free table remembers a few thousand bodies, and new entries overwrite old ones. Detection is best
+//! effort: it finds most cases, and a match is not proof, because two different events may have identical bodies.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const SLOTS: usize = 8192;
 
-/// Bodies are remembered for one to two of these, in ms.
+/// The length of an epoch in milliseconds. A body is remembered for between one and two epochs.
 const EPOCH: u64 = 5 * 60 * 1000;
 
-/// Bodies of late, by the id that they came under.
+/// Hashes of recently accepted bodies and of the event ids that they arrived with.
 pub(super) struct RecentBodies {
-    /// 24 bits of the body's hash, 32 of the id's, 8 of the epoch.
+    /// Each slot packs 24 bits of the body's hash, 32 bits of the id's hash and an 8-bit epoch number.
     slots: Box<[AtomicU64]>,
     hasher: RandomState,
 }
@@ -28,7 +29,8 @@ impl Default for RecentBodies {
 }
 
 impl RecentBodies {
-    /// Returns whether the source's body was remembered under another id within minutes. Remembers nothing.
+    /// Returns whether this source's body was recorded under a different id in the last few minutes. Does not modify
+    /// the table.
     pub(super) fn is_of_other(
         &self,
         source: (&str, &str),
@@ -45,7 +47,7 @@ impl RecentBodies {
             && age <= 1
     }
 
-    /// Returns a body's place, its entry, and the hash of its id.
+    /// Returns the slot index for a body, the packed slot value, and the hash of the id.
     fn entry(&self, source: (&str, &str), body: &[u8], id: &str, now: u64) -> (usize, u64, u64) {
         let body = self.hasher.hash_one((source, body));
         let id = self.hasher.hash_one(id) & 0xffff_ffff;
@@ -57,7 +59,7 @@ impl RecentBodies {
         )
     }
 
-    /// Returns whether the source's body came under another id within minutes. Remembers it under this one.
+    /// Records a body under `id`, and returns whether the source sent it under a different id in the last few minutes.
     pub(super) fn is_unstable(
         &self,
         source: (&str, &str),

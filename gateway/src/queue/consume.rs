@@ -1,8 +1,8 @@
-//! The other side of a queue: how messages come out of it, with the semantics of SQS FIFO.
+//! The interface for consuming from an in-process queue, with the semantics of SQS FIFO.
 //!
-//! A queue that lives in this process is consumed through this seam; a queue of AWS is consumed at AWS. A message that
-//! was received is hidden until its visibility ends, its receipt handle ends with it, and its group gives out nothing
-//! after it meanwhile. Nothing here knows HTTP, JSON or a database.
+//! A queue on AWS is consumed directly from SQS and does not use this interface. A received message is hidden until its
+//! visibility timeout expires, and its receipt handle expires at the same time. While it is hidden, no later message of
+//! its group is delivered. This module is independent of HTTP, JSON and the database.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,28 +14,28 @@ use tokio_util::sync::CancellationToken;
 use super::{QueueDepth, QueueError, StoredMessage};
 use crate::inspect::Retention;
 
-/// The longest that a message may stay hidden, counted from its receive
-/// (SQS API reference, ChangeMessageVisibility: 12 hours).
+/// The maximum time for which a message can stay hidden after it was received (SQS API reference,
+/// ChangeMessageVisibility: 12 hours).
 pub const MOST_HIDDEN: Duration = Duration::from_hours(12);
 
-/// The most messages that one receive gives out, and the most entries of a batch (SQS quotas).
+/// The maximum number of messages per receive request, and of entries per batch request (SQS quotas).
 pub const MOST_AT_ONCE: usize = 10;
 
-/// How long the id of a receive's attempt is remembered
-/// (SQS API reference, ReceiveMessage, `ReceiveRequestAttemptId`: 5 minutes).
+/// How long a receive attempt id is remembered (SQS API reference, ReceiveMessage, `ReceiveRequestAttemptId`: 5
+/// minutes).
 pub const ATTEMPT_KEPT: Duration = Duration::from_mins(5);
 
-/// One of the two queues.
+/// Identifies the event queue or its dead-letter queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum QueueId {
-    /// What the gateway accepted.
+    /// The queue of accepted events.
     Events,
-    /// What was received too often without being deleted.
+    /// The dead-letter queue, for messages that were received too many times without being deleted.
     Dead,
 }
 
 impl QueueId {
-    /// Both of them.
+    /// Both queues.
     pub const ALL: [Self; 2] = [Self::Events, Self::Dead];
 
     /// Returns the queue's name in its URL and ARN.
@@ -46,36 +46,36 @@ impl QueueId {
         }
     }
 
-    /// Returns the queue of this name.
+    /// Returns the queue with this name, if there is one.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|id| id.name() == name)
     }
 }
 
-/// How long messages are kept and hidden.
+/// The retention, visibility and dead-letter settings of an in-process queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueuePolicy {
-    /// How long the queue keeps a message that nobody deletes.
+    /// How long the event queue retains a message that is not deleted.
     pub retention: Duration,
-    /// How long the dead-letter queue keeps one, counted from its arrival there.
+    /// How long the dead-letter queue retains a message, measured from when the message was moved there.
     pub dead_retention: Duration,
-    /// How often a message is received before it is moved to the dead-letter queue.
+    /// How many times a message can be received before it is moved to the dead-letter queue.
     pub max_receives: u32,
-    /// How long a received message is hidden where the consumer does not say.
+    /// The visibility timeout for receive requests that do not specify one.
     pub visibility: Duration,
-    /// Whether anybody can consume.
+    /// Whether consuming from the queue is enabled.
     pub is_consumed: bool,
-    /// The moment from which retention and water marks hold.
+    /// When retention and the backpressure water marks take effect.
     pub limits_from: LimitsFrom,
 }
 
-/// The moment from which retention and water marks hold.
+/// When retention and the backpressure water marks take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LimitsFrom {
-    /// The first receive that the queue ever answers.
+    /// When the queue serves its first ever receive request.
     FirstConsumer,
-    /// The gateway's start.
+    /// When the gateway starts.
     Start,
 }
 
@@ -93,7 +93,7 @@ impl Default for QueuePolicy {
 }
 
 impl QueuePolicy {
-    /// Returns the retention of both queues, or `None` if it never begins.
+    /// Returns the retention of both queues, or `None` if retention never takes effect.
     pub fn limited(&self) -> Option<Retention> {
         (self.is_consumed || self.limits_from == LimitsFrom::Start).then_some(Retention {
             queue: self.retention,
@@ -101,7 +101,7 @@ impl QueuePolicy {
         })
     }
 
-    /// Returns how long this queue keeps a message.
+    /// Returns the retention period of the given queue.
     pub fn kept(&self, queue: QueueId) -> Duration {
         match queue {
             QueueId::Events => self.retention,
@@ -110,22 +110,22 @@ impl QueuePolicy {
     }
 }
 
-/// One receive of one message: what its consumer proves with that it may delete it.
+/// Identifies one receipt of one message. A consumer needs the handle to delete the message or change its visibility.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReceiptHandle {
-    /// The queue that it was received from.
+    /// The queue from which the message was received.
     pub queue: QueueId,
-    /// The message's sequence.
+    /// The message's sequence number.
     pub sequence: u64,
-    /// Random, anew for each receive.
+    /// A random number that is regenerated each time the message is received.
     pub nonce: u64,
 }
 
-/// The version of a handle's text.
+/// The version of the receipt handle encoding.
 const HANDLE_VERSION: u8 = 1;
 
 impl ReceiptHandle {
-    /// Returns the handle as consumers see it.
+    /// Encodes the handle as the string that consumers see.
     pub fn text(&self) -> String {
         let mut bytes = vec![HANDLE_VERSION, self.queue as u8];
         bytes.extend(self.sequence.to_be_bytes());
@@ -133,7 +133,7 @@ impl ReceiptHandle {
         BASE64URL_NOPAD.encode(&bytes)
     }
 
-    /// Returns the handle of this text, or `None` if it is no handle of this queue.
+    /// Decodes a handle. Returns `None` if the text is not a valid handle for `queue`.
     pub fn parse(text: &str, queue: QueueId) -> Option<Self> {
         let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
         let (head, numbers) = bytes.split_at_checked(2)?;
@@ -149,138 +149,144 @@ impl ReceiptHandle {
     }
 }
 
-/// Why a handle is of no use.
+/// Why an operation on a receipt handle failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {
-    /// This queue never gave it out.
+    /// This queue never issued the handle.
     #[error("the queue never gave out this receipt handle")]
     Unknown,
-    /// Its visibility is over, or the message was received again.
+    /// The visibility timeout has expired, or the message has been received again.
     #[error("the receipt handle has expired")]
     Expired,
-    /// The message would be hidden for longer than is allowed in all.
+    /// The message's total hidden time would exceed the maximum.
     #[error("the message would be hidden for more than 12 hours in all")]
     TooLong,
 }
 
-/// What a consumer asks for.
+/// The parameters of a receive request.
 #[derive(Debug, Clone)]
 pub struct ReceiveRequest {
-    /// At most so many messages.
+    /// The maximum number of messages to return.
     pub max: usize,
-    /// How long they are hidden.
+    /// The visibility timeout for the returned messages.
     pub visibility: Duration,
-    /// How long to wait for the first one.
+    /// How long to wait for a message to become available (long polling).
     pub wait: Duration,
-    /// The consumer's own id of this receive: asked again, the same messages are given out.
+    /// An attempt id chosen by the consumer. Repeating a request with the same id returns the same messages.
     pub attempt: Option<String>,
-    /// Ends the waiting early.
+    /// Cancelling this token ends the wait early.
     pub stop: CancellationToken,
 }
 
-/// A message that was given out.
+/// A message returned by a receive request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedMessage {
-    /// What deletes it.
+    /// The receipt handle for deleting the message or changing its visibility.
     pub handle: ReceiptHandle,
-    /// The message; `receives` counts this one.
+    /// The message. Its `receives` count includes the current receipt.
     pub held: StoredMessage,
-    /// When it came into this queue, in ms since 1970.
+    /// When the message entered this queue, in milliseconds since the Unix epoch.
     pub since: u64,
-    /// When it was received first, in ms since 1970.
+    /// When the message was first received, in milliseconds since the Unix epoch.
     pub first_received: u64,
 }
 
-/// What a queue looks like now.
+/// The current depth of a queue and the age of its oldest message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueState {
-    /// How many messages it holds.
+    /// How many messages the queue holds.
     pub depth: QueueDepth,
-    /// How long its oldest message has been there.
+    /// How long the oldest message has been in the queue.
     pub oldest: Duration,
 }
 
-/// Whether a move of dead letters goes on.
+/// The status of a task that moves dead letters back to the event queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MoveStatus {
-    /// It goes on.
+    /// The task is still moving messages.
     Running,
-    /// All is moved.
+    /// The task has finished moving messages.
     Completed,
-    /// Somebody ended it.
+    /// The task was cancelled.
     Cancelled,
-    /// The queue failed.
+    /// The task stopped because of a queue error.
     Failed,
 }
 
-/// A move of dead letters back to the events.
+/// A task that moves messages from the dead-letter queue back to the event queue (a redrive).
 #[derive(Debug, Clone)]
 pub struct MoveTask {
-    /// What cancels it.
+    /// The handle with which the task can be cancelled.
     pub handle: String,
-    /// When it began, in ms since 1970.
+    /// When the task started, in milliseconds since the Unix epoch.
     pub started_at: u64,
-    /// At most so many a second.
+    /// The maximum number of messages to move per second.
     pub per_second: u32,
-    /// How many there were when it began.
+    /// The number of visible dead letters when the task started.
     pub to_move: u64,
-    /// How many are moved.
+    /// The number of messages moved so far.
     pub moved: u64,
-    /// Whether it goes on.
+    /// Whether the task is still running, or how it ended.
     pub state: MoveStatus,
 }
 
-/// Two queues that are consumed in this process: the events, and the dead letters.
+/// The consuming side of an in-process event queue and its dead-letter queue.
 ///
 /// # Cancel safety
 ///
-/// A deletion or a hiding that is dropped was perhaps done; both may be asked for again. A move of dead letters is no
-/// call: it goes on until it is cancelled or the process ends, and what it has moved stays moved.
+/// If a `delete` or `hide` call is dropped, it may or may not have been applied. Both can be retried. A move task is
+/// independent of the call that started it: it keeps running until it finishes, it is cancelled or the process exits,
+/// and messages that were already moved are not moved back.
 ///
-/// # What this does not do
+/// # Out of scope
 ///
-/// It does not know who asks, or speak SQS's protocol: [`crate::http`] does.
+/// Authentication and the SQS wire protocol are implemented in [`crate::http`].
 pub trait Consume: Send + Sync + 'static {
-    /// Gives out messages, durably hidden.
+    /// Receives messages, and durably hides them for the visibility timeout.
     ///
-    /// *Cancel safety*: dropped while it waits, nothing is given out; dropped later, what was to be given out stays
-    /// hidden until its visibility ends.
+    /// # Cancel safety
+    ///
+    /// If the future is dropped while it waits for messages, none are received. If it is dropped later, the selected
+    /// messages stay hidden until their visibility timeout expires.
     fn receive(
         &self,
         queue: QueueId,
         asked: &ReceiveRequest,
     ) -> impl Future<Output = Result<Vec<ReceivedMessage>, QueueError>> + Send;
 
-    /// Deletes messages, durably. A delete can be repeated with the same handle.
+    /// Durably deletes messages. A delete can be repeated with the same handle.
     fn delete(
         &self,
         queue: QueueId,
         handles: Vec<ReceiptHandle>,
     ) -> impl Future<Output = Result<Vec<Result<(), HandleError>>, QueueError>> + Send;
 
-    /// Hides messages for so long from now on, durably; zero gives them back at once.
+    /// Durably sets the visibility timeout of messages, measured from now. A timeout of zero makes a message visible
+    /// immediately.
     fn hide(
         &self,
         queue: QueueId,
         handles: Vec<(ReceiptHandle, Duration)>,
     ) -> impl Future<Output = Result<Vec<Result<(), HandleError>>, QueueError>> + Send;
 
-    /// Deletes all messages of a queue. `false` where that was done less than a minute ago.
+    /// Deletes all messages in a queue. Returns `false` and does nothing if the queue was purged less than a minute
+    /// ago.
     fn purge(&self, queue: QueueId) -> impl Future<Output = Result<bool, QueueError>> + Send;
 
-    /// Tells what a queue looks like.
+    /// Returns the current depth of a queue and the age of its oldest message.
     fn state(&self, queue: QueueId) -> QueueState;
 
-    /// Tells how long messages are kept and hidden.
+    /// Returns the retention, visibility and dead-letter settings.
     fn policy(&self) -> &QueuePolicy;
 
-    /// Begins to move dead letters back. `None` where that goes on already.
+    /// Starts moving dead letters back to the event queue, and returns the task's handle. Returns `None` if a move task
+    /// is already running.
     fn start_move(&self, per_second: Option<u32>) -> Option<String>;
 
-    /// Lists the moves of this process, the newest first.
+    /// Lists the recent move tasks of this process, newest first.
     fn moves(&self) -> Vec<MoveTask>;
 
-    /// Ends a move: how many messages it moved, or `None` where no such move goes on.
+    /// Cancels a move task and returns the number of messages that it moved, or `None` if no such task is running.
     fn cancel_move(&self, handle: &str) -> Option<u64>;
 }
 

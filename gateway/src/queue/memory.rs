@@ -1,7 +1,7 @@
-//! The reference queue: a list in this process. For tests and for measuring; nothing here is durable.
+//! An in-memory queue, which is the reference implementation. It is meant for tests and benchmarks, and is not durable.
 //!
-//! It keeps everything, as tests want it, or the newest messages only, so that a gateway that is measured does
-//! not grow for ever.
+//! The queue keeps either all messages, for tests, or only the newest ones, so that memory use stays bounded in a
+//! benchmark.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,7 @@ use super::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
 use crate::delivery::Message;
 use crate::inspect::{Inspect, Inspection};
 
-/// Messages in memory.
+/// A queue that keeps its messages in memory.
 pub struct MemoryQueue {
     clock: SharedClock,
     window: Duration,
@@ -24,16 +24,16 @@ pub struct MemoryQueue {
 
 struct Messages {
     all: VecDeque<StoredMessage>,
-    /// The sequence of the next one.
+    /// The sequence number of the next message.
     next: u64,
-    /// How many are kept.
+    /// The maximum number of messages to keep.
     most: usize,
-    /// When each deduplication id was first sent, in ms since 1970.
+    /// When each deduplication id was first sent, in milliseconds since the Unix epoch.
     sent_at: HashMap<String, u64>,
 }
 
 impl MemoryQueue {
-    /// Makes an empty queue with this deduplication window.
+    /// Creates an empty queue with the given deduplication window.
     pub fn new(clock: SharedClock, window: Duration) -> Self {
         Self {
             clock,
@@ -47,8 +47,8 @@ impl MemoryQueue {
         }
     }
 
-    /// Makes an empty queue that forgets the oldest message, and its deduplication id, where there would be more
-    /// than `most`.
+    /// Creates an empty queue that keeps up to `most` messages. When it is full, it evicts the oldest message and
+    /// forgets that message's deduplication id.
     pub fn keeping(clock: SharedClock, window: Duration, most: usize) -> Self {
         let queue = Self::new(clock, window);
         *queue.held() = Messages {
@@ -60,7 +60,7 @@ impl MemoryQueue {
         queue
     }
 
-    /// Returns all messages in their order.
+    /// Returns all messages in order.
     pub fn messages(&self) -> Vec<StoredMessage> {
         self.held().all.iter().cloned().collect()
     }
@@ -71,7 +71,7 @@ impl MemoryQueue {
 }
 
 impl Messages {
-    /// Puts a message after the others; what is forgotten for it.
+    /// Appends a message. If the queue was full, returns the message that was evicted.
     fn add(&mut self, now: u64, message: Message) -> Option<StoredMessage> {
         let oldest = (self.all.len() == self.most).then(|| self.all.pop_front());
         let oldest = oldest.flatten();
@@ -102,8 +102,9 @@ impl Inspect for MemoryQueue {
 
 impl EventQueue for MemoryQueue {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        // Copied and dropped outside of the lock, which is everybody's. The body is a part of what its
-        // connection reads into, some times as large, which could not be used again.
+        // Copy the body, because it is a slice of the connection's read buffer, which is several times larger and could
+        // not be reused otherwise. The copy is made, and the evicted message dropped, outside the lock that all senders
+        // share.
         let mut copy = message.clone();
         copy.body = Bytes::copy_from_slice(&message.body);
         let mut held = self.held();

@@ -1,9 +1,12 @@
-//! Messages in a FIFO queue of SQS, sent in batches.
+//! Sends messages to an SQS FIFO queue in batches.
 //!
-//! Many batches are in flight at once: the order promised is that of acknowledgements, and a message is
-//! acknowledged only after its batch. Within the time that a request takes, everything that arrives joins the
-//! next batch; nothing waits while none is in flight. Leases are looked at when a batch is made and again
-//! when it has been signed. What SQS says of one entry is its delivery's alone.
+//! Many batches can be in flight concurrently. This is safe because order is guaranteed only between an acknowledged
+//! event and events that arrive later, and an event is acknowledged only after its batch has completed. Messages that
+//! arrive while a request is in flight are collected into the next batch. If no batch is in flight, a message is sent
+//! without delay.
+//!
+//! Leases are checked when a batch is assembled, and again after its request has been signed. The result of one batch
+//! entry affects only that entry's delivery.
 
 mod batch;
 mod inspect;
@@ -23,46 +26,46 @@ use super::{EventQueue, QueueError, SendResult};
 use crate::delivery::Message;
 use batch::{BatchSender, PendingMessage};
 
-/// The most entries of a batch (SQS API reference, `SendMessageBatch`).
+/// The maximum number of entries in a batch (SQS API reference, `SendMessageBatch`).
 const MAX_ENTRIES: usize = 10;
 
-/// Returns whether it is one of the errors of a queue that does not exist (any more), as SQS's two protocols name it.
+/// Returns whether an error means that the queue does not exist. The two SQS protocols use different codes for this.
 fn is_missing(error: &str) -> bool {
     error.contains("QueueDoesNotExist") || error.contains("NonExistentQueue")
 }
 
-/// Entries that may wait for their batch; more wait in their own tasks.
+/// The capacity of the channel to the batch sender. When it is full, callers wait in their own tasks.
 const WAITING: usize = 4096;
 
-/// Where the queue is, and how it is sent to.
+/// The settings for sending to an SQS queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SqsSettings {
-    /// Where AWS is.
+    /// The AWS connection settings.
     pub aws: AwsSettings,
     /// The queue's URL.
     pub url: String,
-    /// How long one call may take.
+    /// The timeout for one SQS call.
     pub timeout: Duration,
-    /// How long a batch waits to be filled while others are in flight.
+    /// How long an incomplete batch waits for more messages while other batches are in flight.
     pub linger: Duration,
-    /// How many batches may be in flight.
+    /// The maximum number of batches in flight.
     pub batches: usize,
-    /// The most bytes of a batch, which is the most of a message too.
+    /// The maximum size of a batch in bytes, which is also the maximum size of a message.
     pub max_bytes: usize,
 }
 
-/// A FIFO queue of SQS.
+/// An event queue backed by SQS FIFO.
 pub struct SqsQueue {
     client: Client,
     url: String,
     waiting: mpsc::Sender<PendingMessage>,
     settings: SqsSettings,
-    /// Queues that claims recorded under an earlier configuration.
+    /// Batch senders, by URL, for previously configured queues that claim records still refer to.
     recorded: Mutex<HashMap<String, mpsc::Sender<PendingMessage>>>,
 }
 
 impl SqsQueue {
-    /// Makes a sender to this queue, on the runtime that this is called on. Nothing is called yet.
+    /// Creates the queue client and spawns its batch sender on the current runtime. Makes no network calls.
     pub fn new(shared: &SdkConfig, settings: &SqsSettings, compared: SkewMonitor) -> Self {
         let config = aws_sdk_sqs::config::Builder::from(shared)
             .http_client(AwsHttpClient::client(settings.timeout, Some(compared)))
@@ -86,7 +89,7 @@ impl SqsQueue {
     }
 }
 
-/// Starts sending to a queue what is handed in.
+/// Spawns a batch sender for the queue at `url`, and returns the channel that feeds it.
 fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<PendingMessage> {
     let (waiting, batches) = mpsc::channel(WAITING);
     let sender = BatchSender {
@@ -136,7 +139,8 @@ impl EventQueue for SqsQueue {
             return Err(QueueError::Gone("it is no queue of SQS".into()));
         }
         match send(&self.recorded(queue), message, lease).await {
-            // One that may no longer be sent to is as good as gone: refused for ever, the event would be lost.
+            // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise
+            // every retry would be rejected and the event would be lost.
             Err(QueueError::Refused(why)) if is_missing(&why) || why.contains("AccessDenied") => {
                 Err(QueueError::Gone(why))
             }

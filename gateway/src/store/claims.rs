@@ -1,19 +1,19 @@
-//! What an operator does with a claim: look at it, and let its event be sent once more.
+//! Operator actions on a claim: inspecting it, and forgetting it so that its event can be sent again.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, ClaimState, ClaimStore, ReopenRequest, StoreError};
 
-/// An event's claim as an operator sees it.
+/// The state of an event's claim, as reported to an operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimReport {
-    /// The claim; `None` where nothing is recorded.
+    /// The claim, or `None` if the store has no record of the event.
     pub claim: Option<Claim>,
-    /// Whether it was forgotten just now: the next delivery of the event is sent once more.
+    /// True if this request forgot the claim, so that the event's next delivery is sent again.
     pub forgotten: bool,
 }
 
-/// Looks at a claim, and forgets it first where that is asked for. Only an accepted one can be forgotten.
+/// Reads a claim, forgetting it first if `forgets` is true. Only an accepted claim can be forgotten.
 pub async fn look(
     store: &impl ClaimStore,
     key: &str,

@@ -1,9 +1,9 @@
-//! Claims in a table of DynamoDB, one item each, under the key `pk`.
+//! A claim store in a DynamoDB table, with one item per claim and the partition key `pk`.
 //!
-//! A claim is one conditional write, whose refusal brings the record that refused it: one trip for a new
-//! event, a duplicate and one in flight, two for a takeover. What a refusal means is decided by the same
-//! [`rules`] as everywhere; the conditions only guard against a record that changed in between. Expiry is in
-//! every condition: DynamoDB deletes expired items days late.
+//! Claiming is a conditional write that returns the existing item if the condition fails. A new, duplicate or in-flight
+//! event therefore takes one round trip, and a takeover takes two. The shared [`rules`] decide what the existing item
+//! means, and the conditions only guard against concurrent changes. The conditions check expiry themselves, because
+//! DynamoDB can take days to delete expired items.
 
 mod inspect;
 mod record;
@@ -27,35 +27,36 @@ use super::{
 };
 use record::{Item, number, text};
 
-/// How often a claim follows a record that changes under it before it asks to be called later.
+/// The maximum number of attempts to claim a record that keeps changing, after which the store reports that it is busy.
 const ROUNDS: usize = 4;
 
-/// Where the table is.
+/// The settings of the DynamoDB claim store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DynamoSettings {
-    /// Where AWS is.
+    /// The AWS connection settings.
     pub aws: AwsSettings,
     /// The table's name.
     pub table: String,
-    /// How long one call may take.
+    /// The timeout for one DynamoDB call.
     pub timeout: Duration,
 }
 
-/// Claims in DynamoDB.
+/// A claim store backed by DynamoDB.
 pub struct DynamoStore {
     client: Client,
     table: String,
     clock: SharedClock,
 }
 
-/// A write that its condition refused, with the record that refused it, or a failure.
+/// Why a conditional write did not succeed: either its condition failed on the returned item, or the call itself
+/// failed.
 enum WriteFailure {
     Condition(Option<Item>),
     Failed(StoreError),
 }
 
 impl DynamoStore {
-    /// Makes a store in this table. Nothing is called yet.
+    /// Creates a store for the configured table without making any network calls.
     pub fn new(shared: &SdkConfig, settings: &DynamoSettings, compared: SkewMonitor) -> Self {
         let clock = SharedClock::clone(&compared.1);
         let config = aws_sdk_dynamodb::config::Builder::from(shared)
@@ -68,7 +69,8 @@ impl DynamoStore {
         }
     }
 
-    /// Writes a whole record where none is, or where it has expired, or where `unless` does not hold.
+    /// Writes a complete record if the existing one is absent or expired. If `over` is set, also overwrites a
+    /// `processing` record of that generation or a lower one.
     async fn put(
         &self,
         key: &str,
@@ -101,8 +103,8 @@ impl DynamoStore {
             })
     }
 
-    /// Makes the delivery the owner of a record as it was `seen`. Group, queue, generation and the first claim's
-    /// time stay as they are.
+    /// Makes the delivery the owner of a `processing` record, provided that the record still has the token in `seen`.
+    /// The group, queue, generation and time of the first claim are not changed.
     async fn take_over(&self, key: &str, seen: &Claim, taken: &Claim) -> Result<(), WriteFailure> {
         let update = self
             .client
@@ -179,7 +181,8 @@ impl ClaimStore for DynamoStore {
                 return Ok(claimed);
             };
             let written = match &found {
-                // A call that met its own write is the owner by it, whatever that one made of the lease.
+                // The record has this request's token, so an earlier attempt succeeded. The request is the owner,
+                // whatever lease that attempt wrote.
                 Some(mine) if mine.token == request.token => return Ok(claimed),
                 Some(other) if !other.is_expired(now) => {
                     self.take_over(&request.key, other, &record).await

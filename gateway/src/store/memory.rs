@@ -1,7 +1,8 @@
-//! The reference claim store: a map in this process. For tests and for measuring; nothing here is durable.
+//! An in-memory claim store, which is the reference implementation. It is meant for tests and benchmarks, and is not
+//! durable.
 //!
-//! It keeps everything, as tests want it, or the newest claims only, so that a gateway that is measured does
-//! not grow for ever.
+//! The store keeps either all claims, for tests, or only the newest ones, so that memory use stays bounded in a
+//! benchmark.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +15,7 @@ use super::{
 };
 use crate::inspect::{Inspect, Inspection};
 
-/// Claims in memory.
+/// A claim store that keeps its records in memory.
 pub struct MemoryStore {
     clock: SharedClock,
     claims: Arc<Mutex<Claims>>,
@@ -22,7 +23,7 @@ pub struct MemoryStore {
 
 struct Claims {
     by_key: HashMap<String, Claim>,
-    /// Their keys, the oldest first, where only so many are kept.
+    /// The capacity and the claim keys, oldest first, if the number of claims is limited.
     order: Option<(usize, VecDeque<String>)>,
 }
 
@@ -43,12 +44,12 @@ impl Claims {
 }
 
 impl MemoryStore {
-    /// Makes an empty store.
+    /// Creates an empty store with no capacity limit.
     pub fn new(clock: SharedClock) -> Self {
         Self::of(clock, HashMap::new(), None)
     }
 
-    /// Makes an empty store that forgets the oldest claim where there would be more than `most`.
+    /// Creates an empty store that keeps up to `most` claims and evicts the oldest when it is full.
     pub fn keeping(clock: SharedClock, most: usize) -> Self {
         let order = VecDeque::with_capacity(most);
         Self::of(clock, HashMap::with_capacity(most + 1), Some((most, order)))
@@ -65,7 +66,7 @@ impl MemoryStore {
         }
     }
 
-    /// Returns the same claims judged by another clock, as where every gateway judges by its own.
+    /// Returns a store that shares these claims but uses a different clock, to simulate gateways whose clocks differ.
     #[must_use]
     pub fn judged_by(&self, clock: SharedClock) -> Self {
         Self {

@@ -1,16 +1,19 @@
-//! Claims in Redis: one hash per event, one script and one round trip per call, the server's time as judge.
+//! A claim store in Redis, with one hash per event. Each operation is one Lua script and one round trip, and uses the
+//! server's clock.
 //!
-//! Each script says in Lua what [`super::rules`] says in Rust, and every answer carries the server's time,
-//! which is compared with this machine's. Records end by the conditions in the scripts; the keys' own end
-//! comes a minute later and only tidies up. Nothing is ever sent twice in here: a lost connection is
-//! ambiguous, and the caller decides.
+//! The scripts implement the same logic as [`super::rules`]. Every reply includes the server's time, which is compared
+//! with the local clock to detect skew. The scripts check record expiry themselves. The Redis key expires a minute
+//! after the record, only to free memory. This module never resends a request that may have been applied: a lost
+//! connection is reported as an ambiguous error, and the caller decides whether to retry.
 //!
-//! Works with a single server, with Sentinel and with Cluster: a call touches one key.
+//! Each operation touches a single key, so the store works with a standalone server, with Sentinel and with Cluster.
 //!
-//! *What this does not do*: replication in Redis is asynchronous, so a failover may forget the newest claims.
-//! An event whose claim was forgotten is queued again by its next delivery, unless the queue's window still
-//! knows it. `wait_replicas` shortens that gap for settlements: one that too few replicas confirm in time
-//! stands at the primary and is reported. Then one a second is waited for, and the others no longer.
+//! # Limitations
+//!
+//! Redis replication is asynchronous, so a failover may lose the most recent claims. The next delivery of an event
+//! whose claim was lost is enqueued again, unless it arrives within the queue's deduplication window. `wait_replicas`
+//! reduces this risk for settlements. A settlement that too few replicas confirm in time remains on the primary and is
+//! reported. After that, only one settlement per second waits for replicas, until enough of them confirm again.
 
 mod cluster;
 mod connect;
@@ -44,16 +47,17 @@ use record::UnexpectedReply;
 
 pub use settings::{Password, RedisOpenError, RedisSettings, RedisTimeouts};
 
-/// How exact the time is that answers carry.
+/// The resolution of the server time in script replies.
 const RESOLUTION: Duration = Duration::from_millis(1);
 
-/// 100 years: Lua counts in floating point, exactly up to 2^53.
+/// The maximum duration that is passed to a script: 100 years. Lua numbers are floating point, and are exact only up to
+/// 2^53.
 const LONGEST_MS: u64 = 100 * 365 * 86_400 * 1000;
 
-/// The latest moment that a key can end at, in s since 1970: the year 5138.
+/// The latest expiry time for a key, in seconds since the Unix epoch (the year 5138).
 const LAST_SECOND: u64 = 100_000_000_000;
 
-/// The claim store.
+/// A claim store backed by Redis.
 pub struct RedisStore {
     settings: RedisSettings,
     route: ServerRouter,
@@ -62,7 +66,7 @@ pub struct RedisStore {
     clock: SystemClock,
 }
 
-/// Which server a call goes to.
+/// Selects the server for each call.
 enum ServerRouter {
     One(Arc<Node>),
     Cluster(Arc<Cluster>),
@@ -101,7 +105,8 @@ impl Scripts {
 }
 
 impl RedisStore {
-    /// Connects, and refuses servers that should not hold claims. Warnings go to the log.
+    /// Connects to the servers and checks them. Fails if a server is unsuitable for storing claims, and logs any
+    /// warnings.
     pub async fn open(
         settings: RedisSettings,
         skew: Arc<ClockSkew>,
@@ -123,9 +128,10 @@ impl RedisStore {
         Ok(store)
     }
 
-    /// Returns the store as configured, without a look at the servers: they are connected to when they are needed.
+    /// Creates the store without contacting the servers. Connections are opened on first use.
     pub fn connect(settings: RedisSettings, skew: Arc<ClockSkew>) -> Result<Self, RedisOpenError> {
-        // Asked for by the client library; the first to choose wins, and all choose ring.
+        // The Redis client needs a default TLS crypto provider. Only the first installation takes effect, and every
+        // caller installs ring.
         let _ = rustls::crypto::ring::default_provider().install_default();
         Ok(Self {
             route: ServerRouter::new(&settings)?,
@@ -136,7 +142,8 @@ impl RedisStore {
         })
     }
 
-    /// Tells of each server whether it may evict claims, what a crash or a failover loses, whether it takes claims at all.
+    /// Checks each primary and reports whether it may evict claims, which claims a crash or failover would lose, and
+    /// whether it accepts claims at all.
     async fn ask(&self) -> Result<Vec<Finding>, StoreError> {
         let mut findings = Vec::new();
         for node in self.route.primaries().await? {
@@ -154,7 +161,7 @@ impl RedisStore {
         Ok(findings)
     }
 
-    /// Claims an event of its own and gives it up: finds missing permissions and full memory.
+    /// Claims and releases a test event, to detect missing permissions and a server that is out of memory.
     async fn try_it(&self) -> Option<Finding> {
         let token = ClaimToken::new();
         let request = ClaimRequest {
@@ -175,13 +182,14 @@ impl RedisStore {
         let error = tried.await.err()?;
         let finding = Finding::error(format!("a claim for trial failed: {error}"));
         let text = error.to_string();
-        // Within a script a missing permission may come after a write, which makes a claim ambiguous.
+        // Inside a script, a permission error can occur after a write and is then classified as ambiguous, so check the
+        // error text.
         let is_permission = ["NOPERM", "can't run this command"]
             .iter()
             .any(|said| text.contains(said));
         Some(match error {
             StoreError::Busy(_) | StoreError::Ambiguous(_) if !is_permission => {
-                // No reason to refuse the start: claims are tried again too.
+                // A transient error does not prevent startup, because real claims are retried too.
                 finding
                     .hint("check the network, and `store.redis.nodes`")
                     .passing()
@@ -193,7 +201,7 @@ impl RedisStore {
         })
     }
 
-    /// Runs a script on one key; its answer without the time, which is compared.
+    /// Runs a script on one key and returns the reply. The server time in the reply is also used to measure clock skew.
     async fn run(
         &self,
         script: &Script,
@@ -211,7 +219,8 @@ impl RedisStore {
             .attempt(&key, command("EVALSHA", &script.hash), wait)
             .await
         {
-            // Not done, for certain. This way the server knows the script from now on.
+            // The server does not have the script, so nothing was executed. `EVAL` runs the script and caches it for
+            // later calls.
             Err(CallError {
                 kind: CallErrorKind::NoScript,
                 ..
@@ -238,7 +247,7 @@ impl RedisStore {
         Ok(reply)
     }
 
-    /// Returns what settlements wait for.
+    /// Returns the replica confirmation that settlements wait for, if any is configured.
     fn wait(&self) -> Option<ReplicaWait> {
         (self.settings.wait_replicas > 0).then_some(ReplicaWait {
             replicas: self.settings.wait_replicas,
@@ -299,12 +308,12 @@ impl ServerRouter {
     }
 }
 
-/// Returns the error of a script that ran, and of which nobody here can say what it did.
+/// Converts an unparsable script reply into an ambiguous error, because the script ran but its effect is unknown.
 fn unreadable(foreign: UnexpectedReply) -> StoreError {
     StoreError::Ambiguous(foreign.0)
 }
 
-/// Returns what the script answered after the time.
+/// Returns the elements of a script's reply that follow the server time.
 fn answer(reply: &RedisReply) -> Result<&[Value], StoreError> {
     let (_, answer) = record::timed(&reply.value).map_err(unreadable)?;
     Ok(answer)

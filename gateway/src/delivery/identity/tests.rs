@@ -74,7 +74,8 @@ fn an_effect_is_one_events_alone() {
     ];
     let distinct: std::collections::HashSet<_> = all.iter().collect();
     assert_eq!(distinct.len(), all.len());
-    // Under its id or under a key of its own: what was sent without a claim is the same event.
+    // An event that was sent without a claim uses an id-and-content key, but must have the same `effect` as under its
+    // id.
     let id = event_id("a").unwrap();
     let own = of("acme", "gh", Identity::Distinct(id, Fingerprint([1; 32])));
     assert_eq!(own.effect(content(1), 0, None), all[0]);
@@ -104,7 +105,8 @@ fn groups_follow_the_ordering_of_the_source() {
     assert_eq!(event.group_id(Ordering::Key, Some("a b")).len(), 44);
 }
 
-/// Short alphabets of the characters that could confuse the mapping, so that collisions would be found.
+/// Generates inputs from small alphabets of the characters that could confuse the mapping, so that any collision is
+/// likely to be found.
 fn confusable() -> impl Strategy<Value = (String, String, String, Option<u8>, u32)> {
     (
         "[ab-]{1,3}",

@@ -77,7 +77,7 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
     }
 }
 
-/// Returns the whole message as a person reads it.
+/// Formats the whole message as readable text.
 fn show(message: &Message) -> String {
     let attributes = message.attributes.iter();
     let attributes: String = attributes
@@ -320,7 +320,7 @@ fn a_message_is_measured_with_its_attributes_against_the_queues_limit() {
     );
 }
 
-/// What makes a good message a bad one.
+/// A change that makes a valid message invalid.
 type Spoil = fn(&mut Message);
 
 #[test]

@@ -178,7 +178,8 @@ async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
     assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["new"]);
 }
 
-/// A backlog of a time without consumers, or without the gateway, is theirs before it is anybody's to delete.
+/// A backlog that built up while there were no consumers, or while the gateway was stopped, must not expire before
+/// consumers have had a chance to receive it.
 #[tokio::test]
 async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     let (directory, clock) = (tempfile::tempdir().unwrap(), ManualClock::at(NOON));
@@ -202,7 +203,7 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     let state = embedded.swept_state(QueueId::Events).await.unwrap();
     assert_eq!(state.depth.total(), 1, "nobody has come yet");
 
-    // The first consumer comes to a gateway that has run for longer than the retention.
+    // The first consumer arrives after the gateway has been running for longer than the retention period.
     let asked = ReceiveRequest {
         visibility: Duration::ZERO,
         ..asking(Duration::ZERO)

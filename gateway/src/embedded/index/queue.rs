@@ -1,6 +1,7 @@
-//! One queue in memory: its messages by sequence and by group, the ends of their visibility, and recent receive attempts.
+//! The in-memory index of one queue: its messages by sequence number and by group, their visibility deadlines, and
+//! recent receive attempts.
 //!
-//! Each change takes logarithmic time, so a deep queue is received from as fast as a shallow one.
+//! Each update takes logarithmic time, so receiving from a deep queue is about as fast as from a shallow one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,19 +10,20 @@ use hookgate_process::clock::millis;
 
 use crate::queue::consume::{ATTEMPT_KEPT, HandleError, ReceiptHandle};
 
-/// The state of a message, beside its record.
+/// The in-memory state of a message, which is kept separately from its stored record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MessageState {
     pub group: Arc<str>,
-    /// The size of its record.
+    /// The size of the message's record, in bytes.
     pub bytes: u64,
-    /// When it came into this queue, in ms since 1970.
+    /// When the message entered this queue, in milliseconds since the Unix epoch.
     pub since: u64,
     pub receives: u32,
-    /// When it was received first and last, in ms since 1970.
+    /// When the message was first received, in milliseconds since the Unix epoch. `received` is the time of the latest
+    /// receive.
     pub first_received: u64,
     pub received: u64,
-    /// Of the last receive; hidden where that has not ended.
+    /// The nonce in the latest receipt handle. The message is hidden until that receive's visibility timeout expires.
     pub nonce: u64,
     pub hidden_until: u64,
     pub is_hidden: bool,
@@ -34,7 +36,7 @@ struct MessageGroup {
 }
 
 impl MessageGroup {
-    /// Returns the messages that may be given out: those before the first one in flight.
+    /// Returns the messages that can be received, which are those before the group's first in-flight message.
     fn free(&self) -> impl Iterator<Item = u64> {
         let held = self.in_flight.first().copied().unwrap_or(u64::MAX);
         self.waiting.range(..held).copied()
@@ -48,14 +50,15 @@ impl MessageGroup {
     }
 }
 
-/// The sequences and nonces that a receive with an attempt id was given.
+/// The sequence numbers and nonces that were returned to a receive request with an attempt id.
 struct ReceiveAttempt {
     given: Vec<(u64, u64)>,
     at: u64,
 }
 
 impl ReceiveAttempt {
-    /// Returns whether it is recent, and all its messages are still in flight by it.
+    /// Returns whether the attempt can be repeated: it has not expired, and all of its messages are still in flight
+    /// with the same handles.
     fn holds(&self, entries: &BTreeMap<u64, MessageState>, now: u64) -> bool {
         let is_held = |(sequence, nonce): &(u64, u64)| {
             let entry = entries.get(sequence);
@@ -65,21 +68,22 @@ impl ReceiveAttempt {
     }
 }
 
-/// One queue.
+/// The index of one queue.
 #[derive(Default)]
 pub(super) struct QueueIndex {
     pub(super) entries: BTreeMap<u64, MessageState>,
     groups: HashMap<Arc<str>, MessageGroup>,
-    /// The first free message of each group that has one.
+    /// The sequence number of the first receivable message of each group that has one.
     ready: BTreeSet<u64>,
-    /// The ends of visibility, each with its sequence.
+    /// The visibility deadlines of the hidden messages, as (deadline, sequence number).
     pub(super) deadlines: BTreeSet<(u64, u64)>,
     attempts: BTreeMap<String, ReceiveAttempt>,
     pub(super) purged_at: Option<u64>,
-    /// The first sequence that counts against the water marks, and the number of messages before it.
+    /// The first sequence number that counts toward the backpressure water marks. `exempt` is the number of messages
+    /// before it.
     pub(super) counts_from: u64,
     pub(super) exempt: u64,
-    /// The size of all records.
+    /// The total size of all message records, in bytes.
     pub(super) bytes: u64,
 }
 
@@ -120,7 +124,7 @@ impl QueueIndex {
         Some(entry)
     }
 
-    /// Changes a message's visibility, and returns the message as it is then.
+    /// Applies `change` to a message's visibility, reindexes the message, and returns its new state.
     pub(super) fn hide(
         &mut self,
         sequence: u64,
@@ -133,7 +137,7 @@ impl QueueIndex {
         self.entries.get(&sequence).cloned()
     }
 
-    /// Gives back what was hidden for long enough.
+    /// Makes messages visible again whose visibility timeout has expired.
     pub(super) fn wake(&mut self, now: u64) {
         while let Some((until, sequence)) = self.deadlines.first().copied()
             && until <= now
@@ -143,13 +147,14 @@ impl QueueIndex {
         }
     }
 
-    /// Returns the free messages of the group that has the oldest one, or `None` if no message is free.
+    /// Returns the receivable messages of the group that has the oldest receivable message, or `None` if there are
+    /// none.
     pub(super) fn next_group(&self) -> Option<impl Iterator<Item = u64>> {
         let first = self.entries.get(self.ready.first()?)?;
         Some(self.groups.get(&first.group)?.free())
     }
 
-    /// Returns the message that is in flight by this handle, or `None` if the queue no longer has it.
+    /// Returns the in-flight message that `handle` refers to, or `None` if the message is no longer in the queue.
     pub(super) fn held(&self, handle: ReceiptHandle) -> Result<Option<&MessageState>, HandleError> {
         match self.entries.get(&handle.sequence) {
             None => Ok(None),
@@ -158,19 +163,19 @@ impl QueueIndex {
         }
     }
 
-    /// Returns what an attempt was given before, where nothing of it has changed since.
+    /// Returns the messages that this attempt id received earlier, if the attempt can still be repeated.
     pub(super) fn again(&self, attempt: &str, now: u64) -> Option<Vec<u64>> {
         let attempt = self.attempts.get(attempt)?;
         let given = attempt.given.iter().map(|(sequence, _)| *sequence);
         attempt.holds(&self.entries, now).then(|| given.collect())
     }
 
-    /// Remembers what an attempt was given, unless that is nothing.
+    /// Records the messages that were returned for an attempt id, unless there were none.
     pub(super) fn remember(&mut self, attempt: &str, given: &[(u64, MessageState)], now: u64) {
         if given.is_empty() {
             return;
         }
-        // Each attempt that holds has a message in flight, so this removes at least half of them.
+        // Every repeatable attempt has a message in flight, so this cleanup removes at least half of the attempts.
         if self.attempts.len() > 2 * self.deadlines.len() {
             self.attempts
                 .retain(|_, attempt| attempt.holds(&self.entries, now));

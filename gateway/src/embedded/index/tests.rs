@@ -9,7 +9,7 @@ fn index() -> MessageIndex {
     })
 }
 
-/// Messages 1, 2, … of these groups, in order.
+/// Returns an index with one message for each element of `groups`, numbered from 1.
 fn filled(groups: &[&str]) -> MessageIndex {
     let mut index = index();
     for (n, group) in groups.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! The writer's care for disk space, between its transactions: it lends the reserve, and compacts the database.
+//! Disk space management that the writer performs between transactions: releasing the reserve and compacting the
+//! database.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,14 +11,15 @@ use super::Writer;
 use crate::embedded::compaction::StoredBytes;
 use crate::embedded::record::{self, RecordError};
 
-/// The longest wait for readers to finish before a compaction.
+/// How long to wait for readers to finish before a compaction is skipped.
 const READERS: Duration = Duration::from_millis(50);
 
-/// The time without a compaction after one has failed.
+/// The cooldown after a failed compaction.
 const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 impl Writer {
-    /// Runs `work`, and tells it whether the disk is too full for so many new bytes. It may use the reserve then.
+    /// Runs `work` with a flag that is true if the disk is too full to store `bytes` more bytes. In that case, the
+    /// reserved space is available while `work` runs.
     pub(super) fn with_room(&mut self, bytes: u64, work: impl FnOnce(&mut Self, bool)) {
         let is_full = self
             .reserve
@@ -29,7 +31,8 @@ impl Writer {
         }
     }
 
-    /// Looks at the disk, and compacts the database if that is due after so long without a commit.
+    /// Updates the disk-full state, and compacts the database if a compaction is due. `idle` is the time since the last
+    /// commit.
     pub(in crate::embedded) fn tidy(&mut self, idle: Duration) {
         self.with_room(0, |writer, is_full| {
             writer.queues.index().is_disk_full = is_full;
@@ -43,7 +46,7 @@ impl Writer {
             if let Some(Err(error)) = due.map(|stored| writer.compact(stored)) {
                 tracing::error!(%error, "the database could not be compacted; it is opened again");
                 writer.failed_compaction = Some(Deadline::start(&writer.clock, RETRY_AFTER));
-                // It logs its own failure.
+                // `open` logs its own errors.
                 let _ = writer.open();
             }
         });
@@ -54,7 +57,8 @@ impl Writer {
         record::stored(&database, messages).ok()
     }
 
-    /// Compacts in place, by transactions that outlive a kill like any other. An error leaves the database closed.
+    /// Compacts the file in place, using transactions that are as crash-safe as any other. On error, the database is
+    /// left closed.
     fn compact(&self, stored: StoredBytes) -> Result<(), RecordError> {
         let _compacting = self.queues.compacting.lock();
         let Some(mut database) = self.take_database() else {
@@ -73,7 +77,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Takes the database from its readers, or leaves it to them if they need too long.
+    /// Takes exclusive ownership of the database. If readers do not finish in time, puts the database back and returns
+    /// `None`.
     fn take_database(&self) -> Option<Database> {
         let (mut shared, began) = (self.database.swap(None)?, Instant::now());
         while began.elapsed() < READERS {

@@ -1,7 +1,8 @@
-//! Refuses a delivery that is not known to be authentic, and tells the operator why.
+//! Rejects deliveries that could not be authenticated, and reports the cause to the operator.
 //!
-//! Anybody can send such a delivery. So its line is sampled, whatever explains it is looked for only once there is a line,
-//! and the line holds no secret, no signature, and nothing of the body. Each refusal is kept, with or without a line.
+//! Anyone can send such a delivery. Log lines are therefore sampled, diagnostic hints are computed only for rejections
+//! that are logged, and a log line never contains a secret, a signature or any part of the body. Every rejection is
+//! recorded in the reject log, whether or not it gets a log line.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,12 +21,12 @@ use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::target;
 use crate::tenants::{ReadySource, Source};
 
-/// The most names of headers in a line, and the most bytes of each.
+/// The maximum number of header names in a log line, and the maximum length of each name in bytes.
 const MAX_NAMES: usize = 8;
 const MAX_NAME: usize = 64;
 
 impl RejectHints {
-    /// Looks for the cause of a plugin's refusal, which took so much fuel.
+    /// Diagnoses why the plugin rejected a delivery. `fuel` is the WebAssembly fuel that the rejecting call consumed.
     pub(super) fn of(
         kind: RejectKind,
         ready: &ReadySource,
@@ -63,7 +64,8 @@ impl RejectHints {
     }
 }
 
-/// Names the headers that could hold a signature or a token: those of another provider, or renamed by a proxy.
+/// Lists the request headers that could contain a signature or a token, such as another provider's headers or headers
+/// that a proxy renamed.
 fn credential_headers(delivery: &Delivery) -> String {
     let names = delivery.headers.keys().filter(|name| may_prove(name));
     let names = names
@@ -77,7 +79,7 @@ fn credential_headers(delivery: &Delivery) -> String {
 }
 
 impl<B: Backend> Gateway<B> {
-    /// Refuses for good.
+    /// Rejects a delivery permanently.
     pub(in crate::pipeline) fn reject(
         &self,
         source: &Source,
@@ -88,7 +90,8 @@ impl<B: Backend> Gateway<B> {
         self.reject_with(source, delivery, kind, reason, RejectHints::default)
     }
 
-    /// Refuses for good, with clues that are looked for only if the refusal gets a line.
+    /// Rejects a delivery permanently. `clues` computes diagnostic hints, and is called only if the rejection is
+    /// logged.
     pub(super) fn reject_with(
         &self,
         source: &Source,
@@ -118,7 +121,8 @@ impl<B: Backend> Gateway<B> {
         self.refuse(source, delivery, cause, Outcome::Rejected(kind))
     }
 
-    /// Refuses for its signed time; while this gateway's clock is known to be wrong, only for now.
+    /// Rejects a delivery whose signed timestamp is outside the source's tolerance. While this gateway's clock is known
+    /// to be wrong, the rejection is temporary (503).
     pub(super) fn stale(&self, source: &Source, delivery: &Delivery, signed_at: u64) -> Outcome {
         let reason = how_stale(source, age(delivery, signed_at));
         if self.clock_is_wrong.load(Ordering::Relaxed) {
@@ -149,7 +153,7 @@ impl<B: Backend> Gateway<B> {
         })
     }
 
-    /// Refuses for now what no delivery can help: the source's options do not fit one another.
+    /// Rejects a delivery with 503 because the source's options are inconsistent, so that no delivery can succeed.
     #[cold]
     pub(super) fn of_no_use(&self, source: &Source, delivery: &Delivery, reason: &str) -> Outcome {
         self.telemetry.rejected(&source.metrics, "configuration");
@@ -165,7 +169,7 @@ impl<B: Backend> Gateway<B> {
         self.refuse(source, delivery, cause, Outcome::Unavailable)
     }
 
-    /// Refuses what the plugin gave no verdict on.
+    /// Rejects a delivery for which the plugin failed to return a verdict.
     pub(super) fn plugin_failed(
         &self,
         source: &Source,
@@ -211,7 +215,7 @@ impl<B: Backend> Gateway<B> {
     }
 }
 
-/// Says how far a signed time is from this clock, which way, and what the source allows.
+/// Describes how far a signed timestamp is in the past or future, and by how much it exceeds the source's limit.
 fn how_stale(source: &Source, age: i128) -> String {
     let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
     let (what, key, limit) = if age < 0 {

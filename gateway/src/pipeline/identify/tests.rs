@@ -30,7 +30,7 @@ fn extra(pairs: &[(&str, &str)]) -> Event {
     }
 }
 
-/// Holds what release 0.1.0 made of the same deliveries: its records and its queue's memory stay good.
+/// The digests must equal those of release 0.1.0, so that its claim records and deduplication ids remain valid.
 #[test]
 fn a_plain_deliverys_content_is_what_release_0_1_0_made_of_it() {
     let rules = IdentityRules::default();
@@ -124,7 +124,7 @@ fn what_changes_from_attempt_to_attempt_is_no_content() {
         (r#"{"pending":1,"a":2}"#, r#"{"pending":1,"a":3}"#),
         (r#"{"pending":1}"#, r#"{"pending":1,"pending":2}"#),
         (r#"{"pending":1}"#, r#"{"pendin":1}"#),
-        // What a text says is text, whatever it looks like.
+        // JSON inside a string value is not parsed, so nothing is excluded from it.
         (r#"{"a":"{\"pending\":1}"}"#, r#"{"a":"{\"pending\":2}"}"#),
     ];
     for (one, two) in other {

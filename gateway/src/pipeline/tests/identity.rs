@@ -1,4 +1,4 @@
-//! By what events are told from one another: nothing swallowed, nothing doubled that can be told.
+//! Tests event identity: distinct events are never dropped, and recognizable duplicates are never sent twice.
 
 use super::*;
 use crate::delivery::Event;
@@ -41,7 +41,7 @@ fn is_new(outcome: &Outcome) -> bool {
     }
 }
 
-/// Runs a test on the pair of two and on the pair that is one.
+/// Runs a test against both the in-memory backend (separate store and queue) and the embedded backend (one database).
 macro_rules! on_both {
     ($name:ident, $test:ident) => {
         mod $name {
@@ -93,7 +93,8 @@ async fn every_effect_once<B: Backend>(mut rig: TestGateway<B>) {
         assert!(is_new(&rig.named("e1", "b").await));
         assert!(is_new(&rig.named("e2", "a").await));
         assert!(is_new(&rig.nameless("a").await));
-        // Wanted once more, and an equal content after its time: both are effects of their own.
+        // In the second round, the events with ids count as redeliveries and the content-based claim has expired. Each
+        // must get a new `effect` value.
         rig.clock.advance(Duration::from_secs(401));
     }
     let messages = rig.messages();
@@ -133,7 +134,7 @@ async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
     for (id, body) in told {
         new.push(is_new(&rig.named(id, body).await));
     }
-    // An old body under a later event's id leaves that event to be accepted.
+    // Replaying an old body under a later event's id must not prevent that later event from being accepted.
     assert_eq!(new, [true, true, false, true]);
     assert_eq!(
         rig.all_flags(),
@@ -207,7 +208,8 @@ async fn contents_under_one_id_at_once_are_all_sent_embedded() {
     contents_at_once(embedded()).await;
 }
 
-/// The owner of one event died after it had sent; another event with the same id must not be taken for it.
+/// The owner of one event failed after sending its message. A different event with the same id must not be mistaken for
+/// the first.
 #[tokio::test]
 async fn a_lapsed_claim_of_another_event_is_left_to_that_one() {
     let rig = scripted(&[Send::LostAfter, Send::Refused]);
@@ -219,7 +221,7 @@ async fn a_lapsed_claim_of_another_event_is_left_to_that_one() {
         2,
         "the second event has its own message"
     );
-    // The first one's provider was told to come again: the queue knows its copy.
+    // The provider was asked to retry the first event, and the queue deduplicates that retry.
     assert!(is_new(&rig.named("e1", "a").await));
     assert!(!is_new(&rig.named("e1", "a").await));
     assert!(!is_new(&rig.named("e1", "b").await));

@@ -1,4 +1,4 @@
-//! Pressure, the claim store's outage, throttling, redeliveries: what a source's policy decides.
+//! Tests the behavior that a source's policy controls: backpressure, claim store outages, throttling and redelivery.
 
 use std::sync::atomic::AtomicBool;
 
@@ -8,19 +8,20 @@ use super::*;
 use crate::pressure::PressureLimits;
 use crate::queue::QueueDepth;
 
-/// The reference pair, whose store can be out of reach and whose queue can throttle.
+/// An in-memory backend whose claim store can be made unreachable and whose queue can throttle.
 struct Weak {
     pair: MemoryPair,
     is_down: AtomicBool,
     throttles: AtomicUsize,
     claims: AtomicUsize,
-    /// Settlements fail, though the rest of the store answers.
+    /// Makes `settle` fail while the other store operations succeed.
     settles_fail: AtomicBool,
-    /// Settlements stand, and too few replicas confirm them.
+    /// Makes `settle` succeed but report that too few replicas confirmed it.
     replicas_miss: AtomicBool,
-    /// The answer to a `forget` is lost, once.
+    /// Makes the next `forget` take effect but lose its response.
     forgets_lost: AtomicBool,
-    /// The queues that messages were sent to, as claims record them; those of an earlier one are there or gone.
+    /// The queue of each send, by the name that claims record. `before_is_there` controls whether the previously
+    /// configured queue still exists.
     sent_to: Mutex<Vec<String>>,
     before_is_there: AtomicBool,
 }
@@ -131,7 +132,7 @@ fn weak() -> TestGateway<Weak> {
     rig
 }
 
-/// Returns the same under pressure: marks of 60 and 100 messages.
+/// Returns a `Weak` gateway with water marks of 60 and 100 messages and the given queue depth.
 fn pressed(depth: u64) -> TestGateway<Weak> {
     let mut rig = weak();
     let gateway = Arc::get_mut(&mut rig.gateway).unwrap();
@@ -270,7 +271,7 @@ async fn while_the_store_is_out_of_reach_events_are_rejected_unless_the_source_f
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
     assert!(rig.flags(0), "nobody knows whether others sent it");
     assert!(rig.metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
-    // This process still knows it; once the store is back, all do.
+    // This process still recognizes the event. Once the store recovers, every instance does.
     assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
     rig.down(false);
     let claim = rig.settled("t.s.e2").await;
@@ -489,14 +490,15 @@ async fn a_second_clock_counts_towards_a_possible_duplicate() {
             take_over: None,
         };
         rig.gateway.backend.pair.store.claim(&mine).await.unwrap();
-        // The rest of the lease (4 s) and sending (2 s) make 286 s, two skews of 10 s make 306 s.
+        // 280 s plus the remaining lease (4 s) and the enqueue timeout (2 s) is 286 s. Twice the 10 s skew makes it 306
+        // s.
         rig.clock.advance(Duration::from_secs(280));
         assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
         assert_eq!(rig.flags(0), flagged, "{skew}");
     }
 }
 
-/// A claim of the event `e1` that an owner under an earlier configuration left, its lease over.
+/// Claims the event `e1` with a 4 s lease, as an owner that was configured with a different queue would have.
 async fn claimed_before(rig: &TestGateway<Weak>) {
     let before = ClaimRequest {
         key: "t.s.e1".into(),
@@ -650,7 +652,7 @@ async fn while_the_store_is_out_of_reach_no_event_is_taken_for_another() {
         "two contents of one id, and another id"
     );
     rig.down(false);
-    // Once the store is back it knows each by its id, or by id and content.
+    // After the store recovers, it knows each event either by its id or by its id and content.
     rig.settled("t.s.e1").await;
     rig.settled("t.s.e2").await;
     for (id, body) in told {

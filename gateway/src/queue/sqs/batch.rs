@@ -1,4 +1,4 @@
-//! From messages that wait to batches in flight, and from SQS's answer to each message's own.
+//! Groups pending messages into `SendMessageBatch` requests, and returns each entry's result to its delivery.
 
 use std::error::Error;
 use std::fmt;
@@ -19,7 +19,8 @@ use super::MAX_ENTRIES;
 use super::record::SendEntry;
 use crate::queue::{QueueError, SendResult};
 
-/// Refusals of a whole request for what may be one entry's fault: each entry is then tried alone, once.
+/// Error codes with which SQS rejects a whole batch although a single entry may be at fault. After such an error, each
+/// entry is retried once by itself.
 const OF_ONE_ENTRY: [&str; 6] = [
     "BatchRequestTooLong",
     "InvalidAttributeValue",
@@ -29,7 +30,7 @@ const OF_ONE_ENTRY: [&str; 6] = [
     "UnsupportedOperation",
 ];
 
-/// A message that waits for its batch.
+/// A message that is waiting to be sent in a batch.
 pub(super) struct PendingMessage {
     pub(super) entry: SendEntry,
     pub(super) lease: Deadline,
@@ -43,16 +44,16 @@ pub(super) struct BatchSender {
     pub(super) linger: Duration,
     pub(super) max_bytes: usize,
     pub(super) flights: Arc<Semaphore>,
-    /// How many of those there are.
+    /// The total number of permits in `flights`, which is the maximum number of batches in flight.
     pub(super) batches: usize,
 }
 
 impl BatchSender {
-    /// Sends what waits, until nobody can send any more.
+    /// Sends pending messages in batches until the channel is closed.
     pub(super) async fn run(self: Arc<Self>, mut waiting: mpsc::Receiver<PendingMessage>) {
         let mut next = None;
         loop {
-            // Not before there is room: whoever comes meanwhile fills the batch.
+            // Acquire a permit before assembling the batch, so that messages that arrive during the wait can join it.
             let Ok(flight) = Arc::clone(&self.flights).acquire_owned().await else {
                 return;
             };
@@ -73,7 +74,8 @@ impl BatchSender {
         }
     }
 
-    /// Returns a batch that begins with this message, and the message that no longer fitted.
+    /// Assembles a batch that starts with `first`. Also returns the message that would have exceeded the size limit, if
+    /// any.
     async fn fill(
         &self,
         first: PendingMessage,
@@ -122,7 +124,8 @@ impl BatchSender {
         }
     }
 
-    /// Sends one request. Everybody is answered, unless all of it was refused.
+    /// Sends one batch request and reports the result to each message's delivery. If SQS rejects the whole request,
+    /// returns the batch to the caller instead.
     async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
         let leases = batch.iter().map(|waiting| &waiting.lease);
         let fence = LeaseFence(leases.min_by_key(|lease| lease.left())?.clone());
@@ -147,7 +150,7 @@ impl BatchSender {
             }
         };
         match aws::failure(&error) {
-            // Nobody's fault but the lease's that ended: the others may go on.
+            // An expired lease stopped the whole request. The messages whose leases are still valid can be retried.
             CallFailure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
                 let others = still_wanted(batch);
                 answer_all(others, || {
@@ -169,14 +172,15 @@ impl BatchSender {
     }
 }
 
-/// All of a request was refused.
+/// A batch that SQS rejected as a whole.
 struct BatchFailure {
     batch: Vec<PendingMessage>,
     code: String,
     text: String,
 }
 
-/// Returns those whose delivery still waits and whose lease still runs; the others are told.
+/// Returns the messages whose delivery is still waiting and whose lease is still valid. Messages with an expired lease
+/// fail with `LeaseEnded`.
 fn still_wanted(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
     let (running, ended): (Vec<_>, Vec<_>) = batch
         .into_iter()
@@ -220,7 +224,8 @@ fn of_entry(failed: &BatchResultErrorEntry) -> QueueError {
         failed.code(),
         failed.message().unwrap_or("no message")
     );
-    // SQS calls some throttles the sender's fault: those are asked again later all the same.
+    // Check for throttling first. SQS marks some throttling errors as the sender's fault, but they must still be
+    // retried.
     if aws::is_throttle(failed.code()) {
         QueueError::Busy(text)
     } else if failed.sender_fault() {
@@ -230,7 +235,8 @@ fn of_entry(failed: &BatchResultErrorEntry) -> QueueError {
     }
 }
 
-/// Holds a signed request back if a lease in it ended while credentials were fetched.
+/// An SDK interceptor that aborts a signed request before transmission if the lease of one of its messages has expired,
+/// for example while credentials were being fetched.
 #[derive(Clone)]
 struct LeaseFence(Deadline);
 

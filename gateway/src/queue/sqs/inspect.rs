@@ -1,5 +1,5 @@
-//! What the queue says of itself: how deep it is, how long it keeps messages, and whether it is one that
-//! events may be sent to.
+//! Reads the SQS queue's depth and retention, checks that the queue is suitable for events, and creates queues in
+//! emulators.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::queue::{QueueDepth, QueueError};
 
 type Attributes = HashMap<QueueAttributeName, String>;
 
-/// The redrive policy's JSON, as far as it is of interest.
+/// The part of the `RedrivePolicy` JSON that the gateway needs.
 #[derive(Deserialize)]
 struct Redrive {
     #[serde(rename = "deadLetterTargetArn")]
     dead_letters: String,
 }
 
-/// What the queue says of itself, and everything that would lose, double or delay events.
+/// Reports the queue's limits, and every setting that could cause events to be lost, duplicated or delayed.
 impl Inspect for SqsQueue {
     async fn inspect(&self) -> Inspection {
         let attributes = match self.attributes(&self.url).await {
@@ -71,7 +71,7 @@ impl Inspect for SqsQueue {
 }
 
 impl SqsQueue {
-    /// Returns how many messages it holds: visible, in flight and delayed.
+    /// Returns the approximate numbers of visible, in-flight and delayed messages.
     pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
         let attributes = self.attributes(&self.url).await;
         let attributes = attributes.map_err(|error| match aws::failure(&error) {
@@ -150,7 +150,7 @@ impl SqsQueue {
         findings
     }
 
-    /// Returns how long the dead-letter queue keeps messages; `None` where there is no such queue.
+    /// Returns the retention of the dead-letter queue, or `None` if the queue has no dead-letter queue.
     async fn dead_letters(&self, attributes: &Attributes) -> Result<Option<Duration>, Finding> {
         let Some(policy) = attributes.get(&QueueAttributeName::RedrivePolicy) else {
             return Ok(None);
@@ -174,8 +174,8 @@ impl SqsQueue {
         Ok(retention(&attributes))
     }
 
-    /// Returns whether messages may be sent, found by one that SQS never takes: its body holds a character that no
-    /// message may have.
+    /// Returns a finding if the gateway cannot send to the queue. The probe message contains a character that SQS
+    /// forbids, so it is never enqueued.
     async fn may_send(&self) -> Option<Finding> {
         let probe = SendMessageBatchRequestEntry::builder()
             .id("probe")
@@ -200,7 +200,8 @@ impl SqsQueue {
 }
 
 impl SqsQueue {
-    /// Makes the queue and its dead-letter queue as Terraform does, for stand-ins; harmless where they exist.
+    /// Creates the queue and its dead-letter queue in an emulator, as Terraform does on AWS. Succeeds if they already
+    /// exist.
     pub async fn create_queues(&self) -> Result<(), String> {
         let name = self.url.rsplit('/').next().unwrap_or_default();
         let name = name.strip_suffix(".fifo").unwrap_or(name);
@@ -214,7 +215,8 @@ impl SqsQueue {
         Ok(())
     }
 
-    /// Returns a queue's URL. One that exists with other attributes is an error, and stays as it is.
+    /// Creates a queue and returns its URL. If the queue already exists with different attributes, fails without
+    /// changing it.
     async fn create(&self, name: &str, redrive: Option<String>) -> Result<String, String> {
         let create = self
             .client

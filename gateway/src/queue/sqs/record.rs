@@ -1,4 +1,4 @@
-//! A message as an entry of a batch, with the digests by which SQS says what it understood.
+//! Converts a message into an SQS batch entry, and verifies the MD5 digests that SQS returns for it.
 
 use aws_sdk_sqs::types::builders::SendMessageBatchRequestEntryBuilder;
 use aws_sdk_sqs::types::{
@@ -9,22 +9,22 @@ use md5::{Digest, Md5};
 
 use crate::delivery::Message;
 
-/// The only type of attribute that is used.
+/// The only attribute data type that the gateway uses.
 const STRING: &str = "String";
-/// How SQS marks it in the digest of attributes (SQS developer guide, "Calculating the MD5 message digest for
-/// message attributes").
+/// The byte that marks a string value in the digest of the attributes (SQS developer guide, "Calculating the MD5
+/// message digest for message attributes").
 const STRING_TRANSPORT: u8 = 1;
 
-/// An entry that has no id in its batch yet.
+/// A batch entry that has not been assigned its id within a batch yet.
 pub(super) struct SendEntry {
     request: SendMessageBatchRequestEntryBuilder,
-    /// As SQS counts them, in bytes.
+    /// The size of the message in bytes, as SQS counts it.
     pub(super) size: usize,
     body_md5: String,
     attributes_md5: String,
 }
 
-/// Returns the entry of a checked message.
+/// Builds the batch entry for a message that has already been validated.
 pub(super) fn of(message: &Message) -> SendEntry {
     let body = String::from_utf8_lossy(&message.body).into_owned();
     let mut request = SendMessageBatchRequestEntry::builder()
@@ -47,12 +47,12 @@ pub(super) fn of(message: &Message) -> SendEntry {
 }
 
 impl SendEntry {
-    /// Returns the request for it at this place of a batch.
+    /// Builds the request entry, using its index in the batch as its id.
     pub(super) fn request(&self, place: usize) -> Option<SendMessageBatchRequestEntry> {
         self.request.clone().id(place.to_string()).build().ok()
     }
 
-    /// Returns whether SQS understood what was sent.
+    /// Returns whether the MD5 digests that SQS returned match the message that was sent.
     pub(super) fn is_understood(&self, result: &SendMessageBatchResultEntry) -> bool {
         let attributes = result.md5_of_message_attributes();
         result.md5_of_message_body() == self.body_md5

@@ -1,4 +1,4 @@
-//! The table itself: what a claim store demands of it, and one for stand-ins that have none yet.
+//! Checks that the DynamoDB table is suitable for claims, and creates the table in emulators.
 
 use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_dynamodb::operation::describe_table::DescribeTableError;
@@ -13,13 +13,13 @@ use super::DynamoStore;
 use super::record::text;
 use crate::inspect::{Finding, Inspect, Inspection, aws_call_failed};
 
-/// A key that no event has: names never begin with `~`, and hashed ones are longer.
+/// A key that cannot collide with an event's key: tenant names never start with `~`, and hashed keys are longer.
 const PROBE: &str = "~check";
 
-/// What a condition cannot be: a write under it changes nothing and shows that it is allowed.
+/// A condition that is always false. A write with this condition tests the permission without changing anything.
 const NEVER: &str = "attribute_exists(pk) AND attribute_not_exists(pk)";
 
-/// Everything about the table that would lose or keep claims wrongly.
+/// Reports every problem with the table that would cause claims to be lost or kept incorrectly.
 impl Inspect for DynamoStore {
     async fn inspect(&self) -> Inspection {
         let described = self
@@ -57,7 +57,8 @@ impl DynamoStore {
         )
     }
 
-    /// Returns whether DynamoDB deletes what has expired. Conditions do not rely on it; the bill does.
+    /// Returns a finding unless DynamoDB is configured to delete expired items. Correctness does not depend on the
+    /// deletion, but storage cost does.
     async fn deletion(&self) -> Option<Finding> {
         let read = self
             .client
@@ -89,7 +90,7 @@ impl DynamoStore {
         })
     }
 
-    /// Returns what the credentials may not do, found by calls that change nothing.
+    /// Returns a finding for each missing permission. The probe calls do not modify the table.
     async fn permissions(&self) -> Vec<Finding> {
         let (client, table) = (&self.client, &self.table);
         let get = client
@@ -126,7 +127,7 @@ impl DynamoStore {
             .collect()
     }
 
-    /// Makes the table as Terraform does, for stand-ins; harmless where it exists.
+    /// Creates the table in an emulator, as Terraform does on AWS. Succeeds if the table already exists.
     pub async fn create_table(&self) -> Result<(), String> {
         let key = KeySchemaElement::builder()
             .attribute_name("pk")
@@ -159,7 +160,7 @@ impl DynamoStore {
             .await;
         match set {
             Ok(_) => Ok(()),
-            // Where it is on already, AWS says so as an error.
+            // AWS returns this error if time to live is already enabled.
             Err(error) if error.code() == Some("ValidationException") => Ok(()),
             Err(error) => Err(aws::failure(&error).to_string()),
         }

@@ -1,4 +1,5 @@
-//! A claim as an item, and back. Numbers and texts, so that a person can read it in the console.
+//! Converts between claims and DynamoDB items. Attributes are plain numbers and strings, so that items are readable in
+//! the AWS console.
 
 use std::collections::HashMap;
 
@@ -52,7 +53,7 @@ pub(super) fn of(key: &str, claim: &Claim) -> Item {
         .collect()
 }
 
-/// Returns the claim that an item holds. What is not one is an outage: it must not count as absent.
+/// Parses an item as a claim. An invalid item is reported as a store error, because it must not be treated as absent.
 pub(super) fn claim(item: &Item) -> Result<Claim, StoreError> {
     read(item).ok_or_else(|| {
         let key = item.get("pk").and_then(|pk| pk.as_s().ok());

@@ -1,7 +1,8 @@
-//! Which server of a cluster owns a key, learnt from the cluster and corrected by its redirections.
+//! Routes each key to the Redis Cluster server that owns its hash slot.
 //!
-//! A redirection is a definite "not done", so following it repeats nothing. The map is asked for anew after a
-//! redirection or a lost server, beside the calls, and never more often than every 100 ms.
+//! The slot map is fetched from the cluster. After a redirection or a server failure it is refreshed in the background,
+//! at most once every 100 ms. A redirection means that the command was not executed, so following it never runs a
+//! command twice.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -17,15 +18,15 @@ use super::node::Node;
 
 const SLOTS: u16 = 16384;
 
-/// Redirections that one call follows: a slot on the move needs two.
+/// The maximum number of redirections that one call follows. A slot that is being migrated needs two.
 const REDIRECTIONS: usize = 5;
 
-/// The least time between two looks at the map.
+/// The minimum interval between refreshes of the slot map.
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Cluster {
     dial: Arc<ConnectOptions>,
-    /// How much longer a call may take that waits for replicas.
+    /// The additional timeout for calls that wait for replicas.
     extra: Duration,
     seeds: Vec<(String, u16)>,
     map: ArcSwap<SlotMap>,
@@ -47,7 +48,7 @@ impl SlotMap {
         Some(Arc::clone(&range.2))
     }
 
-    /// Returns the server with the port of `?:PORT`, if no other has it.
+    /// Resolves an address of the form `?:PORT` to the primary with that port, if exactly one primary has it.
     fn unnamed(&self, said: &str) -> Option<Arc<Node>> {
         let port = said.strip_prefix(UNKNOWN)?;
         let mut nodes = self.ranges.iter().map(|(_, _, node)| node);
@@ -71,7 +72,7 @@ impl Cluster {
         })
     }
 
-    /// Asks the server that owns the key.
+    /// Sends a request to the server that owns the key, following redirections.
     pub async fn call(&self, key: &str, request: &RedisRequest) -> Result<RedisReply, CallError> {
         let slot = slot(key.as_bytes());
         let (mut node, mut asking) = (self.owner(slot).await?, false);
@@ -98,7 +99,7 @@ impl Cluster {
             } else if let Some(node) = unnamed() {
                 node
             } else {
-                // The next map may tell where the slot is.
+                // The redirection names an unknown host, so refresh the slot map to find the slot's owner.
                 self.look(PAUSE).await?;
                 self.owner(slot).await?
             };
@@ -108,7 +109,7 @@ impl Cluster {
         Err(CallError::new(CallErrorKind::Busy, node.name(), &text))
     }
 
-    /// Returns all primaries, as the cluster names them now.
+    /// Refreshes the slot map and returns all primaries.
     pub async fn primaries(&self) -> Result<Vec<Arc<Node>>, CallError> {
         self.look(Duration::ZERO).await?;
         let map = self.map.load();
@@ -141,7 +142,7 @@ impl Cluster {
         Arc::clone(node)
     }
 
-    /// Looks at the map in a task of its own, unless somebody is looking.
+    /// Refreshes the slot map in a background task, unless a refresh is already in progress.
     fn look_again(&self) {
         if self.looked.try_lock().is_err() {
             return;
@@ -151,7 +152,7 @@ impl Cluster {
         }
     }
 
-    /// Asks one server after the other for the map, unless somebody has within `fresh`.
+    /// Refreshes the slot map by querying the servers in turn, unless the last refresh was less than `fresh` ago.
     async fn look(&self, fresh: Duration) -> Result<(), CallError> {
         let asked = Instant::now();
         let mut looked = self.looked.lock().await;
@@ -182,7 +183,7 @@ impl Cluster {
                         ))
                     }
                 },
-                // Asking for the map changes nothing.
+                // The query is read-only, so an ambiguous failure is safe to report as busy.
                 Err(CallError {
                     kind: CallErrorKind::Ambiguous,
                     text,
@@ -198,7 +199,7 @@ impl Cluster {
         Err(last.unwrap_or_else(|| CallError::new(CallErrorKind::Refused, "redis", "no address")))
     }
 
-    /// Returns those in the map, then those that the operator named.
+    /// Returns the servers in the slot map, followed by the configured servers.
     fn known(&self) -> Vec<Arc<Node>> {
         let mut known: Vec<Arc<Node>> = Vec::new();
         let map = self.map.load();
@@ -242,8 +243,9 @@ fn slots_command() -> redis::Cmd {
     command
 }
 
-/// Returns the primaries of `CLUSTER SLOTS`. A server without a host is the one that was asked. Where one is known by
-/// nothing at all, its slots have no owner: their calls are told to come again.
+/// Parses a `CLUSTER SLOTS` reply into slot ranges and their primaries. An empty host means the host of the queried
+/// server. A range whose primary has neither a host name nor an IP address is omitted, so calls for its slots fail as
+/// busy.
 fn ranges(answer: &Value, asked: &str) -> Option<Vec<SlotRange>> {
     let Value::Array(answer) = answer else {
         return None;
@@ -263,7 +265,7 @@ fn ranges(answer: &Value, asked: &str) -> Option<Vec<SlotRange>> {
     Some(ranges)
 }
 
-/// Returns a range's first slot, its last one, and where their primary is, as the answer has it.
+/// Parses one range of a `CLUSTER SLOTS` reply into its first slot, its last slot and its primary's `host:port`.
 fn range(range: &Value) -> Option<(u16, u16, String)> {
     let Value::Array(parts) = range else {
         return None;
@@ -281,8 +283,9 @@ fn range(range: &Value) -> Option<(u16, u16, String)> {
     Some((slot_of(first)?, slot_of(last)?, format!("{said}:{port}")))
 }
 
-/// The host of a server that should have a name and has none. It may be any server. Its address stands beside it, empty
-/// where the server that was asked speaks of itself and met no other yet.
+/// The host that Redis reports for a server that should have a host name but has none. It can refer to any server. The
+/// server's IP address is in the accompanying metadata, and is empty if the queried server is describing itself and has
+/// not contacted another server yet.
 const UNKNOWN: &str = "?";
 
 fn text(value: &Value) -> Option<&str> {
@@ -293,7 +296,7 @@ fn text(value: &Value) -> Option<&str> {
     }
 }
 
-/// Returns the address in what is said of a server beside its host: names and values, in turn.
+/// Returns the `ip` entry of a server's metadata, which is either a map or an array of alternating names and values.
 fn ip(more: &Value) -> Option<&str> {
     let found = match more {
         Value::Array(more) => {
@@ -320,7 +323,8 @@ fn slot_of(value: &Value) -> Option<u16> {
     }
 }
 
-/// Returns `host:port`, where no host means that of the server that said so; `None` where it is unknown.
+/// Parses `host:port` as reported by the server `by`. An empty host means that server's own host. Returns `None` if the
+/// host is unknown.
 fn address(said: &str, by: &str) -> Option<(String, u16)> {
     let (host, port) = said.rsplit_once(':')?;
     let by = by.trim_start_matches("redis ").rsplit_once(':')?.0;
@@ -332,7 +336,8 @@ fn address(said: &str, by: &str) -> Option<(String, u16)> {
     Some((host.to_owned(), port.parse().ok()?))
 }
 
-/// Returns the slot of a key: of what stands between its first `{` and the next `}`, if that is anything.
+/// Returns the hash slot of a key. If the text between the key's first `{` and the next `}` is not empty, only that
+/// text is hashed.
 fn slot(key: &[u8]) -> u16 {
     let tag = || {
         let open = key.iter().position(|byte| *byte == b'{')?;
@@ -343,7 +348,7 @@ fn slot(key: &[u8]) -> u16 {
     crc16(tag().unwrap_or(key)) % SLOTS
 }
 
-/// Computes CRC-16/XMODEM, as the cluster specification says.
+/// Computes CRC-16/XMODEM, as required by the Redis Cluster specification.
 fn crc16(bytes: &[u8]) -> u16 {
     bytes.iter().fold(0, |crc, byte| {
         (0..8).fold(crc ^ u16::from(*byte) << 8, |crc, _| {
@@ -389,7 +394,7 @@ mod tests {
         );
     }
 
-    /// As Redis 7 answers with `cluster-preferred-endpoint-type hostname` where a server has no name.
+    /// Redis 7 sends this reply for a server without a host name when `cluster-preferred-endpoint-type` is `hostname`.
     #[test]
     fn a_server_without_its_name_is_found_at_its_address_and_never_taken_for_the_one_that_was_asked()
      {

@@ -1,5 +1,5 @@
-//! How a server is reached: its address, TLS, who we are, and how long we wait. With Sentinel, which server
-//! that is.
+//! Opens connections to Redis servers. This covers addresses, TLS, credentials, timeouts, and finding the primary
+//! through Sentinel.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,16 +17,16 @@ use tokio::task::JoinSet;
 use super::error::CallError;
 use super::{Password, RedisOpenError, RedisSettings};
 
-/// Requests that may wait to be written to one connection.
+/// The maximum number of requests that can be queued for writing on one connection.
 const WAITING: usize = 1024;
 
-/// How long the sentinel that was right last is asked alone.
+/// How much earlier than the other sentinels the most recently successful sentinel is queried.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// After so much silence the system asks whether the other end is still there.
+/// The idle time after which TCP keepalive probes start.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
-/// What all connections have in common.
+/// The options that all connections share.
 pub(super) struct ConnectOptions {
     tls: bool,
     authorities: Option<Vec<u8>>,
@@ -35,7 +35,7 @@ pub(super) struct ConnectOptions {
     call: Duration,
 }
 
-/// An address as its URL says it.
+/// A server address, parsed from a Redis URL.
 pub(super) struct ServerAddress {
     pub host: String,
     pub port: u16,
@@ -77,7 +77,7 @@ impl ServerAddress {
     }
 }
 
-/// Returns a URL without what may be a password.
+/// Returns the URL with everything before the last `@` redacted, because that part may contain a password.
 pub(super) fn withhold(url: &str) -> String {
     match url.rsplit_once('@') {
         Some((_, address)) => format!("…@{address}"),
@@ -113,7 +113,7 @@ impl ConnectOptions {
         })
     }
 
-    /// Returns the same for the sentinels, which have a password of their own, or none.
+    /// Returns these options adapted for the sentinels, which use their own password or none.
     pub fn for_sentinels(&self, password: Option<&Password>) -> Self {
         Self {
             tls: self.tls,
@@ -202,13 +202,13 @@ pub(super) struct ServerTarget {
     name: String,
     dial: Arc<ConnectOptions>,
     place: ServerLocation,
-    /// How much longer than others its calls may take.
+    /// The time that is added to the call timeout on this target's connections.
     extra: Duration,
 }
 
 enum ServerLocation {
     Here(String, u16),
-    /// Where the sentinels say.
+    /// The current primary, as reported by the sentinels.
     Primary {
         sentinels: Arc<Sentinels>,
         master: String,
@@ -218,7 +218,7 @@ enum ServerLocation {
 struct Sentinels {
     dial: ConnectOptions,
     addresses: Arc<[ServerAddress]>,
-    /// The place of the one that led to the primary last.
+    /// The index of the sentinel that most recently reported the correct primary.
     good: AtomicUsize,
 }
 
@@ -259,7 +259,7 @@ impl ServerTarget {
         &self.name
     }
 
-    /// Returns how long a call may take.
+    /// Returns the timeout for one call.
     pub fn patience(&self) -> Duration {
         self.dial.call + self.extra
     }
@@ -271,8 +271,8 @@ impl ServerTarget {
                 let mut asked = sentinels.ask_all(master);
                 let mut last = CallError::unknown_master("sentinel", master);
                 let mut tried = Vec::new();
-                // Whoever answers first. One that still names an old primary does not keep the others from being
-                // heard, and neither does one that says nothing.
+                // Try the replies in the order in which they arrive, so that an unresponsive sentinel, or one that
+                // still reports a former primary, does not block the others.
                 while let Some(answer) = asked.join_next().await {
                     let (at, place) = match answer {
                         Ok((at, Ok(place))) => (at, place),
@@ -306,11 +306,11 @@ impl ServerTarget {
     }
 }
 
-/// What a sentinel, by its place, says of where the primary is.
+/// A sentinel's index, and the address of the primary that it reported.
 type SentinelReply = (usize, Result<(String, u16), CallError>);
 
 impl Sentinels {
-    /// Asks all at once, but the one that was right last a little earlier.
+    /// Queries all sentinels concurrently, giving the most recently successful one a head start.
     fn ask_all(self: &Arc<Self>, master: &str) -> JoinSet<SentinelReply> {
         let good = self.good.load(Ordering::Relaxed);
         let mut asked = JoinSet::new();
@@ -343,7 +343,7 @@ impl Sentinels {
     }
 }
 
-/// Checks that a server is a primary: a sentinel may still name the one that a failover has just demoted.
+/// Checks that a server is a primary. A sentinel may still report a server that a failover has just demoted.
 async fn is_primary(connection: &mut MultiplexedConnection, name: &str) -> Result<(), CallError> {
     let role = redis::cmd("ROLE").query_async(connection).await;
     let role: Value = role.map_err(|error| CallError::of_connecting(name, &error))?;

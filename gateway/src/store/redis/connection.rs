@@ -1,12 +1,16 @@
-//! One connection to one server, which many calls share: requests are pipelined, and none is ever sent twice.
+//! A connection to one Redis server that many calls share. Requests are pipelined and never sent twice.
 //!
-//! The library's own connection manager and cluster client resend after a lost connection, which would turn
-//! "nobody knows" into "refused". Here connecting is a step of its own, so that what fails in it is certain
-//! not to have been sent, and what fails after it is not. It goes on in a task of its own that callers wait for: one
-//! that gives up does not have the next begin anew, or a server that is slow to reach would never be reached.
+//! The `redis` crate's connection manager and cluster client resend requests after a lost connection, which could make
+//! an ambiguous failure look like a definite one. In this module, connecting is a separate step: a request that fails
+//! while connecting was certainly not sent, and a request that fails later may have been.
 //!
-//! *Cancel safety*: a call that is dropped was perhaps done. A connection that kept a caller waiting for too
-//! long is left to those who still wait on it; the next call makes a new one.
+//! Connecting runs in a separate task that callers wait for, so it continues when a caller times out. Otherwise every
+//! caller would start over, and a connection to a slow server would never be established.
+//!
+//! # Cancel safety
+//!
+//! If a call is dropped, the server may or may not have executed it. If the call had already waited too long, its
+//! connection is retired: calls in progress keep using it, and the next call opens a new one.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,27 +23,27 @@ use tokio::sync::watch;
 use super::connect::ServerTarget;
 use super::error::{CallError, CallErrorKind};
 
-/// How long a failed attempt to connect stands for those who ask next.
+/// How long after a failed connection attempt callers receive the same error instead of trying again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What is asked of a server.
+/// A command to send to a server.
 pub(super) struct RedisRequest {
     pub command: Cmd,
-    /// What has to hear of it before it counts, if anything.
+    /// The replica confirmation to wait for after the command, if any.
     pub wait: Option<ReplicaWait>,
 }
 
-/// Replicas that have to confirm.
+/// The arguments of a `WAIT` command: how many replicas must confirm a write, and how long to wait for them.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReplicaWait {
     pub replicas: u32,
     pub timeout: Duration,
 }
 
-/// What it answers.
+/// A server's reply to a request.
 pub(super) struct RedisReply {
     pub value: Value,
-    /// How many replicas confirmed; 0 where none was waited for.
+    /// The number of replicas that confirmed the write, or 0 if the request did not wait for replicas.
     pub confirmed: u32,
 }
 
@@ -53,15 +57,15 @@ struct ConnectionState {
     made: AtomicU64,
 }
 
-/// What is known of the attempts to connect.
+/// The state of the connection attempts.
 #[derive(Default)]
 struct ConnectAttempts {
-    /// The one on its way, or the last one.
+    /// The attempt in progress, or the most recent attempt.
     attempt: Option<ConnectResult>,
     failed: Option<(Instant, CallError)>,
 }
 
-/// What comes of an attempt, once it is there.
+/// Receives the result of a connection attempt when the attempt completes.
 type ConnectResult = watch::Receiver<Option<Result<OpenConnection, CallError>>>;
 
 #[derive(Clone)]
@@ -85,14 +89,15 @@ impl SharedConnection {
         self.open().is_none()
     }
 
-    /// Begins to connect, unless there is a connection or an attempt already.
+    /// Starts connecting in the background, unless a connection is already open or being opened.
     pub fn prepare(&self) {
         if self.is_closed() {
             let _ = self.attempt();
         }
     }
 
-    /// Asks once. `asking` goes before it in the same write where a slot is on the move.
+    /// Sends a request once, without retrying. If `asking` is true, an `ASKING` command precedes it in the same write,
+    /// as required for a slot that is being migrated.
     pub async fn call(
         &self,
         request: &RedisRequest,
@@ -123,7 +128,7 @@ impl SharedConnection {
         let mut attempt = self.attempt()?;
         let made = attempt.wait_for(Option::is_some).await;
         let made = made.ok().and_then(|made| made.clone());
-        // Its task ends without a word only with the process.
+        // The connecting task ends without a result only when the process is exiting.
         let ended = || {
             Err(CallError::new(
                 CallErrorKind::Busy,
@@ -134,14 +139,15 @@ impl SharedConnection {
         made.unwrap_or_else(ended)
     }
 
-    /// Returns the attempt on its way, or a new one; the last failure as long as that stands.
+    /// Returns the connection attempt in progress, or starts a new one. Within [`PAUSE`] of a failed attempt, returns
+    /// that attempt's error instead.
     fn attempt(&self) -> Result<ConnectResult, CallError> {
         let mut connecting = self.connecting();
         let is_under_way = |attempt: &&ConnectResult| attempt.has_changed().is_ok();
         if let Some(attempt) = connecting.attempt.as_ref().filter(is_under_way) {
             return Ok(attempt.clone());
         }
-        // What ended well meanwhile is no attempt any more, and its connection is there.
+        // An attempt may have succeeded since the caller checked. In that case, use its connection.
         if let Some(open) = self.open().clone() {
             return Ok(watch::channel(Some(Ok(open))).1);
         }
@@ -152,7 +158,7 @@ impl SharedConnection {
         let (tell, told) = watch::channel(None);
         connecting.attempt = Some(told.clone());
         let line = self.clone();
-        // Bounded: every step of it is.
+        // This task always ends, because every step of connecting has a timeout.
         tokio::spawn(async move {
             let made = line.0.target.connect().await;
             let made = made.map(|connection| line.opened(connection));
@@ -169,7 +175,7 @@ impl SharedConnection {
         open
     }
 
-    /// No call begins on that connection any more.
+    /// Retires the connection with this number, so that no new call uses it.
     fn leave(&self, number: u64) {
         let mut open = self.open();
         if open.as_ref().is_some_and(|open| open.number == number) {
@@ -229,7 +235,7 @@ impl RedisRequest {
     }
 }
 
-/// Leaves a connection whose caller gave up before the answer came.
+/// Retires a connection if a call is dropped after waiting at least half of its timeout for a reply.
 struct AbandonGuard<'a> {
     line: &'a SharedConnection,
     number: u64,
@@ -239,7 +245,7 @@ struct AbandonGuard<'a> {
 
 impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
-        // A caller that left early says nothing about the connection.
+        // A call that was dropped early is no evidence that the connection is broken.
         if !self.answered && self.since.elapsed() >= self.line.0.target.patience() / 2 {
             self.line.leave(self.number);
         }

@@ -1,62 +1,61 @@
-//! What went wrong with a call, and the one question that matters about it: is it certain that nothing was
-//! done?
+//! Classifies Redis errors by whether the command certainly had no effect.
 //!
-//! A server that answers with an error says so, for the errors that come before a script's first write. A
-//! connection that was never made, too. Everything else is ambiguous, errors that nobody here knows included.
+//! That is certain if the connection could not be established, or if the server returned an error that can only occur
+//! before a script's first write. Every other error is ambiguous, including unrecognized error codes.
 
 use redis::{ErrorKind, RedisError};
 
 use crate::store::StoreError;
 
-/// Asked to come again later; nothing was done.
+/// Error codes for temporary conditions. The command had no effect and can be retried later.
 const BUSY: &[&str] = &[
-    "BUSY",        // another script runs
-    "CLUSTERDOWN", // slots without a primary
-    "LOADING",     // reads its snapshot or its log
-    "MASTERDOWN",  // a replica without its primary
-    "NOREPLICAS",  // min-replicas-to-write
-    "READONLY",    // a replica, often after a failover
-    "TRYAGAIN",    // a slot on the move
+    "BUSY",        // another script is running
+    "CLUSTERDOWN", // some hash slots have no primary
+    "LOADING",     // the server is loading its snapshot or append-only file
+    "MASTERDOWN",  // a replica has lost its primary
+    "NOREPLICAS",  // fewer replicas than `min-replicas-to-write`
+    "READONLY",    // the server is a replica, often after a failover
+    "TRYAGAIN",    // the hash slot is being migrated
 ];
 
-/// Refused; nothing was done.
+/// Error codes with which the server rejects a command. The command had no effect.
 const REFUSED: &[&str] = &[
     "CROSSSLOT",
-    "DENIED",  // protected mode
-    "MISCONF", // it cannot save, and stops writes
+    "DENIED",  // the server is in protected mode
+    "MISCONF", // the server cannot persist data and has disabled writes
     "NOAUTH",
     "NOPERM",
     "OOM",
     "WRONGPASS",
-    "WRONGTYPE", // found by the first read
+    "WRONGTYPE", // raised by the script's first read, before any write
 ];
 
-/// A call that failed.
+/// The error of a failed Redis call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CallError {
     pub kind: CallErrorKind,
-    /// Which server said what.
+    /// The server's name and the error message.
     pub text: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum CallErrorKind {
-    /// The script is not known there. Nothing was done.
+    /// The script is not in the server's cache. The command had no effect.
     NoScript,
-    /// The slot's home is this address now. Nothing was done.
+    /// The hash slot has moved permanently to this address. The command had no effect.
     Moved(String),
-    /// This one call belongs to this address. Nothing was done.
+    /// The hash slot is being migrated, and only this call must be sent to this address. The command had no effect.
     Ask(String),
-    /// As [`StoreError::Busy`].
+    /// See [`StoreError::Busy`].
     Busy,
-    /// As [`StoreError::Refused`].
+    /// See [`StoreError::Refused`].
     Refused,
-    /// As [`StoreError::Ambiguous`].
+    /// See [`StoreError::Ambiguous`].
     Ambiguous,
 }
 
 impl CallError {
-    /// Makes one of a call that was sent, or may have been.
+    /// Creates the error for a request that was sent or may have been sent.
     pub fn of_call(server: &str, error: &RedisError) -> Self {
         Self::new(
             kind(error).unwrap_or(CallErrorKind::Ambiguous),
@@ -65,14 +64,14 @@ impl CallError {
         )
     }
 
-    /// Makes one of a connection that could not be made: nothing was sent over it.
+    /// Creates the error for a failed connection attempt, in which case the request was not sent.
     pub fn of_connecting(server: &str, error: &RedisError) -> Self {
         let kind = kind(error).filter(|kind| *kind == CallErrorKind::Busy);
         let text = format!("cannot connect: {}", words(error));
         Self::new(kind.unwrap_or(CallErrorKind::Refused), server, &text)
     }
 
-    /// Makes the fault of a server that is another than it should be.
+    /// Creates the error for a server that was expected to be the primary but has another role.
     pub fn not_primary(server: &str, role: &str) -> Self {
         Self::new(
             CallErrorKind::Busy,
@@ -81,7 +80,7 @@ impl CallError {
         )
     }
 
-    /// Makes the fault of a sentinel that watches other servers.
+    /// Creates the error for a sentinel that does not monitor a primary with this name.
     pub fn unknown_master(sentinel: &str, master: &str) -> Self {
         let text = format!("knows no primary of the name {master:?}");
         Self::new(CallErrorKind::Refused, sentinel, &text)
@@ -92,7 +91,7 @@ impl CallError {
         Self { kind, text }
     }
 
-    /// Returns whether a new connection, or another server, may do better.
+    /// Returns whether the call might succeed on a new connection or another server.
     pub fn is_of_connection(&self) -> bool {
         matches!(self.kind, CallErrorKind::Ambiguous | CallErrorKind::Busy)
     }
@@ -111,14 +110,14 @@ impl From<CallError> for StoreError {
     }
 }
 
-/// Returns what a server's answer means; `None` where there was no answer, or an unknown one.
+/// Classifies a server's error reply. Returns `None` if there was no reply or the error code is not recognized.
 fn kind(error: &RedisError) -> Option<CallErrorKind> {
     let address = || Some(error.redirect_node()?.0.to_owned());
     match code(error)? {
         "NOSCRIPT" => Some(CallErrorKind::NoScript),
         "MOVED" => address().map(CallErrorKind::Moved),
         "ASK" => address().map(CallErrorKind::Ask),
-        // Within a script it may have come after a write.
+        // Inside a script, a permission error may have occurred after a write, so it is ambiguous.
         "NOPERM"
             if error
                 .detail()
@@ -132,7 +131,8 @@ fn kind(error: &RedisError) -> Option<CallErrorKind> {
     }
 }
 
-/// Returns the error's code. Before Redis 7 a script's error is an `ERR` that holds the real one: `…:12: -OOM command…`.
+/// Returns the error code. Before Redis 7, a script's error is wrapped in a generic `ERR`, as in `…:12: -OOM command…`,
+/// and this function extracts the inner code.
 fn code(error: &RedisError) -> Option<&str> {
     match error.code()? {
         "ERR" => {
@@ -144,7 +144,7 @@ fn code(error: &RedisError) -> Option<&str> {
     }
 }
 
-/// Returns the server's own words; a library's where it did not speak.
+/// Returns the server's error message, or the client library's message if the server sent none.
 fn words(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some(code), Some(detail)) => format!("{code} {detail}"),

@@ -1,6 +1,6 @@
--- Opens the next generation of an accepted event. The rules of store::rules::forget.
--- KEYS[1] the record
--- ARGV    generation, token of the record that waits for its owner, queue or ''
+-- Reopens an accepted event in its next generation. Implements store::rules::forget.
+-- KEYS[1] the claim record
+-- ARGV    the accepted generation, a new token for the reopened record, the new queue or '' to keep the recorded one
 local key = KEYS[1]
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)

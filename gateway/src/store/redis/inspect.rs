@@ -1,17 +1,18 @@
-//! Whether a server is fit to hold claims, from what `INFO` tells: managed servers forbid `CONFIG`.
+//! Checks whether a Redis server is suitable for storing claims. The checks use `INFO`, because managed services
+//! disable `CONFIG`.
 //!
-//! A claim that is lost lets a duplicate through, and nothing worse, as long as the queue's window has passed.
-//! What can lose claims is said in one sentence each, with its remedy.
+//! The worst consequence of a lost claim is a duplicate message, and only after the queue's deduplication window has
+//! passed. Each condition that can lose claims is reported in one sentence, with its remedy.
 
 use std::collections::HashMap;
 
 use super::RedisSettings;
 use crate::inspect::{Finding, FindingSeverity};
 
-/// The oldest server whose scripts may read the time and write.
+/// The oldest major version of Redis that allows a script to write after it has read the time.
 const OLDEST: u32 = 5;
 
-/// What `INFO` told of one server.
+/// The fields of one server's `INFO` reply.
 pub(super) struct ServerInfo(HashMap<String, String>);
 
 impl ServerInfo {
@@ -38,7 +39,7 @@ impl ServerInfo {
     }
 }
 
-/// Judges one server.
+/// Runs all checks on one server and returns the findings.
 pub(super) fn judge(server: &str, info: &ServerInfo, settings: &RedisSettings) -> Vec<Finding> {
     let mut judge = ServerCheck {
         server,

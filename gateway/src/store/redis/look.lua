@@ -1,5 +1,5 @@
--- Reads without claiming.
--- KEYS[1] the record
+-- Reads a record without claiming it.
+-- KEYS[1] the claim record
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 

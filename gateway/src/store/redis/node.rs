@@ -1,8 +1,10 @@
-//! A server: the connection that all calls share, and those on which a settlement waits for replicas.
+//! The connections to one Redis server: one that all calls share, and a small pool for settlements that wait for
+//! replicas.
 //!
-//! WAIT holds up whatever comes after it on its connection, and counts the writes of its own connection only.
-//! So what waits is written and waits on a few connections apart from the others. While replicas are missing most
-//! settlements do not wait: those few would be too few for all.
+//! `WAIT` blocks all later commands on its connection, and covers only writes that were made on that connection. A
+//! settlement that waits for replicas therefore sends both its write and its `WAIT` on a pooled connection. While
+//! replicas are missing, most settlements skip the wait, because the pool is too small for all of them to wait until
+//! they time out.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +17,7 @@ use super::connect::ServerTarget;
 use super::connection::{RedisReply, RedisRequest, ReplicaWait, SharedConnection};
 use super::error::CallError;
 
-/// Settlements that may wait for replicas at once, per server.
+/// The number of connections per server on which settlements can wait for replicas concurrently.
 pub(super) const WAITING_LINES: usize = 8;
 
 pub(super) struct Node {
@@ -25,13 +27,15 @@ pub(super) struct Node {
     turn: AtomicUsize,
     /// Whether settlements wait for replicas.
     waits: bool,
-    /// The replicas, where too few confirmed.
+    /// A circuit breaker that opens when too few replicas confirm a settlement. While it is open, settlements skip the
+    /// wait.
     replicas: CircuitBreaker<Duration>,
     since: Instant,
 }
 
 impl Node {
-    /// Connects when it is first asked. `waiting` reaches the same server with more patience.
+    /// Creates a node that connects on first use. `waiting` is the same server as `target`, with a timeout that also
+    /// allows for waiting for replicas.
     pub fn new(target: ServerTarget, waiting: ServerTarget) -> Self {
         let (target, waiting) = (Arc::new(target), Arc::new(waiting));
         let waits = waiting.patience() > target.patience();
@@ -56,8 +60,8 @@ impl Node {
         request: &RedisRequest,
         asking: bool,
     ) -> Result<RedisReply, CallError> {
-        // Where settlements wait for replicas, their connections are made with the first: after an outage the server
-        // is looked for once, and not again when the first event has to be settled.
+        // Open the connections for replica waits together with the main connection. After an outage, this locates the
+        // server once, instead of again when the first event is settled.
         if self.waits && self.line.is_closed() {
             self.waiting.iter().for_each(SharedConnection::prepare);
         }
@@ -75,7 +79,7 @@ impl Node {
         }
     }
 
-    /// Asks, and waits until replicas have heard of it.
+    /// Sends a request on a pooled connection and waits for replicas to confirm it.
     async fn wait(
         &self,
         request: &RedisRequest,

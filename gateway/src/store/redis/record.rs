@@ -1,6 +1,6 @@
-//! Records as hashes that a person can read, and the scripts' answers.
+//! Converts between claims and human-readable Redis hashes, and parses the replies of the Lua scripts.
 //!
-//! A field of the hash is a field of [`Claim`]; the response is JSON.
+//! Each field of [`Claim`] is one field of the hash. The response is stored as JSON.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 use crate::store::{Claim, ClaimResult, ClaimToken, Grant};
 
-/// Fields that are numbers; all others but the response are text.
+/// The numeric fields. All other fields are plain text, except for the response.
 const NUMBERS: &[&str] = &[
     "version",
     "lease_until",
@@ -20,7 +20,7 @@ const NUMBERS: &[&str] = &[
     "expires_at",
 ];
 
-/// An answer that is none of ours.
+/// A reply or record that does not have the expected format.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UnexpectedReply(pub String);
 
@@ -30,7 +30,7 @@ impl UnexpectedReply {
     }
 }
 
-/// Returns a token as records hold it.
+/// Formats a token as it is stored in a record.
 pub(super) fn token_text(token: ClaimToken) -> String {
     match serde_json::to_value(token) {
         Ok(Json::String(text)) => text,
@@ -42,9 +42,9 @@ fn token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
     serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::of(&text))
 }
 
-/// Returns the record as fields and values.
+/// Returns the hash fields and values for a claim.
 pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
-    // Every field is named, so that a new one cannot be forgotten here.
+    // Destructure without `..`, so that adding a field to `Claim` causes a compile error here.
     let Claim {
         version,
         state,
@@ -74,7 +74,7 @@ pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
     ]);
     let accepted_at = accepted_at.map(|at| at.to_string());
     fields.extend(accepted_at.map(|at| ("accepted_at", at.into())));
-    // A response is text and numbers, which always serialise.
+    // A response contains only strings and numbers, so serializing it cannot fail.
     let response = response
         .as_ref()
         .map(|response| serde_json::to_string(response).unwrap_or_default());
@@ -82,7 +82,7 @@ pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
     fields
 }
 
-/// Returns the record of a hash as `HGETALL` gives it.
+/// Parses the reply of `HGETALL` as a claim.
 pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
     let foreign = || UnexpectedReply::of(hash);
     let Value::Array(flat) = hash else {
@@ -103,7 +103,7 @@ pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
     serde_json::from_value(Json::Object(record)).map_err(|_| foreign())
 }
 
-/// Returns what the claim script answers after the time.
+/// Parses the elements of the claim script's reply that follow the server time.
 pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
     let foreign = || UnexpectedReply::of(&answer);
     let (outcome, rest) = answer.split_first().ok_or_else(foreign)?;
@@ -127,7 +127,8 @@ pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> 
     }
 }
 
-/// Returns the server's time in ms since 1970, which every script's answer begins with, and what follows it.
+/// Splits a script's reply into its first element, which is the server time in milliseconds since the Unix epoch, and
+/// the remaining elements.
 pub(super) fn timed(answer: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
     match answer {
         Value::Array(parts) => match parts.split_first() {

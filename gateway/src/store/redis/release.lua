@@ -1,6 +1,6 @@
--- Gives a claim up, if the token still holds it. The rule of store::rules::releases.
--- KEYS[1] the record
--- ARGV    token, 'delete' or 'end'
+-- Releases a claim if the token still owns it. Implements store::rules::releases.
+-- KEYS[1] the claim record
+-- ARGV    the token, then 'delete' to delete the record or 'end' to end only the lease
 local key = KEYS[1]
 local time = redis.call('TIME')
 local now = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000))

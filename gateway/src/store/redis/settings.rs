@@ -1,4 +1,4 @@
-//! What an operator chooses about Redis, and why there may be no store.
+//! The settings of the Redis claim store, and the errors from opening it.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,12 +9,12 @@ use zeroize::Zeroizing;
 use super::connect;
 use crate::inspect::Finding;
 
-/// A password, never shown. Its memory is overwritten before it is given back; the client library's copy is not.
+/// A password that is never printed. Its memory is zeroed on drop, but the Redis client's copy is not.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(pub(super) Zeroizing<String>);
 
 impl Password {
-    /// Keeps a password.
+    /// Wraps a password.
     pub fn new(password: impl Into<String>) -> Self {
         Self(Zeroizing::new(password.into()))
     }
@@ -26,45 +26,45 @@ impl fmt::Debug for Password {
     }
 }
 
-/// Where the claims are, and what is asked of the servers.
+/// The addresses, credentials and durability requirements of the Redis claim store.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RedisSettings {
-    /// `redis://host:port[/database]`, or `rediss://` for TLS: the server, or some of the cluster's servers,
-    /// or the sentinels.
+    /// The URLs of the standalone server, of some of the cluster's servers, or of the sentinels. The format is
+    /// `redis://host:port[/database]`, or `rediss://` for TLS.
     pub nodes: Vec<String>,
-    /// The servers are a cluster.
+    /// Whether the servers form a Redis Cluster.
     pub cluster: bool,
-    /// The name by which the sentinels know the primary. The nodes are sentinels then.
+    /// The name under which the sentinels monitor the primary. If it is set, `nodes` lists the sentinels.
     pub sentinel_master: Option<String>,
-    /// The sentinels' password, where they want one.
+    /// The password for the sentinels, if they require one.
     pub sentinel_password: Option<Password>,
-    /// The user, where the server has users.
+    /// The user name, if the server uses ACL users.
     pub username: Option<String>,
     /// The user's password.
     pub password: Option<Password>,
-    /// The certificate authorities that TLS trusts, as PEM; the system's where none are given.
+    /// A PEM file with the certificate authorities to trust for TLS. If it is `None`, the system's are used.
     pub certificate_authorities: Option<PathBuf>,
-    /// Put up with a server that may evict claims.
+    /// Whether to accept a server that may evict claims when its memory is full.
     pub allow_eviction: bool,
-    /// Refuse a server that does not log its writes.
+    /// Whether to reject a server whose append-only file (AOF) is disabled.
     pub require_persistence: bool,
-    /// Replicas that have to confirm each settlement; 0 for none.
+    /// The number of replicas that must confirm each settlement. 0 disables waiting.
     pub wait_replicas: u32,
-    /// Begins every key, so that others may use the server too.
+    /// The prefix for every key, which allows other applications to share the server.
     pub key_prefix: String,
-    /// How long is waited.
+    /// The timeouts for connecting, for calls and for replica confirmation.
     pub timeouts: RedisTimeouts,
 }
 
-/// How long is waited for what.
+/// The timeouts of the Redis claim store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RedisTimeouts {
-    /// For a connection, with TLS and password.
+    /// The timeout for connecting, including the TLS handshake and authentication.
     pub connect: Duration,
-    /// For an answer. Also how long what was sent may stay unacknowledged before the system gives the
-    /// connection up (`TCP_USER_TIMEOUT`).
+    /// The timeout for a reply. It is also used as `TCP_USER_TIMEOUT`, the time for which sent data may remain
+    /// unacknowledged before the operating system closes the connection.
     pub call: Duration,
-    /// For replicas, beyond the call.
+    /// The timeout for replica confirmation, in addition to `call`.
     pub replicas: Duration,
 }
 
@@ -114,35 +114,35 @@ impl fmt::Debug for RedisSettings {
     }
 }
 
-/// Why there is no store.
+/// An error from opening the Redis claim store.
 #[derive(Debug, thiserror::Error)]
 pub enum RedisOpenError {
-    /// No server was named.
+    /// No server is configured.
     #[error("no Redis is named\nhint: one address is enough: redis://host:6379")]
     NoNode,
-    /// An address is none.
+    /// A server address is invalid.
     #[error("{url} is no address of a Redis: {reason}")]
     Address {
-        /// It, without what may be a password.
+        /// The address, with any credentials redacted.
         url: String,
-        /// What is wrong.
+        /// Why the address is invalid.
         reason: String,
     },
-    /// Addresses, or settings, that exclude each other.
+    /// The addresses or settings conflict with each other.
     #[error("{0}")]
     Mixed(&'static str),
-    /// The file of authorities cannot be read.
+    /// The certificate authority file cannot be read.
     #[error("cannot read {}: {reason}", path.display())]
     Authorities {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The system's word for it.
+        /// The underlying I/O error.
         reason: std::io::Error,
     },
-    /// No server answers as it should.
+    /// The servers are unreachable or did not respond as expected.
     #[error("the claim store cannot be reached: {0}")]
     Unreachable(String),
-    /// A server answers, and should not hold claims.
+    /// A server is reachable but unsuitable for storing claims.
     #[error("{}", list(.0))]
     Unfit(Vec<Finding>),
 }
