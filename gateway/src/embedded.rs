@@ -161,7 +161,7 @@ impl Embedded {
             .then(|| DiskReserve::open(directory))
             .transpose();
         let reserve = reserve.unwrap_or_else(|error| {
-            tracing::warn!(%error, "no disk space is set aside: a full disk will stop consumers too");
+            tracing::warn!(%error, "disk space could not be reserved: a full disk will stop consumers too");
             None
         });
         let directory = directory.to_owned();
@@ -238,7 +238,7 @@ impl Embedded {
 }
 
 fn ended() -> StoreError {
-    StoreError::Ambiguous("the writer has ended".into())
+    StoreError::Ambiguous("the database writer thread has stopped".into())
 }
 
 /// This conversion is for errors from reading, or from before a request reaches the writer, when nothing has changed. A

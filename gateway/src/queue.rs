@@ -35,7 +35,7 @@ pub enum QueueError {
     #[error("the queue is busy: {0}")]
     Busy(String),
     /// It is unknown whether the queue stored the message.
-    #[error("the queue did not confirm: {0}")]
+    #[error("the queue did not confirm the request: {0}")]
     Ambiguous(String),
     /// The queue no longer exists, or the gateway may no longer send to it. Nothing was changed.
     #[error("the queue is gone: {0}")]
@@ -88,7 +88,7 @@ pub trait EventQueue: Send + Sync + 'static {
                 return self.send(message, lease).await;
             }
             Err(QueueError::Gone(
-                "it is not the one that is configured now".into(),
+                "the claim refers to a queue that is no longer configured".into(),
             ))
         }
     }

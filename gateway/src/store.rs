@@ -44,7 +44,10 @@ impl ClaimToken {
     }
 
     /// Generates a new random token.
-    #[allow(clippy::new_without_default, reason = "two tokens are never equal")]
+    #[allow(
+        clippy::new_without_default,
+        reason = "every new token is different, so there is no default value"
+    )]
     pub fn new() -> Self {
         Self(uuid::Uuid::new_v4())
     }
@@ -210,7 +213,7 @@ pub struct Grant {
 
 /// Time-limited permission to send an event's message. The time is measured from just before the claim request was
 /// sent.
-#[must_use = "a lease is settled or released"]
+#[must_use = "a lease must be settled or released"]
 pub struct Lease {
     /// The record's key.
     pub key: String,
@@ -270,7 +273,7 @@ pub enum StoreError {
     #[error("the claim store is busy: {0}")]
     Busy(String),
     /// It is unknown whether the store applied the operation.
-    #[error("the claim store did not answer: {0}")]
+    #[error("the claim store did not confirm the request: {0}")]
     Ambiguous(String),
 }
 

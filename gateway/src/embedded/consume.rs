@@ -175,8 +175,8 @@ impl WriteBatch<'_, '_> {
                     tracing::warn!(
                         sequence,
                         receives = entry.receives,
-                        "a message was received as often as `queue.embedded.max_receives` allows and never \
-                         deleted: it is in the dead-letter queue now"
+                        "a message was moved to the dead-letter queue: it was received \
+                         `queue.embedded.max_receives` times without being deleted"
                     );
                     self.move_to(QueueId::Dead, sequence, entry)?;
                 }
@@ -316,7 +316,8 @@ impl WriteBatch<'_, '_> {
                 messages = expired.len(),
                 first,
                 last,
-                "messages that nobody took were deleted: they were there for as long as `queue.embedded` says"
+                "unconsumed messages were deleted: they exceeded the retention period set in \
+                 `queue.embedded`"
             );
         }
         Ok(expired.len())

@@ -47,7 +47,8 @@ pub enum DatabaseOpenError {
     /// The directory has been used before, but the database file is missing or empty.
     #[error(
         "{} is missing, although its directory was used before\n\
-         hint: restore it from a backup; only if its events may be lost, remove {} and start anew",
+         hint: restore it from a backup; or, only if losing its events is acceptable, remove {} \
+         and start again",
         path.display(), marker.display()
     )]
     Missing {
@@ -58,7 +59,7 @@ pub enum DatabaseOpenError {
     },
     /// The directory was written in an unsupported format.
     #[error(
-        "{} says {:?}, which this gateway does not read\n\
+        "{} contains {:?}, a format that this gateway does not read\n\
          hint: start the version that wrote it, or give this one its own `store.path`",
         marker.display(), found.trim_end()
     )]
@@ -70,8 +71,10 @@ pub enum DatabaseOpenError {
     },
     /// The database is missing messages that were acknowledged.
     #[error(
-        "{} ends at message {held}, but message {last} was acknowledged: its last commits are damaged\n\
-         hint: keep a copy and restore from a backup; then, or if what is missing may be lost, remove {}",
+        "{} ends at message {held}, but message {last} was acknowledged: its last commits are \
+         damaged\n\
+         hint: keep a copy and restore from a backup; after restoring, or if losing the missing \
+         messages is acceptable, remove {}",
         path.display(), mark.display()
     )]
     Behind {
@@ -106,10 +109,12 @@ pub enum DatabaseOpenError {
 
 fn hint(reason: &io::Error) -> &'static str {
     match reason.kind() {
-        io::ErrorKind::PermissionDenied => "the gateway's user needs to read and write it",
-        _ if lacks_room(reason) => "free some space; what was acknowledged is safe",
+        io::ErrorKind::PermissionDenied => {
+            "the gateway's user needs read and write access to this path"
+        }
+        _ if lacks_room(reason) => "free some disk space; acknowledged events are safe",
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
-            "`store.path` names a directory, not a file"
+            "`store.path` must name a directory, not a file"
         }
         _ => "check `store.path`",
     }

@@ -52,7 +52,7 @@ pub(super) enum RecordError {
     Database(#[from] redb::Error),
     #[error("a record is damaged: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("a message is damaged: it is shorter than its head says")]
+    #[error("a message is damaged: its record is shorter than the stored header length")]
     Short,
 }
 

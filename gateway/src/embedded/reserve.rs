@@ -79,9 +79,9 @@ impl DiskReserve {
         match (self.is_full, is_full) {
             (false, true) => tracing::error!(
                 hint = "free some space, or let consumers empty the queue",
-                "the disk is full: new events get 503, consumers go on"
+                "the disk is full: new events get 503, but consumers can continue"
             ),
-            (true, false) => tracing::info!("the disk has room for new events again"),
+            (true, false) => tracing::info!("the disk has enough space for new events again"),
             _ => {}
         }
         self.is_full = is_full;

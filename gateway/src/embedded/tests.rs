@@ -277,7 +277,7 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
     let file = directory.path().join("hookgate.redb");
     let refused = open(&file, &clock).err().unwrap().to_string();
     assert!(
-        refused.contains("names a directory, not a file"),
+        refused.contains("must name a directory, not a file"),
         "{refused}"
     );
 }
@@ -518,7 +518,7 @@ fn a_directory_is_tried_without_a_trace() {
     fs::write(&file, "").unwrap();
     for path in [file.clone(), file.join("below")] {
         let refused = tried(&path).unwrap_err();
-        let hint = "hint: `store.path` names a directory, not a file";
+        let hint = "hint: `store.path` must name a directory, not a file";
         assert!(refused.contains(hint), "{refused}");
     }
     drop(file::open(&fresh).unwrap());

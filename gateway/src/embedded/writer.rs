@@ -92,7 +92,7 @@ impl Writer {
         std::thread::Builder::new()
             .name("store-writer".into())
             .spawn(run)
-            .expect("the system has no thread for the embedded store's writer")
+            .expect("failed to spawn the embedded store's writer thread")
     }
 
     fn batch(&mut self, first: WriteRequest, requests: &mut mpsc::Receiver<WriteRequest>) {
@@ -178,7 +178,7 @@ impl Writer {
             }) => {
                 let now = self.clock.wall_ms();
                 if let Err(error) = self.queues.load(&database, now) {
-                    tracing::error!(%error, "the queue cannot be read anew");
+                    tracing::error!(%error, "the queue cannot be reloaded after reopening the database");
                     self.close(error.to_string());
                     return Err(error.to_string());
                 }
@@ -233,7 +233,7 @@ impl Writer {
         if next != self.next {
             self.next = next;
             if let Some(Err(error)) = self.mark.as_ref().map(|mark| mark.set(next)) {
-                tracing::warn!(%error, "the last sequence could not be noted");
+                tracing::warn!(%error, "the last sequence number could not be written to the SEQUENCE file");
             }
         }
         Ok(results)

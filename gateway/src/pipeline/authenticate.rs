@@ -52,7 +52,10 @@ impl<B: Backend> Gateway<B> {
         }
         match handled.verdict {
             Verdict::Respond(_) if !self.takes_handshake(source) => {
-                let cause = RejectCause::new("handshake-rate", "too many handshakes came at once");
+                let cause = RejectCause::new(
+                    "handshake-rate",
+                    "the source's handshake rate limit was exceeded",
+                );
                 let outcome = Outcome::Overloaded { retry_after: 1 };
                 Err(self.refuse(source, delivery, cause, outcome))
             }
@@ -95,14 +98,16 @@ impl<B: Backend> Gateway<B> {
                 .apart
                 .ask(&source.tenant, ready, delivery, deadline, now);
             let handled = asked.await.map_err(|_| {
-                let reason = "the tenant's large or costly deliveries have kept its plugins busy until the answer was due";
+                let reason = "the tenant's other large or expensive deliveries kept its plugin threads busy \
+                    until the response deadline";
                 self.not_now(source, delivery, "plugins-busy", reason)
             })?;
             match handled {
                 Err(PluginFault::KeyNeeded(wanted)) if fetches < MAX_FETCHES => {
                     fetches += 1;
                     let fetched = self.fetch(ready, wanted, deadline).await;
-                    let reason = "a key by URL was not fetched before the answer was due";
+                    let reason = "a verification key could not be fetched from its URL before the response \
+                        deadline";
                     fetched.map_err(|_| self.not_now(source, delivery, "key-late", reason))?;
                 }
                 handled => return Ok(handled),
@@ -138,7 +143,7 @@ impl<B: Backend> Gateway<B> {
             tracing::info!(
                 target: target::PIPELINE,
                 left_out = line.left_out,
-                "too many handshakes: not answered now"
+                "too many handshakes: the source's rate limit was exceeded"
             );
         }
         false
@@ -154,9 +159,15 @@ impl<B: Backend> Gateway<B> {
     ) -> Result<(), RejectCause> {
         let cause = |reason: &str| RejectCause::new("handshake-not-confirmed", reason);
         let Some(remote) = &ready.setup.remote else {
-            return Err(cause("the source has no `key_hosts` to confirm it at"));
+            return Err(cause(
+                "the source has no `key_hosts`, which confirming the handshake requires",
+            ));
         };
-        let late = |_| FetchError::Unavailable("not before the delivery had to be answered".into());
+        let late = |_| {
+            FetchError::Unavailable(
+                "the request did not finish before the response deadline".into(),
+            )
+        };
         let confirmed = tokio::time::timeout_at(deadline, Box::pin(remote.confirm(url))).await;
         match confirmed.map_err(late).and_then(|confirmed| confirmed) {
             Ok(()) => {

@@ -131,14 +131,15 @@ impl<B: Backend> Gateway<B> {
     pub(super) fn rename(&self, work: &mut PendingEvent) -> Result<(), Outcome> {
         if let Identity::Distinct(..) = work.key.identity() {
             let key = work.key.claim_key();
-            tracing::error!(target: target::PIPELINE, key, "the claim of this key is of another content");
+            tracing::error!(target: target::PIPELINE, key, "the claim for this key has different content");
             return Err(Outcome::Unavailable);
         }
         let id = work.event.id.as_deref().unwrap_or("none");
         tracing::warn!(
             target: target::PIPELINE,
             id,
-            hint = "another event, sent and flagged; `same_id_other_body = \"duplicate\"` makes a copy of it",
+            hint = "the delivery is sent as a separate, flagged event; `same_id_other_body = \
+                \"duplicate\"` treats such deliveries as duplicates",
             "known id, other body"
         );
         self.telemetry.same_id(&work.source.metrics);
@@ -166,7 +167,7 @@ impl<B: Backend> Gateway<B> {
     pub(super) fn tell_redelivered(&self, work: &PendingEvent) {
         let id = work.event.id.as_deref().unwrap_or("none");
         self.telemetry.redelivered(&work.source.metrics);
-        tracing::info!(target: target::PIPELINE, id, hint = "because of `redelivery`", "redelivered");
+        tracing::info!(target: target::PIPELINE, id, hint = "sent again because of `redelivery`", "redelivered");
     }
 
     /// Returns the outcome for a duplicate. If its content differs from the accepted event's, it is being dropped only
@@ -183,7 +184,8 @@ impl<B: Backend> Gateway<B> {
             tracing::warn!(
                 target: target::PIPELINE,
                 id,
-                hint = "a duplicate, not sent, because of `same_id_other_body`",
+                hint = "the delivery is dropped as a duplicate because of the source's \
+                    `same_id_other_body` setting",
                 "known id, other body"
             );
         }

@@ -65,22 +65,20 @@ impl<B: Backend> Gateway<B> {
 fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
     let kind = outcome.label().name();
     let reason = match outcome {
-        Outcome::InFlight => "another delivery of its event is still at work",
-        Outcome::Overloaded { .. } => {
-            "too many events wait in the queue, or are at work (`queue.pressure`)"
-        }
+        Outcome::InFlight => "another delivery of the same event is still in flight",
+        Outcome::Overloaded { .. } => "too many events are queued or in flight (`queue.pressure`)",
         Outcome::Unavailable => {
-            "its event is not in the queue by now: the store or the queue fails, or is slow"
+            "the event was not enqueued in time: the claim store or the queue is failing or slow"
         }
         // These two outcomes were already logged in detail with the message `not sent`.
         Outcome::TooLarge => {
-            let reason = "its message is larger than the queue takes (`queue.max_message`)";
+            let reason = "the event's message exceeds the queue's size limit (`queue.max_message`)";
             return Some(RejectCause::new(kind, reason));
         }
         Outcome::PluginFault => {
             return Some(RejectCause::new(
                 kind,
-                "the queue does not take its message",
+                "the event's message is not valid for the queue",
             ));
         }
         _ => return None,

@@ -109,7 +109,9 @@ impl<B: Backend> Gateway<B> {
         let forwards = work.source.policy.claim_outage == ClaimOutage::Forward;
         self.settle_first(store, work).await?;
         if forwards && self.store_breaker.should_skip(self.clock.monotonic()) {
-            let error = StoreError::Refused("not asked, a moment after it was out of reach".into());
+            let error = StoreError::Refused(
+                "the call was skipped because the store failed less than a second ago".into(),
+            );
             return Ok(self.forward(queue.name(), work, &error, None));
         }
         let look = || store.look(work.key.claim_key());

@@ -153,13 +153,13 @@ impl ReceiptHandle {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {
     /// This queue never issued the handle.
-    #[error("the queue never gave out this receipt handle")]
+    #[error("the queue never issued this receipt handle")]
     Unknown,
     /// The visibility timeout has expired, or the message has been received again.
     #[error("the receipt handle has expired")]
     Expired,
     /// The message's total hidden time would exceed the maximum.
-    #[error("the message would be hidden for more than 12 hours in all")]
+    #[error("the message would be hidden for more than 12 hours in total")]
     TooLong,
 }
 

@@ -116,7 +116,7 @@ async fn send(
         lease: lease.clone(),
         result,
     };
-    let ended = || QueueError::Ambiguous("the sender has ended".into());
+    let ended = || QueueError::Ambiguous("the batch sender task has stopped".into());
     waiting.send(entry).await.map_err(|_| ended())?;
     sent.await.map_err(|_| ended())?
 }
@@ -136,7 +136,9 @@ impl EventQueue for SqsQueue {
             return self.send(message, lease).await;
         }
         if !queue.starts_with("http") {
-            return Err(QueueError::Gone("it is no queue of SQS".into()));
+            return Err(QueueError::Gone(
+                "the claim refers to a queue that is not an SQS queue".into(),
+            ));
         }
         match send(&self.recorded(queue), message, lease).await {
             // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise

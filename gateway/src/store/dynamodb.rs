@@ -197,7 +197,9 @@ impl ClaimStore for DynamoStore {
                 Err(WriteFailure::Failed(error)) => return Err(error),
             };
         }
-        Err(StoreError::Busy("the record keeps changing".into()))
+        Err(StoreError::Busy(
+            "the claim record was modified concurrently on every attempt".into(),
+        ))
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {

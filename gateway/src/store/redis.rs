@@ -180,7 +180,7 @@ impl RedisStore {
             self.release(&request.key, token, Release::Delete).await
         };
         let error = tried.await.err()?;
-        let finding = Finding::error(format!("a claim for trial failed: {error}"));
+        let finding = Finding::error(format!("a test claim failed: {error}"));
         let text = error.to_string();
         // Inside a script, a permission error can occur after a write and is then classified as ambiguous, so check the
         // error text.
@@ -195,8 +195,9 @@ impl RedisStore {
                     .passing()
             }
             _ => finding.hint(
-                "the user needs EVAL, EVALSHA, TIME, HSET, HGET, HMGET, HGETALL, HDEL, DEL and PEXPIREAT on \
-                 the keys with the prefix, WAIT where replicas are waited for, and INFO",
+                "the Redis user needs EVAL, EVALSHA, TIME, HSET, HGET, HMGET, HGETALL, HDEL, DEL \
+                 and PEXPIREAT on keys with the configured prefix, INFO, and WAIT if wait_replicas \
+                 is set",
             ),
         })
     }
@@ -268,11 +269,14 @@ impl ServerRouter {
         };
         match (&settings.sentinel_master, settings.cluster) {
             (Some(_), true) => Err(RedisOpenError::Mixed(
-                "a cluster does without sentinels\nhint: name the cluster's servers, or leave out cluster",
+                "Redis Cluster cannot be combined with Sentinel\n\
+                 hint: list the cluster's servers without a sentinel master name, or remove \
+                 cluster = true",
             )),
             (None, true) => Ok(Self::Cluster(Cluster::new(&dial, &addresses, extra))),
             (None, false) if addresses.len() > 1 => Err(RedisOpenError::Mixed(
-                "several servers are named\nhint: set cluster = true, or the sentinels' name for the primary",
+                "several servers are configured, but neither Cluster nor Sentinel is enabled\n\
+                 hint: set cluster = true, or set the master name that the sentinels use",
             )),
             (None, false) => {
                 let target = |extra| ServerTarget::at(&dial, &first.host, first.port, extra);

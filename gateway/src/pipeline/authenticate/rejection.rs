@@ -73,7 +73,7 @@ fn credential_headers(delivery: &Delivery) -> String {
         .filter(|name| name.len() <= MAX_NAME);
     let names: Vec<_> = names.take(MAX_NAMES).collect();
     match names.is_empty() {
-        true => "none that looks like a signature's".into(),
+        true => "none that looks like a signature header".into(),
         false => names.join(", "),
     }
 }
@@ -131,10 +131,11 @@ impl<B: Backend> Gateway<B> {
                     target: target::PIPELINE,
                     reason,
                     left_out = line.left_out,
-                    "stale by a clock that is wrong: not refused for good"
+                    "signed time is outside the tolerance, but this machine's clock is wrong: \
+                     refused with 503"
                 );
             }
-            let reason = format!("{reason}, by a clock that is known to be wrong");
+            let reason = format!("{reason}, but this machine's clock is known to be wrong");
             let cause = RejectCause::new("wrong-clock", &reason);
             return self.refuse(source, delivery, cause, Outcome::Unavailable);
         }

@@ -154,7 +154,9 @@ impl BatchSender {
             CallFailure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
                 let others = still_wanted(batch);
                 answer_all(others, || {
-                    QueueError::Busy("the batch was not signed in time".into())
+                    QueueError::Busy(
+                        "another message's lease expired before the batch could be sent".into(),
+                    )
                 });
             }
             CallFailure::Refused(text) => {
@@ -204,14 +206,16 @@ fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
         let sent = match (held, failed) {
             (Some(held), _) if waiting.entry.is_understood(held) => Ok(SendResult::Held),
             (Some(_), _) => {
-                tracing::error!("SQS holds another message than was sent: its digest differs");
+                tracing::error!(
+                    "SQS returned an MD5 digest that does not match the message that was sent"
+                );
                 Err(QueueError::Ambiguous(
-                    "it holds other bytes than were sent".into(),
+                    "the MD5 digest from SQS does not match the message".into(),
                 ))
             }
             (None, Some(failed)) => Err(of_entry(failed)),
             (None, None) => Err(QueueError::Ambiguous(
-                "it said nothing of the message".into(),
+                "the SQS response has no result for the message".into(),
             )),
         };
         let _ = waiting.result.send(sent);

@@ -37,8 +37,8 @@ impl Inspect for SqsQueue {
             Ok(None) => {
                 let what = format!("the queue {} has no dead-letter queue", self.url);
                 findings.push(Finding::warning(what).hint(
-                    "give it one (a FIFO queue too), or one message that no consumer can take holds up its group \
-                     until it expires",
+                    "add a FIFO dead-letter queue; otherwise a message that no consumer can \
+                     process blocks its message group until it expires",
                 ));
                 None
             }
@@ -58,7 +58,7 @@ impl Inspect for SqsQueue {
         let facts = facts(&attributes, dead_letters);
         if facts.is_none() {
             let what = format!(
-                "the queue {} does not say how long it keeps messages",
+                "the queue {} did not report its retention period or maximum message size",
                 self.url
             );
             findings.push(Finding::error(what));
@@ -103,8 +103,8 @@ impl SqsQueue {
             let region = self.client.config().region();
             let region = region.map_or_else(|| "the default region".into(), ToString::to_string);
             return Finding::error(format!("there is no queue {url} in {region}")).hint(
-                "check `queue.sqs.url` and `aws.region`, which must be the queue's; for a stand-in, \
-                 `hookgate dev create-tables` makes the queue",
+                "check `queue.sqs.url` and `aws.region`, which must be the queue's region; in an \
+                 emulator, `hookgate dev create-tables` creates the queue",
             );
         }
         aws_call_failed(
@@ -118,16 +118,17 @@ impl SqsQueue {
         let is = |name, value| attributes.get(&name).is_some_and(|found| found == value);
         if !is(QueueAttributeName::FifoQueue, "true") {
             let what = format!(
-                "the queue {url} is a standard queue, which keeps neither order nor one copy"
+                "the queue {url} is a standard queue, which neither preserves order nor \
+                 deduplicates messages"
             );
             return vec![Finding::error(what).hint(
-                "make a FIFO queue (its name ends in .fifo); a standard queue cannot become one",
+                "create a FIFO queue (its name ends in .fifo); a standard queue cannot be converted",
             )];
         }
         let mut findings = Vec::new();
         if is(QueueAttributeName::ContentBasedDeduplication, "true") {
             let what = format!(
-                "the queue {url} has content-based deduplication on, which nothing here needs"
+                "the queue {url} has content-based deduplication enabled, which Hookgate does not need"
             );
             findings.push(Finding::note(what));
         }

@@ -47,8 +47,8 @@ impl DynamoStore {
             let region = self.client.config().region();
             let region = region.map_or_else(|| "the default region".into(), ToString::to_string);
             return Finding::error(format!("there is no table `{table}` in {region}")).hint(
-                "check `store.dynamodb.table` and `aws.region`; for a stand-in, `hookgate dev create-tables` \
-                 makes the table",
+                "check `store.dynamodb.table` and `aws.region`; in an emulator, `hookgate dev \
+                 create-tables` creates the table",
             );
         }
         aws_call_failed(
@@ -83,10 +83,14 @@ impl DynamoStore {
         );
         (!is_on || attribute != Some("expires_at")).then(|| {
             Finding::warning(format!(
-                "the table `{}` does not delete expired claims: its time to live is not on `expires_at`",
+                "the table `{}` does not delete expired claims: time to live is not enabled for \
+                 the attribute `expires_at`",
                 self.table
             ))
-            .hint("set the table's time to live to the attribute `expires_at`, or it grows for ever")
+            .hint(
+                "enable time to live for the attribute `expires_at`; otherwise the table grows \
+                without limit",
+            )
         })
     }
 
@@ -191,8 +195,9 @@ fn shape(table: &TableDescription) -> Vec<Finding> {
     let found = keys.join("`, `");
     vec![
         Finding::error(format!(
-            "the table `{name}` has the key `{found}`, but claims need `pk` alone, of type S"
+            "the table `{name}` has the key `{found}`, but the claim store needs `pk` (type S) as \
+             the only key"
         ))
-        .hint("a table's key cannot be changed: name another table in `store.dynamodb.table`"),
+        .hint("a table's key cannot be changed: specify another table in `store.dynamodb.table`"),
     ]
 }

@@ -105,7 +105,8 @@ impl Cluster {
             };
             (node, asking) = (to, ask);
         }
-        let text = format!("slot {slot} is on the move: {REDIRECTIONS} redirections");
+        let text =
+            format!("slot {slot} is being migrated: gave up after {REDIRECTIONS} redirections");
         Err(CallError::new(CallErrorKind::Busy, node.name(), &text))
     }
 
@@ -128,7 +129,7 @@ impl Cluster {
         }
         self.look(PAUSE).await?;
         self.map.load().owner(slot).ok_or_else(|| {
-            let text = format!("nobody serves slot {slot}");
+            let text = format!("no server owns slot {slot}");
             CallError::new(CallErrorKind::Busy, "the redis cluster", &text)
         })
     }
@@ -179,7 +180,7 @@ impl Cluster {
                         last = Some(CallError::new(
                             CallErrorKind::Busy,
                             node.name(),
-                            "knows no slots",
+                            "the server reported no hash slots",
                         ))
                     }
                 },
@@ -196,7 +197,13 @@ impl Cluster {
                 Err(fault) => last = Some(fault),
             }
         }
-        Err(last.unwrap_or_else(|| CallError::new(CallErrorKind::Refused, "redis", "no address")))
+        Err(last.unwrap_or_else(|| {
+            CallError::new(
+                CallErrorKind::Refused,
+                "redis",
+                "no server address is configured",
+            )
+        }))
     }
 
     /// Returns the servers in the slot map, followed by the configured servers.

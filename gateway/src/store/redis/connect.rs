@@ -50,7 +50,9 @@ impl ServerAddress {
             reason: reason.to_owned(),
         };
         if url.contains('@') {
-            return Err(bad("user name and password are settings of their own"));
+            return Err(bad(
+                "the user name and password must be configured separately, not in the URL",
+            ));
         }
         let info = url
             .into_connection_info()
@@ -64,7 +66,7 @@ impl ServerAddress {
                 db,
             }),
             ConnectionAddr::TcpTls { insecure: true, .. } => {
-                Err(bad("a certificate that is not checked protects nothing"))
+                Err(bad("TLS without certificate verification is not supported"))
             }
             ConnectionAddr::TcpTls { host, port, .. } => Ok(Self {
                 host,
@@ -72,7 +74,9 @@ impl ServerAddress {
                 tls: true,
                 db,
             }),
-            _ => Err(bad("it has to be redis://host:port or rediss://host:port")),
+            _ => Err(bad(
+                "the address must be redis://host:port or rediss://host:port",
+            )),
         }
     }
 }
@@ -94,7 +98,9 @@ impl ConnectOptions {
         let alike = |address: &ServerAddress| (address.tls, address.db) == (first.tls, first.db);
         if !addresses.iter().all(alike) {
             return Err(RedisOpenError::Mixed(
-                "the servers' addresses differ in TLS or database\nhint: redis:// or rediss:// for all",
+                "the servers' addresses differ in TLS or database\n\
+                 hint: use the same scheme (redis:// or rediss://) and database number for all of \
+                 them",
             ));
         }
         let authorities = settings.certificate_authorities.as_ref().map(|path| {
@@ -372,7 +378,8 @@ mod tests {
             .unwrap();
         assert_eq!(
             refused.to_string(),
-            "…@cache:6379 is no address of a Redis: user name and password are settings of their own"
+            "…@cache:6379 is not a valid Redis address: the user name and password must be \
+             configured separately, not in the URL"
         );
     }
 

@@ -133,7 +133,7 @@ impl SharedConnection {
             Err(CallError::new(
                 CallErrorKind::Busy,
                 self.0.target.name(),
-                "connecting ended",
+                "the connection attempt was aborted",
             ))
         };
         made.unwrap_or_else(ended)

@@ -76,13 +76,13 @@ impl CallError {
         Self::new(
             CallErrorKind::Busy,
             server,
-            &format!("is not the primary but a {role}"),
+            &format!("the server is a {role}, not the primary"),
         )
     }
 
     /// Creates the error for a sentinel that does not monitor a primary with this name.
     pub fn unknown_master(sentinel: &str, master: &str) -> Self {
-        let text = format!("knows no primary of the name {master:?}");
+        let text = format!("this sentinel does not monitor a primary named {master:?}");
         Self::new(CallErrorKind::Refused, sentinel, &text)
     }
 
@@ -150,7 +150,7 @@ fn words(error: &RedisError) -> String {
         (Some(code), Some(detail)) => format!("{code} {detail}"),
         (Some(code), None) => code.to_owned(),
         _ if error.kind() == ErrorKind::AuthenticationFailed => {
-            "the server refuses this user name or password".to_owned()
+            "the server rejected the user name or password".to_owned()
         }
         _ => error.to_string(),
     }

@@ -80,9 +80,10 @@ impl ServerCheck<'_> {
         if major.is_some_and(|major: u32| major >= OLDEST) {
             return;
         }
-        let what =
-            format!("is of version {version:?}, whose scripts cannot read the time and then write");
-        let hint = format!("Redis {OLDEST}.0 or newer, or Valkey");
+        let what = format!(
+            "runs version {version:?}, in which a script cannot write after it has read the time"
+        );
+        let hint = format!("use Redis {OLDEST}.0 or newer, or Valkey");
         self.say(FindingSeverity::Error, &what, &hint);
     }
 
@@ -118,8 +119,9 @@ impl ServerCheck<'_> {
         self.say(
             severity,
             &what,
-            "set maxmemory-policy to noeviction on the server (a managed one: in its parameter group), or \
-             allow_eviction = true if a duplicate now and then does no harm",
+            "set maxmemory-policy to noeviction on the server (for a managed server, in its \
+             parameter group), or set allow_eviction = true if occasional duplicates are \
+             acceptable",
         );
     }
 
@@ -132,7 +134,7 @@ impl ServerCheck<'_> {
         self.say(
             FindingSeverity::Warning,
             &what,
-            "give it more memory, or set maxmemory-policy to noeviction",
+            "give the server more memory, or set maxmemory-policy to noeviction",
         );
     }
 
@@ -140,8 +142,8 @@ impl ServerCheck<'_> {
         if self.info.is("aof_enabled") {
             return self.say(
                 FindingSeverity::Note,
-                "logs its writes (AOF): a crash loses the claims that were not synced yet, with appendfsync \
-                 everysec those of the last second",
+                "logs its writes (AOF): a crash loses the claims that have not been synced yet \
+                 (the last second's, with appendfsync everysec)",
                 "",
             );
         }
@@ -151,8 +153,8 @@ impl ServerCheck<'_> {
         };
         self.say(
             severity,
-            "does not log its writes (AOF is off): a restart loses the claims made since its last snapshot, \
-             or all where there is none",
+            "does not log its writes (AOF is off): a restart loses the claims made since its last \
+             snapshot, or all claims if there is no snapshot",
             "set appendonly to yes, or rely on a replica that takes over",
         );
     }
@@ -165,8 +167,8 @@ impl ServerCheck<'_> {
         }
         self.say(
             FindingSeverity::Warning,
-            "could not write its log or snapshot the last time, and may refuse claims",
-            "look at the server's disk and log",
+            "failed its last AOF or snapshot write, and may reject claims",
+            "check the server's disk and log",
         );
     }
 
@@ -175,19 +177,20 @@ impl ServerCheck<'_> {
         if self.info.text("role") == "slave" {
             return self.say(
                 FindingSeverity::Error,
-                "is a replica, which refuses claims",
-                "name the primary, or its sentinels",
+                "is a replica, which cannot store claims",
+                "configure the address of the primary, or of its sentinels",
             );
         }
         if replicas == 0 {
             return self.say(
                 FindingSeverity::Note,
-                "has no replica: while it is down nothing can be claimed, and each source's outage policy holds",
+                "has no replica: while it is down, no event can be claimed and each source's \
+                 `claim_outage` setting applies",
                 "",
             );
         }
         let what = format!(
-            "has {replicas} {}: a failover forgets the claims that had not reached the one that takes over",
+            "has {replicas} {}: a failover loses the claims that have not reached the promoted replica",
             match replicas {
                 1 => "replica",
                 _ => "replicas",
@@ -203,8 +206,8 @@ impl ServerCheck<'_> {
             return;
         }
         let what = format!(
-            "has {replicas} of the {wanted} replicas that settlements wait for: until there are enough, a \
-             failover may forget the newest claims"
+            "has {replicas} of the {wanted} replicas that settlements wait for: until there are \
+             enough, a failover may lose the newest claims"
         );
         self.say(
             FindingSeverity::Warning,

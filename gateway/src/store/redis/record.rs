@@ -26,7 +26,9 @@ pub(super) struct UnexpectedReply(pub String);
 
 impl UnexpectedReply {
     pub fn of(what: &impl std::fmt::Debug) -> Self {
-        Self(format!("an unknown record or answer: {what:.300?}"))
+        Self(format!(
+            "unexpected record or reply from Redis: {what:.300?}"
+        ))
     }
 }
 
@@ -34,7 +36,7 @@ impl UnexpectedReply {
 pub(super) fn token_text(token: ClaimToken) -> String {
     match serde_json::to_value(token) {
         Ok(Json::String(text)) => text,
-        other => unreachable!("a token is text, not {other:?}"),
+        other => unreachable!("a token must serialize as a string, not {other:?}"),
     }
 }
 

@@ -118,10 +118,12 @@ impl fmt::Debug for RedisSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum RedisOpenError {
     /// No server is configured.
-    #[error("no Redis is named\nhint: one address is enough: redis://host:6379")]
+    #[error(
+        "no Redis server is configured\nhint: specify at least one address, such as redis://host:6379"
+    )]
     NoNode,
     /// A server address is invalid.
-    #[error("{url} is no address of a Redis: {reason}")]
+    #[error("{url} is not a valid Redis address: {reason}")]
     Address {
         /// The address, with any credentials redacted.
         url: String,
