@@ -1,5 +1,5 @@
-//! What the queue says of itself: how deep it is, how long it keeps messages, and whether it is one that
-//! events may be sent to.
+//! Reads the SQS queue's depth and retention, checks that the queue is suitable for events, and creates queues in
+//! emulators.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::queue::{QueueDepth, QueueError};
 
 type Attributes = HashMap<QueueAttributeName, String>;
 
-/// The redrive policy's JSON, as far as it is of interest.
+/// The part of the `RedrivePolicy` JSON that the gateway needs.
 #[derive(Deserialize)]
 struct Redrive {
     #[serde(rename = "deadLetterTargetArn")]
     dead_letters: String,
 }
 
-/// What the queue says of itself, and everything that would lose, double or delay events.
+/// Reports the queue's limits, and every setting that could cause events to be lost, duplicated or delayed.
 impl Inspect for SqsQueue {
     async fn inspect(&self) -> Inspection {
         let attributes = match self.attributes(&self.url).await {
@@ -37,8 +37,8 @@ impl Inspect for SqsQueue {
             Ok(None) => {
                 let what = format!("the queue {} has no dead-letter queue", self.url);
                 findings.push(Finding::warning(what).hint(
-                    "give it one (a FIFO queue too), or one message that no consumer can take holds up its group \
-                     until it expires",
+                    "add a FIFO dead-letter queue; otherwise a message that no consumer can \
+                     process blocks its message group until it expires",
                 ));
                 None
             }
@@ -58,7 +58,7 @@ impl Inspect for SqsQueue {
         let facts = facts(&attributes, dead_letters);
         if facts.is_none() {
             let what = format!(
-                "the queue {} does not say how long it keeps messages",
+                "the queue {} did not report its retention period or maximum message size",
                 self.url
             );
             findings.push(Finding::error(what));
@@ -71,7 +71,7 @@ impl Inspect for SqsQueue {
 }
 
 impl SqsQueue {
-    /// Returns how many messages it holds: visible, in flight and delayed.
+    /// Returns the approximate numbers of visible, in-flight and delayed messages.
     pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
         let attributes = self.attributes(&self.url).await;
         let attributes = attributes.map_err(|error| match aws::failure(&error) {
@@ -103,8 +103,8 @@ impl SqsQueue {
             let region = self.client.config().region();
             let region = region.map_or_else(|| "the default region".into(), ToString::to_string);
             return Finding::error(format!("there is no queue {url} in {region}")).hint(
-                "check `queue.sqs.url` and `aws.region`, which must be the queue's; for a stand-in, \
-                 `hookgate dev create-tables` makes the queue",
+                "check `queue.sqs.url` and `aws.region`, which must be the queue's region; in an \
+                 emulator, `hookgate dev create-tables` creates the queue",
             );
         }
         aws_call_failed(
@@ -118,16 +118,17 @@ impl SqsQueue {
         let is = |name, value| attributes.get(&name).is_some_and(|found| found == value);
         if !is(QueueAttributeName::FifoQueue, "true") {
             let what = format!(
-                "the queue {url} is a standard queue, which keeps neither order nor one copy"
+                "the queue {url} is a standard queue, which neither preserves order nor \
+                 deduplicates messages"
             );
             return vec![Finding::error(what).hint(
-                "make a FIFO queue (its name ends in .fifo); a standard queue cannot become one",
+                "create a FIFO queue (its name ends in .fifo); a standard queue cannot be converted",
             )];
         }
         let mut findings = Vec::new();
         if is(QueueAttributeName::ContentBasedDeduplication, "true") {
             let what = format!(
-                "the queue {url} has content-based deduplication on, which nothing here needs"
+                "the queue {url} has content-based deduplication enabled, which Hookgate does not need"
             );
             findings.push(Finding::note(what));
         }
@@ -150,7 +151,7 @@ impl SqsQueue {
         findings
     }
 
-    /// Returns how long the dead-letter queue keeps messages; `None` where there is no such queue.
+    /// Returns the retention of the dead-letter queue, or `None` if the queue has no dead-letter queue.
     async fn dead_letters(&self, attributes: &Attributes) -> Result<Option<Duration>, Finding> {
         let Some(policy) = attributes.get(&QueueAttributeName::RedrivePolicy) else {
             return Ok(None);
@@ -174,8 +175,8 @@ impl SqsQueue {
         Ok(retention(&attributes))
     }
 
-    /// Returns whether messages may be sent, found by one that SQS never takes: its body holds a character that no
-    /// message may have.
+    /// Returns a finding if the gateway cannot send to the queue. The probe message contains a character that SQS
+    /// forbids, so it is never enqueued.
     async fn may_send(&self) -> Option<Finding> {
         let probe = SendMessageBatchRequestEntry::builder()
             .id("probe")
@@ -200,7 +201,8 @@ impl SqsQueue {
 }
 
 impl SqsQueue {
-    /// Makes the queue and its dead-letter queue as Terraform does, for stand-ins; harmless where they exist.
+    /// Creates the queue and its dead-letter queue in an emulator, as Terraform does on AWS. Succeeds if they already
+    /// exist.
     pub async fn create_queues(&self) -> Result<(), String> {
         let name = self.url.rsplit('/').next().unwrap_or_default();
         let name = name.strip_suffix(".fifo").unwrap_or(name);
@@ -214,7 +216,8 @@ impl SqsQueue {
         Ok(())
     }
 
-    /// Returns a queue's URL. One that exists with other attributes is an error, and stays as it is.
+    /// Creates a queue and returns its URL. If the queue already exists with different attributes, fails without
+    /// changing it.
     async fn create(&self, name: &str, redrive: Option<String>) -> Result<String, String> {
         let create = self
             .client
