@@ -6,8 +6,8 @@ use hookgate_consumer::{Consumer, Failure, Webhook};
 /// Handles an event. After a crash, the same event may be redelivered with the same `event.effect` (idempotency key).
 async fn handle(event: Webhook) -> Result<(), Failure> {
     let order: serde_json::Value = serde_json::from_slice(&event.body)
-        .map_err(|error| Failure::Permanent(format!("it is no JSON: {error}")))?;
-    tracing::info!(id = event.id, kind = event.kind, %order, "an order");
+        .map_err(|error| Failure::Permanent(format!("the body is not valid JSON: {error}")))?;
+    tracing::info!(id = event.id, kind = event.kind, %order, "received an order");
     Ok(())
 }
 

@@ -13,7 +13,7 @@ struct Payment {
 /// Credits a payment. The writes are committed once, no matter how often the event is redelivered.
 async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Failure> {
     let Payment { customer, amount } = serde_json::from_slice(&event.body)
-        .map_err(|error| Failure::Permanent(format!("it is no payment: {error}")))?;
+        .map_err(|error| Failure::Permanent(format!("the body is not a valid payment: {error}")))?;
     let credit = "INSERT INTO wallets VALUES ($1, $2)
         ON CONFLICT (customer) DO UPDATE SET balance = wallets.balance + excluded.balance";
     transaction.execute(credit, &[&customer, &amount]).await?;

@@ -65,7 +65,7 @@ fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<Dat
     let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
     let text = reading.take(at, written.url.as_deref().ok_or(missing))?;
     if let Some(place) = SecretRef::parse(text.trim()) {
-        let url = reading.take(at, place.below(reading.directory).read(&ProcessEnvironment))?;
+        let url = reading.read(at, &place)?;
         let settings =
             DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), reading.directory);
         let cause = url

@@ -343,8 +343,8 @@ pub(super) struct Route {
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Database {
-    /// The URL without a password, as `"postgres://USER@HOST:5432/DATABASE"`, or a reference to a complete URL, as
-    /// `"env:NAME"` or `"file:PATH"`. Required.
+    /// The URL without a password, as `"postgres://USER@HOST:5432/DATABASE"`, or a secret reference to a complete
+    /// URL, such as `"env:NAME"`. Required.
     pub url: Option<String>,
     /// A secret reference to the password. Default: the password in the URL, or else `PGPASSWORD`.
     pub password: Option<SecretRef>,

@@ -277,6 +277,8 @@ fn listener(
             .read(&ProcessEnvironment)
             .is_ok()
     });
+    // A key in AWS costs a request, so it is the last choice.
+    let readable = readable.or_else(|| keys.iter().find(|(_, place)| place.at_aws().is_some()));
     let none = "no access key has a readable secret\n\
         hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
     let (id, place) = reading.take(&at, readable.ok_or(none))?;

@@ -87,6 +87,19 @@ impl Loader<'_> {
 
     /// Resolves a secret reference. Warns if the value contains characters that an editor or a shell probably added.
     pub fn secret(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
+        let value = self.read(at, place)?;
+        if let Some(oddity) = value.oddity() {
+            let hint = "save only the secret itself, encoded as UTF-8";
+            self.warn(
+                at.clone(),
+                format!("{place} looks wrong: {oddity}\nhint: {hint}"),
+            );
+        }
+        Some(value)
+    }
+
+    /// Reads a secret from wherever its reference points.
+    pub fn read(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
         let value = match place.at_aws() {
             Some(_) if self.is_offline => {
                 let problem =
@@ -100,15 +113,7 @@ impl Loader<'_> {
             Some(secret) => self.fetch(place, secret),
             None => place.below(self.directory).read(&ProcessEnvironment),
         };
-        let value = self.take(at, value)?;
-        if let Some(oddity) = value.oddity() {
-            let hint = "save only the secret itself, encoded as UTF-8";
-            self.warn(
-                at.clone(),
-                format!("{place} looks wrong: {oddity}\nhint: {hint}"),
-            );
-        }
-        Some(value)
+        self.take(at, value)
     }
 
     fn fetch(&mut self, place: &SecretRef, secret: &AwsSecret) -> Result<SecretValue, String> {

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::task::{Context, Poll};
 
 use hookgate_net::address::FilteringResolver;
+use hookgate_net::address::is_local_host;
 use hyper_util::client::legacy::connect::dns::Name;
 use tower_service::Service;
 
@@ -17,17 +18,6 @@ pub fn is_public(address: IpAddr) -> bool {
 /// Returns whether a URL refers to the local host. No DNS lookup is made, because RFC 6761 reserves `localhost` names.
 pub fn is_local(url: &http::Uri) -> bool {
     is_local_host(url.host().unwrap_or_default())
-}
-
-pub(crate) fn is_local_host(host: &str) -> bool {
-    let host = host.trim_matches(['[', ']', '.']);
-    match host.parse::<IpAddr>() {
-        Ok(address) => address.is_loopback() || address.is_unspecified(),
-        Err(_) => host
-            .rsplit('.')
-            .next()
-            .is_some_and(|last| last.eq_ignore_ascii_case("localhost")),
-    }
 }
 
 /// A DNS resolver that returns only the addresses that are allowed for a destination.

@@ -54,9 +54,9 @@ impl QueueState {
 }
 
 #[derive(Clone, Default)]
-struct MemoryParking(Arc<FakeQueue>);
+struct FakeBroker(Arc<FakeQueue>);
 
-impl MemoryParking {
+impl FakeBroker {
     fn state(&self) -> MutexGuard<'_, QueueState> {
         self.0.state.lock().unwrap()
     }
@@ -72,7 +72,7 @@ impl MemoryParking {
     }
 }
 
-impl Broker for MemoryParking {
+impl Broker for FakeBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         loop {
             let mut changed = std::pin::pin!(self.0.changed.notified());
@@ -191,8 +191,8 @@ impl Deliver for Effects {
 }
 
 struct TestEngine {
-    queue: MemoryParking,
-    dead: MemoryParking,
+    queue: FakeBroker,
+    dead: FakeBroker,
     effects: Effects,
     parking: Arc<FileParking>,
     stop: CancellationToken,
@@ -205,8 +205,8 @@ impl TestEngine {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         Self {
-            queue: MemoryParking::default(),
-            dead: MemoryParking::default(),
+            queue: FakeBroker::default(),
+            dead: FakeBroker::default(),
             effects: Effects {
                 slow: Duration::from_millis(10),
                 ..Effects::default()
@@ -224,7 +224,7 @@ impl TestEngine {
         }
     }
 
-    fn engine(&self) -> Arc<Engine<MemoryParking, Effects, FileParking>> {
+    fn engine(&self) -> Arc<Engine<FakeBroker, Effects, FileParking>> {
         let destination = || Destination {
             call: self.effects.clone(),
             breaker: Breaker::new(breaker::Limits {

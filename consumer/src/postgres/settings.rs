@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_config::problem::io_reason;
+use hookgate_net::address::is_local_host;
 use hookgate_net::tls;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
@@ -17,7 +18,6 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 
 use super::processed::Horizon;
-use crate::destination::address::is_local_host;
 use crate::outcome::chain;
 
 /// The default Unix socket directories: the one that Debian and Red Hat use, and PostgreSQL's built-in default.

@@ -33,6 +33,18 @@ pub fn connectable(listener: SocketAddr) -> SocketAddr {
     }
 }
 
+/// Returns whether a host name or IP address refers to this machine, without a DNS lookup (RFC 6761).
+pub fn is_local_host(host: &str) -> bool {
+    let host = host.trim_matches(['[', ']', '.']);
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.is_loopback() || address.is_unspecified(),
+        Err(_) => host
+            .rsplit('.')
+            .next()
+            .is_some_and(|last| last.eq_ignore_ascii_case("localhost")),
+    }
+}
+
 fn is_public_v4(address: Ipv4Addr) -> bool {
     let [a, b, c, _] = address.octets();
     !(address.is_private()

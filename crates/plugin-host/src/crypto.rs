@@ -15,7 +15,6 @@ mod key;
 mod keyring;
 mod mac;
 mod public;
-mod spki;
 
 pub use hash::{Digest, Hash, Sha256, sha256};
 pub use key::{Key, KeyError, KeyForm, MIN_KEY};

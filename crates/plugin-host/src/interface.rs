@@ -10,7 +10,6 @@ use super::manifest::{ChallengeSpec, Manifest, SignedBody};
 use crate::crypto::Keyring;
 use crate::delivery::{Delivery, RejectKind, Rejection, Verdict, Verification};
 use crate::keys::RemoteKeys;
-use crate::mismatch::diagnose::Explanation;
 
 /// The configuration of a source (a webhook endpoint) that plugin calls use.
 #[derive(Debug, Default)]
@@ -137,4 +136,15 @@ const CONFIGURATION: &str = "configuration: ";
 /// Returns the description of the configuration error if the plugin's rejection `reason` blames the source's options.
 pub fn misconfigured(reason: &str) -> Option<&str> {
     reason.strip_prefix(CONFIGURATION)
+}
+
+/// The diagnosis of a signature mismatch.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Explanation {
+    /// The change that would make the signature match, if one was found.
+    pub would_fit: Option<String>,
+    /// Whether the signature covers the request path, which a proxy may have rewritten.
+    pub signs_path: bool,
+    /// The reason why the body could not be decompressed, if that failed.
+    pub encoding: Option<String>,
 }

@@ -31,15 +31,15 @@ pub mod mismatch;
 pub mod preset;
 pub mod sample;
 mod sandbox;
+mod wasm_plugin;
 
 pub use fault::PluginFault;
 pub use host::{SignedSegment, VerifyRequest};
 pub use interface::{
-    CallResult, HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, misconfigured,
+    CallResult, Explanation, HANDSHAKE_OPTIONS, Plugin, SourceSetup, TrialResult, misconfigured,
 };
 pub use limits::SandboxLimits;
 pub use manifest::{ChallengeSpec, Manifest, SignedBody};
-pub use mismatch::diagnose::Explanation;
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
 /// Maximum size in bytes of a body that [`without_coding`] decompresses.

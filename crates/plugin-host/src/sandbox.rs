@@ -18,11 +18,8 @@ use super::host::{self, CallState, DecodeError, VerifyRequest, bindings};
 use super::limits;
 use super::limits::SandboxLimits;
 use super::manifest::ManifestError;
-use super::{
-    CallResult, Explanation, Manifest, Plugin, PluginFault, SourceSetup, TrialResult, sample,
-};
+use super::{CallResult, Manifest, Plugin, PluginFault, SourceSetup};
 use crate::delivery::Delivery;
-use crate::mismatch::diagnose;
 
 /// The interval at which the wall-clock timeouts of running plugins are checked.
 const TICK: Duration = Duration::from_millis(50);
@@ -331,11 +328,11 @@ fn start_ticker(engine: &Engine) -> Arc<mpsc::Sender<()>> {
 pub struct WasmPlugin {
     pre: bindings::ProviderPre<CallState>,
     engine: Engine,
-    limits: SandboxLimits,
+    pub(super) limits: SandboxLimits,
     slots: Arc<Semaphore>,
     /// Keeps the ticker thread running. Without it, the wall-clock timeout would never fire.
     _ticker: Arc<mpsc::Sender<()>>,
-    manifest: Manifest,
+    pub(super) manifest: Manifest,
 }
 
 impl WasmPlugin {
@@ -388,7 +385,7 @@ impl WasmPlugin {
         Ok((handled, call.asked.take().unwrap_or_default()))
     }
 
-    fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
+    pub(super) fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
         if let Some(reason) = call.undecodable() {
             if let DecodeError::TooLarge { .. } = reason {
                 let reason = reason.to_string();
@@ -432,35 +429,6 @@ impl WasmPlugin {
         let call = store.data();
         let limits = self.limits.of_body(call.body_length());
         limits::fault(error, &limits, &call.guard)
-    }
-}
-
-impl Plugin for WasmPlugin {
-    fn manifest(&self) -> &Manifest {
-        &self.manifest
-    }
-
-    fn handle(
-        &self,
-        delivery: &Arc<Delivery>,
-        setup: &Arc<SourceSetup>,
-    ) -> Result<CallResult, PluginFault> {
-        let call = CallState::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
-        self.call(call).map(|(handled, _)| handled)
-    }
-
-    fn explain(
-        &self,
-        delivery: &Arc<Delivery>,
-        setup: &Arc<SourceSetup>,
-        fuel: u64,
-    ) -> Explanation {
-        let rehearse = || Some(self.rehearse(delivery, setup).ok()?.1);
-        diagnose::explain(delivery, setup, fuel, rehearse)
-    }
-
-    fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
-        sample::try_out(self, setup)
     }
 }
 

@@ -210,7 +210,7 @@ pub fn run(
             options,
             limits,
         } => {
-            let presets = options.as_deref().map(vectors::read_presets).transpose()?;
+            let presets = options.as_deref().map(vectors::read_options).transpose()?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
             let given = PluginFile::read(&file)?;
             let started = Instant::now();
@@ -232,7 +232,7 @@ pub fn run(
             explain,
             limits,
         } => {
-            let presets = options.as_deref().map(vectors::read_presets);
+            let presets = options.as_deref().map(vectors::read_options);
             let presets = presets.transpose()?.unwrap_or_default();
             let mut vectors = vectors::read(&vectors)?;
             let given = PluginFile::read(&file)?;

@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::aws::Aws;
+use super::data_directory;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::SecretRef;
+use super::store::StoreKind;
 use super::units::{Size, Time};
-use super::{Config, data_directory};
 use crate::delivery::MAX_MESSAGE;
 use crate::inspect::Retention;
 use crate::pipeline::Timing;
@@ -283,22 +285,24 @@ impl QueueSettings {
 
 /// Validates and returns the settings for the configured kind of queue.
 pub(super) fn settings(
-    config: &Config,
+    queue: &Queue,
+    store: StoreKind,
+    aws: &Aws,
     directory: &Path,
     problems: &mut Problems,
 ) -> QueueSettings {
-    match config.queue.kind {
-        QueueKind::Embedded if config.store.kind.is_embedded() => QueueSettings::Store,
+    match queue.kind {
+        QueueKind::Embedded if store.is_embedded() => QueueSettings::Store,
         QueueKind::Embedded => QueueSettings::Embedded {
-            path: data_directory(directory, config.queue.path.as_deref()),
+            path: data_directory(directory, queue.path.as_deref()),
         },
         QueueKind::Memory => QueueSettings::Memory,
-        QueueKind::Sqs => QueueSettings::Sqs(sqs(config, problems)),
+        QueueKind::Sqs => QueueSettings::Sqs(sqs(queue, aws, problems)),
     }
 }
 
-fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
-    let sqs = &config.queue.sqs;
+fn sqs(queue: &Queue, aws: &Aws, problems: &mut Problems) -> SqsSettings {
+    let sqs = &queue.sqs;
     let path = || KeyPath::new(&["queue", "sqs", "url"]);
     let url = sqs.url.clone().unwrap_or_default();
     if url.is_empty() {
@@ -320,7 +324,7 @@ fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
         let path = KeyPath::new(&["queue", "sqs", "batches"]);
         problems.add_new(Problem::error(path, "the value must be greater than zero"));
     }
-    if config.queue.window.0 != SQS_WINDOW {
+    if queue.window.0 != SQS_WINDOW {
         let path = KeyPath::new(&["queue", "window"]);
         let problem = Problem::error(
             path,
@@ -329,12 +333,12 @@ fn sqs(config: &Config, problems: &mut Problems) -> SqsSettings {
         problems.add_new(problem.hint("remove this key"));
     }
     SqsSettings {
-        aws: config.aws.settings(region_of(&url), problems),
+        aws: aws.settings(region_of(&url), problems),
         url,
         timeout: Timing::default().enqueue_timeout,
         linger: sqs.linger.0,
         batches: sqs.batches,
-        max_bytes: config.queue.max_message.0.min(MAX_MESSAGE),
+        max_bytes: queue.max_message.0.min(MAX_MESSAGE),
     }
 }
 

@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
+use super::aws::Aws;
+use super::data_directory;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::SecretRef;
 use super::units::Ttl;
-use super::{Config, data_directory};
 use crate::pipeline::Timing;
 use crate::store::dynamodb::DynamoSettings;
 use crate::store::redis::{RedisSettings, RedisTimeouts};
@@ -196,22 +197,23 @@ impl StoreSettings {
 
 /// Validates and returns the settings for the configured kind of store.
 pub(super) fn settings(
-    config: &Config,
+    store: &Store,
+    aws: &Aws,
     directory: &Path,
     problems: &mut Problems,
 ) -> StoreSettings {
-    match config.store.kind {
+    match store.kind {
         StoreKind::Embedded => StoreSettings::Embedded {
-            path: data_directory(directory, config.store.path.as_deref()),
+            path: data_directory(directory, store.path.as_deref()),
         },
         StoreKind::Memory => StoreSettings::Memory,
-        StoreKind::DynamoDb => StoreSettings::DynamoDb(dynamodb(config, problems)),
-        StoreKind::Redis => StoreSettings::Redis(redis(config, directory, problems)),
+        StoreKind::DynamoDb => StoreSettings::DynamoDb(dynamodb(store, aws, problems)),
+        StoreKind::Redis => StoreSettings::Redis(redis(store, directory, problems)),
     }
 }
 
-fn dynamodb(config: &Config, problems: &mut Problems) -> DynamoSettings {
-    let table = config.store.dynamodb.table.clone().unwrap_or_default();
+fn dynamodb(store: &Store, aws: &Aws, problems: &mut Problems) -> DynamoSettings {
+    let table = store.dynamodb.table.clone().unwrap_or_default();
     if table.is_empty() {
         let path = KeyPath::new(&["store", "dynamodb", "table"]);
         let problem = Problem::error(path, "this key is required");
@@ -219,14 +221,14 @@ fn dynamodb(config: &Config, problems: &mut Problems) -> DynamoSettings {
             .add_new(problem.hint("specify the table, as in [store.dynamodb] table = \"NAME\""));
     }
     DynamoSettings {
-        aws: config.aws.settings(None, problems),
+        aws: aws.settings(None, problems),
         table,
         timeout: Timing::default().claim_timeout,
     }
 }
 
-fn redis(config: &Config, directory: &Path, problems: &mut Problems) -> RedisServers {
-    let redis = &config.store.redis;
+fn redis(store: &Store, directory: &Path, problems: &mut Problems) -> RedisServers {
+    let redis = &store.redis;
     let path = KeyPath::new(&["store", "redis", "nodes"]);
     if redis.nodes.is_empty() && !problems.has_error_at(&path) {
         let problem = Problem::error(path, "this key is required");

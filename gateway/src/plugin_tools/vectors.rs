@@ -21,7 +21,7 @@ use compare::{describe, hold_to_tolerance, objection};
 use setup::{any_setup, delivery, setup};
 
 pub use explain::explain;
-pub use files::{VectorsError, files, read, read_presets};
+pub use files::{VectorsError, files, read, read_options};
 pub use format::{ConfiguredSource, Expectation, OptionsFile, RecordedTarget, Vector, VectorKind};
 pub use report::{VectorReport, VectorResult};
 

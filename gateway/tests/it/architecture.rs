@@ -72,7 +72,7 @@ fn paths(module: &Module) -> Vec<String> {
     let ends = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
     let mut paths = Vec::new();
     for text in code.split("crate::").skip(1) {
-        let (path, rest) = text.split_at(text.find(ends).unwrap());
+        let (path, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
         let group = rest.strip_prefix('{').and_then(|rest| rest.split_once(';'));
         let names = group.map_or("", |(names, _)| names).split(ends);
         paths.extend(names.map(|name| format!("{path}{name}")));
@@ -80,11 +80,35 @@ fn paths(module: &Module) -> Vec<String> {
     paths
 }
 
+/// Maps the path of each item that a module imports from a submodule to that submodule. Without this, a cycle could
+/// hide behind the parent's re-exports.
+fn reexports(modules: &[Module]) -> BTreeMap<String, String> {
+    let mut reexports = BTreeMap::new();
+    for child in modules {
+        let name = child.path.rsplit("::").next().unwrap();
+        let prefix = child.path.strip_suffix(name).unwrap();
+        let parent = prefix.strip_suffix("::").unwrap_or("lib");
+        let parent = modules.iter().find(|module| module.path == parent);
+        let code = parent.map_or("", |parent| &parent.code);
+        for text in code.split(&format!("use {name}::")).skip(1) {
+            let items = text.split(';').next().unwrap();
+            for item in items
+                .split(|c: char| !c.is_alphanumeric() && c != '_')
+                .filter(|item| !item.is_empty())
+            {
+                reexports.insert(format!("{prefix}{item}"), child.path.clone());
+            }
+        }
+    }
+    reexports
+}
+
 /// Returns each pair of sibling modules in which the first, or one of its submodules, imports from the second.
 fn imports(modules: &[Module]) -> BTreeSet<(String, String)> {
-    let mut imports = BTreeSet::new();
+    let (reexports, mut imports) = (reexports(modules), BTreeSet::new());
     for module in modules {
         for path in paths(module) {
+            let path = reexports.get(&path).unwrap_or(&path).clone();
             let [from, to] = [&module.path, &path].map(|path| path.split("::").collect::<Vec<_>>());
             if let Some(fork) = from.iter().zip(&to).position(|(from, to)| from != to) {
                 imports.insert((from[..=fork].join("::"), to[..=fork].join("::")));

@@ -62,7 +62,7 @@ pub(crate) fn plugins_with_vectors() -> Vec<PathBuf> {
 pub(crate) fn presets(directory: &Path) -> OptionsFile {
     let file = directory.join("options.json");
     if file.is_file() {
-        vectors::read_presets(&file).unwrap()
+        vectors::read_options(&file).unwrap()
     } else {
         OptionsFile::default()
     }

@@ -10,7 +10,7 @@ fn throttled(times: usize) -> Vec<BrokerError> {
     vec![BrokerError::Unavailable("throttled".into()); times]
 }
 
-impl MemoryParking {
+impl FakeBroker {
     /// Expires the visibility timeout of all in-flight messages.
     fn expire(&self) {
         let expired = std::mem::take(&mut self.state().in_flight);
@@ -99,7 +99,7 @@ async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
-    let (queue, began) = (MemoryParking::default(), Instant::now());
+    let (queue, began) = (FakeBroker::default(), Instant::now());
     let visibility = Duration::from_hours(9);
     let lease = Lease::new(
         Arc::new(queue.clone()),

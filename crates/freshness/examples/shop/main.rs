@@ -53,7 +53,7 @@ impl TryFrom<String> for Customer {
         let is_name = (1..=100).contains(&name.len()) && !name.contains(char::is_control);
         is_name
             .then_some(Self(name))
-            .ok_or("a customer's name has 1 to 100 bytes, and no control character")
+            .ok_or("a customer's name must have 1 to 100 bytes and no control characters")
     }
 }
 
@@ -105,14 +105,18 @@ async fn hook(
     body: Bytes,
 ) -> Result<Response, Failure> {
     let Some(effect) = shop.hook_secret.verified_id(&headers, &body) else {
-        return Ok((StatusCode::UNAUTHORIZED, "sign with HOOK_SECRET").into_response());
+        return Ok((
+            StatusCode::UNAUTHORIZED,
+            "the request must be signed with HOOK_SECRET",
+        )
+            .into_response());
     };
     let payment: Payment = match serde_json::from_slice(&body) {
         Ok(payment) => payment,
         Err(error) => {
             return Ok((
                 StatusCode::BAD_REQUEST,
-                format!("it is no payment: {error}"),
+                format!("the body is not a valid payment: {error}"),
             )
                 .into_response());
         }
@@ -198,12 +202,15 @@ fn variable(name: &str) -> anyhow::Result<String> {
 fn pool(name: &str) -> anyhow::Result<Pool> {
     let config = variable(name)?
         .parse()
-        .with_context(|| format!("{name} is no URL of PostgreSQL"))?;
+        .with_context(|| format!("{name} is not a valid PostgreSQL URL"))?;
     Ok(Pool::builder(Manager::new(config, NoTls)).build()?)
 }
 
 #[tokio::main]
-#[allow(clippy::print_stdout, reason = "a program for people")]
+#[allow(
+    clippy::print_stdout,
+    reason = "a command-line program that prints its address"
+)]
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
@@ -213,14 +220,14 @@ async fn main() -> anyhow::Result<()> {
         variable("TOKEN_SECRET")?,
         signature::Secret::new(&variable("HOOK_SECRET")?)?,
     );
-    let redis =
-        redis::Client::open(variable("REDIS_URL")?).context("REDIS_URL is no URL of Redis")?;
+    let redis = redis::Client::open(variable("REDIS_URL")?)
+        .context("REDIS_URL is not a valid Redis URL")?;
     let port = variable("PORT")
         .map_or(Ok(3000), |port| port.parse())
-        .context("PORT is no port")?;
+        .context("PORT is not a valid port number")?;
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener
-        .with_context(|| format!("cannot listen on port {port}\nhint: choose another by PORT"))?;
+        .with_context(|| format!("cannot listen on port {port}\nhint: set PORT to another port"))?;
 
     // Create the table first, so that `Replicas::start` waits until the replica has it too.
     primary

@@ -8,7 +8,9 @@ button { font: inherit; padding: .5rem 1.5rem }";
 pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> String {
     let customer = customer.replace('&', "&amp;").replace('<', "&lt;");
     let way = match is_naive {
-        true => "without a token, so a payment shows late. <a href=\"?\">Read with tokens</a>",
+        true => {
+            "without a token, so a new payment may appear late. <a href=\"?\">Read with tokens</a>"
+        }
         false => {
             "with the token of the last payment, if there is one. <a href=\"?naive\">Read without tokens</a>"
         }
@@ -22,7 +24,7 @@ pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> Strin
 
 /// Renders the page for a 503 response.
 pub fn come_again() -> String {
-    document("<h1>The shop is busy</h1>\n<p><a href=\"\">Look again</a> in a moment.</p>")
+    document("<h1>The shop is busy</h1>\n<p><a href=\"\">Try again</a> in a moment.</p>")
 }
 
 fn document(main: &str) -> String {

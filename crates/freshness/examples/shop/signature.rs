@@ -17,7 +17,7 @@ impl Secret {
         };
         anyhow::ensure!(
             bytes.len() >= 16,
-            "HOOK_SECRET needs 16 bytes, in base64 after `whsec_`"
+            "HOOK_SECRET must have at least 16 bytes; after `whsec_`, they must be encoded as base64"
         );
         Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
     }

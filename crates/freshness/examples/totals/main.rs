@@ -31,7 +31,10 @@ async fn main() -> anyhow::Result<()> {
     show("projected", totals.read_or_wait("ann", version)).await
 }
 
-#[allow(clippy::print_stdout, reason = "a program for people")]
+#[allow(
+    clippy::print_stdout,
+    reason = "a command-line program that prints its results"
+)]
 async fn show(
     how: &str,
     read: impl Future<Output = anyhow::Result<Reading<i64>>>,

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::hash::Hash;
 use super::jwk;
-use super::public::PublicKeyError;
+use super::public::{PublicAlgorithm, PublicKey, PublicKeyError};
 
 /// Minimum key length in bytes, unless `allow_weak_key` is set.
 pub const MIN_KEY: usize = 16;
@@ -229,4 +229,21 @@ pub(super) fn pem(value: &[u8]) -> Result<Vec<u8>, KeyError> {
     BASE64
         .decode(digits.as_bytes())
         .map_err(|_| KeyError::NotPem)
+}
+
+impl PublicKey {
+    /// Decodes a configured value into a public key, and checks its algorithm against `wanted` if that is given.
+    /// Accepts raw Ed25519 keys, uncompressed curve points, and DER (`SubjectPublicKeyInfo` or a bare RSA key).
+    pub fn decode(
+        form: KeyForm,
+        value: &[u8],
+        wanted: Option<PublicAlgorithm>,
+    ) -> Result<Self, KeyError> {
+        let key = Self::of_der(&form.decode(value)?)?;
+        let found = key.algorithm;
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
+            return Err(PublicKeyError::Algorithm { found, wanted }.into());
+        }
+        Ok(key)
+    }
 }

@@ -1,5 +1,7 @@
 //! Public keys and signature verification. Keys for which anyone could forge signatures are rejected during parsing.
 
+mod spki;
+
 use std::fmt;
 
 use p256::ecdsa::signature::hazmat::PrehashVerifier as _;
@@ -7,7 +9,7 @@ use ring::agreement;
 use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
 
-use super::{Hash, KeyError, KeyForm, spki};
+use super::Hash;
 
 /// The reason why bytes are not a usable public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -136,21 +138,6 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// Decodes a configured value into a public key, and checks its algorithm against `wanted` if that is given.
-    /// Accepts raw Ed25519 keys, uncompressed curve points, and DER (`SubjectPublicKeyInfo` or a bare RSA key).
-    pub fn decode(
-        form: KeyForm,
-        value: &[u8],
-        wanted: Option<PublicAlgorithm>,
-    ) -> Result<Self, KeyError> {
-        let key = Self::of_der(&form.decode(value)?)?;
-        let found = key.algorithm;
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
-            return Err(PublicKeyError::Algorithm { found, wanted }.into());
-        }
-        Ok(key)
-    }
-
     /// Parses a public key from raw bytes or DER.
     pub fn of_der(bytes: &[u8]) -> Result<Self, PublicKeyError> {
         let (algorithm, bytes) = spki::read(bytes)?;

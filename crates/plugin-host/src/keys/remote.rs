@@ -29,7 +29,7 @@ enum KeyOrigin {
 
 impl fmt::Debug for RemoteKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Remote")
+        f.debug_struct("RemoteKeys")
             .field("approved", &self.approved)
             .finish_non_exhaustive()
     }

@@ -8,6 +8,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use super::variants::{BODIES, MacRequest, pieces};
+use crate::Explanation;
 use crate::crypto::{self, Key, KeyForm, Mac};
 use crate::delivery::Delivery;
 use crate::delivery::url::Url;
@@ -25,17 +26,6 @@ const TIME: Duration = match cfg!(debug_assertions) {
 const EACH: usize = 1_500;
 /// Maximum size of a body to diagnose, in bytes, both before and after decompression.
 const MAX_BODY: usize = 64 << 10;
-
-/// The diagnosis of a signature mismatch.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Explanation {
-    /// The change that would make the signature match, if one was found.
-    pub would_fit: Option<String>,
-    /// Whether the signature covers the request path, which a proxy may have rewritten.
-    pub signs_path: bool,
-    /// The reason why the body could not be decompressed, if that failed.
-    pub encoding: Option<String>,
-}
 
 /// Diagnoses a rejected delivery whose plugin call used `fuel`. `rehearse` runs the plugin again and returns the
 /// verifications that it requested.

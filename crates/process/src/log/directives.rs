@@ -34,9 +34,7 @@ fn parse(value: OsString) -> Result<EnvFilter, String> {
         return Err(format!("did you mean `{level}` instead of `{word}`?"));
     }
     EnvFilter::try_new(&text).map_err(|error| {
-        format!(
-            "{error}; write a level such as `debug`, or a list such as `info,hookgate::store=debug`"
-        )
+        format!("{error}; write a level such as `debug`, or a list such as `info,hookgate=debug`")
     })
 }
 

@@ -7,7 +7,7 @@ use hookgate_plugin_build::BuildError;
 use hookgate_plugin_host::SandboxError;
 
 use super::super::source::SourceError;
-use super::{export, preset};
+use crate::plugin_tools::discover::CapturedError;
 use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::VectorsError;
 use crate::providers::registry::{LoadError, PresetError};
@@ -52,10 +52,10 @@ pub enum PluginCommandError {
     Scaffold(#[from] ScaffoldError),
     /// Creating the preset failed.
     #[error(transparent)]
-    Preset(#[from] preset::PresetCommandError),
+    Preset(#[from] PresetCommandError),
     /// Exporting the providers failed.
     #[error(transparent)]
-    Export(#[from] export::ExportError),
+    Export(#[from] ExportError),
     /// The benchmark could not run.
     #[error("{0}")]
     Bench(String),
@@ -77,4 +77,59 @@ fn preset_hint(reason: &LoadError) -> &'static str {
         }
         _ => "",
     }
+}
+
+/// An error from `plugin export`.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// No built-in provider has this name.
+    #[error("there is no built-in provider `{0}`\nhint: `hookgate providers` lists the names")]
+    NotShipped(String),
+    /// A file with different contents already exists at this path.
+    #[error("{} already exists and differs from the built-in provider\nhint: remove the file, or choose another directory", .0.display())]
+    Other(PathBuf),
+    /// Creating the directory or writing a file failed.
+    #[error("writing {}: {_1}\nhint: choose a directory that this user can write to", _0.display())]
+    Io(PathBuf, io::Error),
+}
+
+/// An error from `plugin new --preset`.
+#[derive(Debug, thiserror::Error)]
+pub enum PresetCommandError {
+    /// The captured request cannot be parsed.
+    #[error(
+        "reading {}: {source}\n\
+         hint: the file must contain a request line such as `POST /hooks HTTP/1.1`, the headers, an empty line and \
+         the exact body", path.display()
+    )]
+    Request {
+        /// The file that contains the request.
+        path: PathBuf,
+        /// The parse error.
+        source: CapturedError,
+    },
+    /// The secret is unavailable or unusable. An argument that is not a reference is never quoted, because it may be
+    /// the secret itself.
+    #[error("the secret cannot be used: {0}")]
+    Secret(String),
+    /// None of the signature schemes that were tried matches the request.
+    #[error(
+        "no known signature scheme matches {}: tried HMACs and digests of the body combined with time, headers, \
+         method and path, in hexadecimal and base64, and the secret itself as a token\n\
+         hint: check that the secret belongs to this request and that the body is unmodified. For signatures made \
+         with a private key, over the whole URL or over a re-serialized body, write the options manually: see \
+         docs/guides/plugins.md", _0.display()
+    )]
+    NothingFits(PathBuf),
+    /// The preset was written, but the plugin does not accept the request with it.
+    #[error(
+        "{} was written, but its plugin does not accept the request with this preset: {reason}\n\
+         hint: `hookgate plugin inspect {}` shows its options", path.display(), path.display()
+    )]
+    NotTaken {
+        /// The preset file.
+        path: PathBuf,
+        /// The reason why the request was not accepted.
+        reason: String,
+    },
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use hookgate_plugin_host::file;
 
+use super::error::ExportError;
 use super::{CommandOutcome, PluginCommandError};
 use crate::providers::shipped::{self, ShippedProvider};
 
@@ -18,20 +19,6 @@ pub struct ExportCommand {
     /// The output directory, which is created if necessary
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-}
-
-/// An error from `plugin export`.
-#[derive(Debug, thiserror::Error)]
-pub enum ExportError {
-    /// No built-in provider has this name.
-    #[error("there is no built-in provider `{0}`\nhint: `hookgate providers` lists the names")]
-    NotShipped(String),
-    /// A file with different contents already exists at this path.
-    #[error("{} already exists and differs from the built-in provider\nhint: remove the file, or choose another directory", .0.display())]
-    Other(PathBuf),
-    /// Creating the directory or writing a file failed.
-    #[error("writing {}: {_1}\nhint: choose a directory that this user can write to", _0.display())]
-    Io(PathBuf, io::Error),
 }
 
 impl ExportCommand {

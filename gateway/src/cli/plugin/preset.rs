@@ -9,10 +9,11 @@ use std::sync::Arc;
 use hookgate_plugin_host::Plugin as _;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
+use super::error::PresetCommandError;
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, PluginFile, RuntimeLimits};
 use crate::config::secret::{ProcessEnvironment, SecretRef};
 use crate::delivery::{Name, Verdict};
-use crate::plugin_tools::discover::{self, CapturedError, CapturedRequest, Proof};
+use crate::plugin_tools::discover::{self, CapturedRequest, Proof};
 use crate::plugin_tools::scaffold::ScaffoldError;
 use crate::plugin_tools::vectors::{self, Expectation, OptionsFile, Vector, VectorKind};
 
@@ -47,47 +48,6 @@ impl PresetRequest {
             upon,
         }
     }
-}
-
-/// An error from `plugin new --preset`.
-#[derive(Debug, thiserror::Error)]
-pub enum PresetCommandError {
-    /// The captured request cannot be parsed.
-    #[error(
-        "reading {}: {source}\n\
-         hint: the file must contain a request line such as `POST /hooks HTTP/1.1`, the headers, an empty line and \
-         the exact body", path.display()
-    )]
-    Request {
-        /// The file that contains the request.
-        path: PathBuf,
-        /// The parse error.
-        source: CapturedError,
-    },
-    /// The secret is unavailable or unusable. An argument that is not a reference is never quoted, because it may be
-    /// the secret itself.
-    #[error("the secret cannot be used: {0}")]
-    Secret(String),
-    /// None of the signature schemes that were tried matches the request.
-    #[error(
-        "no known signature scheme matches {}: tried HMACs and digests of the body combined with time, headers, \
-         method and path, in hexadecimal and base64, and the secret itself as a token\n\
-         hint: check that the secret belongs to this request and that the body is unmodified. For signatures made \
-         with a private key, over the whole URL or over a re-serialized body, write the options manually: see \
-         docs/guides/plugins.md", _0.display()
-    )]
-    NothingFits(PathBuf),
-    /// The preset was written, but the plugin does not accept the request with it.
-    #[error(
-        "{} was written, but its plugin does not accept the request with this preset: {reason}\n\
-         hint: `hookgate plugin inspect {}` shows its options", path.display(), path.display()
-    )]
-    NotTaken {
-        /// The preset file.
-        path: PathBuf,
-        /// The reason why the request was not accepted.
-        reason: String,
-    },
 }
 
 /// Derives a preset from the captured request, writes it and verifies it.

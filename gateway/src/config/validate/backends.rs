@@ -48,8 +48,14 @@ pub(super) fn backend(
         problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), what));
     }
     BackendSettings {
-        store: store::settings(config, directory, problems),
-        queue: queue::settings(config, directory, problems),
+        store: store::settings(&config.store, &config.aws, directory, problems),
+        queue: queue::settings(
+            &config.queue,
+            config.store.kind,
+            &config.aws,
+            directory,
+            problems,
+        ),
         policy: listen::policy(config, problems),
     }
 }

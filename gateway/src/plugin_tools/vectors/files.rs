@@ -74,7 +74,7 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, VectorsError> {
 }
 
 /// Reads the options file of `plugin test --options`, which is a JSON object.
-pub fn read_presets(path: &Path) -> Result<OptionsFile, VectorsError> {
+pub fn read_options(path: &Path) -> Result<OptionsFile, VectorsError> {
     read_json(path, "an object of options by scheme")
 }
 

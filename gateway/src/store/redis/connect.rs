@@ -11,10 +11,10 @@ use redis::{
     AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo,
     RedisConnectionInfo, RedisError, TlsCertificates, Value,
 };
-
 use tokio::task::JoinSet;
 
 use super::error::CallError;
+use super::settings::withhold;
 use super::{Password, RedisOpenError, RedisSettings};
 
 /// The maximum number of requests that can be queued for writing on one connection.
@@ -78,14 +78,6 @@ impl ServerAddress {
                 "the address must be redis://host:port or rediss://host:port",
             )),
         }
-    }
-}
-
-/// Returns the URL with everything before the last `@` redacted, because that part may contain a password.
-pub(super) fn withhold(url: &str) -> String {
-    match url.rsplit_once('@') {
-        Some((_, address)) => format!("…@{address}"),
-        None => url.to_owned(),
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use super::connect;
 use crate::inspect::Finding;
 
 /// A password that is never printed. Its memory is zeroed on drop, but the Redis client's copy is not.
@@ -99,11 +98,7 @@ impl Default for RedisSettings {
 
 impl fmt::Debug for RedisSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes: Vec<_> = self
-            .nodes
-            .iter()
-            .map(|url| connect::withhold(url))
-            .collect();
+        let nodes: Vec<_> = self.nodes.iter().map(|url| withhold(url)).collect();
         f.debug_struct("RedisSettings")
             .field("nodes", &nodes)
             .field("cluster", &self.cluster)
@@ -152,4 +147,12 @@ pub enum RedisOpenError {
 fn list(findings: &[Finding]) -> String {
     let lines: Vec<_> = findings.iter().map(Finding::to_string).collect();
     lines.join("\n")
+}
+
+/// Returns the URL with everything before the last `@` redacted, because that part may contain a password.
+pub(super) fn withhold(url: &str) -> String {
+    match url.rsplit_once('@') {
+        Some((_, address)) => format!("…@{address}"),
+        None => url.to_owned(),
+    }
 }
