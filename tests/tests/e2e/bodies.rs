@@ -147,7 +147,7 @@ async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
         &[GZIP],
         bomb.clone(),
         TOO_LARGE,
-        "at most `server.max_body` is read",
+        "the limits are `server.max_body` and",
     )
     .await;
     // GitHub signs the compressed bytes, so the request could still be genuine and its signature is checked.
@@ -173,7 +173,7 @@ async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
         &[BROTLI],
         of_1_gib,
         UNSIGNED,
-        "is br, and it is not coded so",
+        "is br, but the body is not valid br data",
     )
     .await;
 }
@@ -185,7 +185,7 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
         &[GZIP, BROTLI],
         gzip(b"{}"),
         MALFORMED,
-        "not just one of gzip",
+        "not exactly one of gzip",
     )
     .await;
     refuses(
@@ -193,7 +193,7 @@ async fn encodings_that_contradict_each_other_or_the_body_are_malformed() {
         &[GZIP],
         b"{}".into(),
         MALFORMED,
-        "is gzip, and it is not coded so",
+        "is gzip, but the body is not valid gzip data",
     )
     .await;
 }

@@ -90,21 +90,21 @@ async fn events_are_counted_filtered_and_told_to_scripts() {
         let lines: Vec<_> = said.out.lines().map(str::to_owned).collect();
         (lines.len() - 2, lines.last().cloned().unwrap_or_default())
     };
-    let more = "100 events, of 105 in the queue; more stand after them: `--after 100`";
+    let more = "100 events, of 105 in the queue; to see more, use `--after 100`";
     assert_eq!(last(&[]).await, (100, more.into()));
     let whole = (105, "105 events".into());
     assert_eq!(last(&["--limit", "105"]).await, whole);
     assert_eq!(last(&["--limit", "100000"]).await, whole);
     let rest = (5, "5 events, of 105 in the queue".into());
     assert_eq!(last(&["--after", "100"]).await, rest);
-    let of_source = (2, "2 events fit, of 105 in the queue".into());
+    let of_source = (2, "2 events match, of 105 in the queue".into());
     assert_eq!(last(&["--source", "acme/refunds"]).await, of_source);
     let one = ["--source", "acme/orders", "--id", "o-7"];
     assert_eq!(
         last(&one).await,
-        (1, "1 event fits, of 105 in the queue".into())
+        (1, "1 event matches, of 105 in the queue".into())
     );
-    let none = (0, "0 events fit, of 105 in the queue".into());
+    let none = (0, "0 events match, of 105 in the queue".into());
     assert_eq!(last(&["--type", "no-such-type"]).await, none);
     let told = shop.json(&["events", "list", "--id", "o-1"]).await;
     let sources: Vec<_> = told["events"].as_array().unwrap().iter().collect();
@@ -303,7 +303,7 @@ async fn health_tells_of_refused_changes_and_unavailable_sources() {
     .await;
     let said = shop.ask(&["health"]).await;
     assert_eq!((said.code, said.out.as_str()), (Some(0), "ready\n"));
-    let refused = "warning: a change of its files was refused, and what was before holds:\n";
+    let refused = "warning: the gateway rejected a change to its files and is still using the previous configuration:\n";
     assert!(said.err.starts_with(refused), "{}", said.err);
     assert!(said.err.contains("serber: unknown key"), "{}", said.err);
     let told = shop.json(&["health"]).await;
@@ -341,7 +341,7 @@ async fn every_line_on_standard_error_is_json_where_that_is_asked_for() {
     assert_eq!(said.code, Some(78));
     assert_eq!(lines.len(), 1, "{lines:?}");
     assert_eq!(lines[0].0, "ERROR");
-    assert!(lines[0].1.contains("there is no such file"), "{lines:?}");
+    assert!(lines[0].1.contains("the file does not exist"), "{lines:?}");
     let said = in_json(directory.path(), &["sevre"], None).await;
     assert_eq!(said.code, Some(2));
     assert_eq!(logged(&said.err)[0].0, "ERROR");
@@ -373,7 +373,7 @@ async fn a_filter_that_is_none_is_said_in_the_log() {
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");
     assert!(
-        message.contains("did you mean `info` by `inof`?"),
+        message.contains("did you mean `info` instead of `inof`?"),
         "{message}"
     );
 }

@@ -158,7 +158,7 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
         listen
             .line()
             .await
-            .starts_with("the queue holds 1 from before")
+            .starts_with("earlier events in the queue: 1;")
     );
     assert_eq!(status(gateway.ingress, &charge("evt_1", 0)).await, 202);
     assert_eq!(status(gateway.ingress, &binary()).await, 202);
@@ -205,7 +205,8 @@ async fn listen_waits_for_a_stopped_application_and_goes_on_after_a_refusal() {
     let line = format!("listen --after 0 --to http://127.0.0.1:{later}");
     let (mut listen, _) = Running::start(directory.path(), &line).await;
     assert!(listen.line().await.starts_with("1  acme/stripe  "));
-    let waits = format!("  nothing listens at http://127.0.0.1:{later}: waiting for it");
+    let waits =
+        format!("  cannot connect to http://127.0.0.1:{later}: waiting for the application");
     assert_eq!(listen.line().await, waits);
 
     application.object(|body| {
@@ -248,12 +249,15 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
             "{line}"
         );
         gateway.terminate().await.unwrap();
-        assert_eq!(listen.line().await, "the gateway is away: waiting for it");
+        assert_eq!(
+            listen.line().await,
+            "the gateway is unreachable: waiting for it"
+        );
         if is_wiped {
             fs::remove_dir_all(here.join("data")).unwrap();
         }
         gateway = serve(here).await;
-        assert_eq!(listen.line().await, "the gateway is back");
+        assert_eq!(listen.line().await, "the gateway is reachable again");
     }
     let Running { mut child, lines } = listen;
     drop(lines);
@@ -283,7 +287,7 @@ async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
     let unanswered = application.accept().await.unwrap();
     let _gateway = wiped(gateway, directory.path()).await;
     drop(unanswered);
-    assert!(listen.line().await.starts_with("  -> no answer"));
+    assert!(listen.line().await.starts_with("  -> no response"));
     let line = listen.line().await;
     assert!(line.starts_with("1  ") && line.contains("anew"), "{line}");
 }
@@ -378,7 +382,7 @@ async fn what_is_recorded_passes_plugin_test_and_is_replayed_byte_for_byte() {
     fs::write(here.join("secret.key"), in_hex).unwrap();
     let (code, text) = said(here, &test("github")).await;
     assert!(
-        code == 1 && text.contains("it would fit with the key's form \"hex\""),
+        code == 1 && text.contains("the signature would match with the key's form \"hex\""),
         "{text}"
     );
 }
@@ -414,7 +418,10 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
 
     let (code, text) = said(here, "replay deliveries").await;
     assert_eq!(
-        (code, text.matches("hint: `--sign` signs it anew").count()),
+        (
+            code,
+            text.matches("hint: `--sign` re-signs the delivery").count()
+        ),
         (1, 2),
         "{text}"
     );
@@ -444,17 +451,17 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
         (
             charge("evt_1", 0),
             202,
-            "not kept: it is for no source that is recorded",
+            "not saved: the request is not for a recorded source",
         ),
         (
             Signed::post("../../etc", &[], ""),
             404,
-            "not kept: it is for no source that is recorded",
+            "not saved: the request is not for a recorded source",
         ),
         (
             large,
             413,
-            "beyond `server.max_body` or `server.body_timeout`",
+            "exceeded `server.max_body` or `server.body_timeout`",
         ),
         (
             push("first"),
@@ -474,7 +481,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
         recorder
             .line()
             .await
-            .ends_with("with `x-name` changed: it is no UTF-8")
+            .ends_with("with `x-name` changed because its value is not UTF-8")
     );
     let text = fs::read_to_string(here.join("kept/000043-acme.github.json")).unwrap();
     assert!(
@@ -486,7 +493,7 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
         recorder
             .line()
             .await
-            .ends_with("not kept: `--limit` is reached")
+            .ends_with("not saved: `--limit` was reached")
     );
     assert_eq!(
         (
@@ -518,14 +525,17 @@ async fn what_keeps_listen_or_record_from_starting_is_said_with_what_to_do() {
             "listen --to localhost:3000",
             "as http://localhost:3000/hooks",
         ),
-        ("listen --to http://localhost:99999", "it is no URL"),
+        ("listen --to http://localhost:99999", "expected a URL"),
         ("listen --admin 127.0.0.1:1", "is the gateway running?"),
         ("record acme/githb", "hint: did you mean `acme/github`?"),
-        (&format!("record --listen {round}"), "would go round"),
+        (
+            &format!("record --listen {round}"),
+            "would be forwarded in a loop",
+        ),
         (&format!("record --listen {taken}"), "another `--listen`"),
         (
             "record --listen 127.0.0.1:0 --out secret.key/a",
-            "name another folder with `--out`",
+            "choose another directory with `--out`",
         ),
     ] {
         refused(directory.path(), line, words).await;
@@ -552,14 +562,14 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
         fs::write(here.join(name), vectors.to_string()).unwrap();
     }
     for (line, words) in [
-        ("replay empty", "empty holds no .json file"),
+        ("replay empty", "empty contains no .json files"),
         (
             "replay token.json published.json",
-            "published.json holds no recorded delivery",
+            "published.json contains no recorded delivery",
         ),
         ("replay wide.json", "wide.json: line 1 is not UTF-8"),
-        ("replay elsewhere.json", "no path like /in/TENANT/SOURCE"),
-        ("replay secret.key", "it is not an array of vectors"),
+        ("replay elsewhere.json", "not a path like /in/TENANT/SOURCE"),
+        ("replay secret.key", "the file is not an array of vectors"),
         ("replay token.json --sign", "only signatures in headers"),
         (
             "replay gone.json --sign",

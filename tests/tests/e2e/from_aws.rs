@@ -70,11 +70,11 @@ async fn half_an_object_is_taken_neither_while_serving_nor_at_a_restart() {
     aws.upload(&two).await;
     comes_to_take(&gateway, 1, OLD).await;
     for (half, why) in [
-        (&two[..two.len() - 5], "it is not TOML"),
+        (&two[..two.len() - 5], "invalid TOML"),
         (&two[..two.rfind("secrets.").unwrap()], "/t1/orders: "),
         (&config(&[]), "no sources any more"),
         (&format!("# begin\n{one}"), "its last is not `# end`"),
-        ("", "hookgate.toml: error: it is empty"),
+        ("", "hookgate.toml: error: the S3 object is empty"),
     ] {
         aws.upload(half).await;
         assert!(aws.tells(&gateway, "refused_change", why).await);
@@ -120,8 +120,8 @@ async fn the_last_good_object_serves_while_s3_is_away_or_slow() {
     aws.delete_object().await;
     for (fault, why) in [
         (Fault::None, "there is no such object"),
-        (Fault::Blackhole, "did not answer within 5s"),
-        (Fault::CutBefore, "is out of reach"),
+        (Fault::Blackhole, "did not respond within 5s"),
+        (Fault::CutBefore, "is unreachable"),
     ] {
         aws.proxy.set(Plan::always(fault));
         assert!(aws.tells(&gateway, "troubles", why).await);
@@ -198,21 +198,21 @@ async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
     );
     let put = "PutSecretValue";
     for (operation, input, why) in [
-        (put, of("hush"), "/t0/orders cannot take its new secret"),
+        (put, of("hush"), "/t0/orders cannot use its new secret"),
         (
             put,
             json!({ "SecretId": "a", "SecretBinary": "/wA=" }),
-            "holds: it is binary",
+            "stays in use: the secret is binary",
         ),
         (
             put,
             json!({ "SecretId": "a", "SecretString": OLD }),
-            "holds: it is no JSON object",
+            "stays in use: the secret is not a JSON object",
         ),
         (
             "DeleteSecret",
             json!({ "SecretId": "a" }),
-            "holds: it is marked for deletion",
+            "stays in use: the secret is marked for deletion",
         ),
     ] {
         aws.secrets_manager(operation, input).await;
@@ -230,7 +230,7 @@ async fn a_broken_secret_keeps_its_last_value_and_holds_up_no_other_rotation() {
     recovers(&gateway).await;
 
     aws.upload(&config(&["secretsmanager:a"])).await;
-    aws.expect("check", 0, "name one of its keys, as NAME#key")
+    aws.expect("check", 0, "select one of the object's keys with NAME#key")
         .await;
 }
 
@@ -241,10 +241,18 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
     aws.upload(&config(&["ssm:/a", "ssm:/missing"])).await;
     let denied = Plan::always(Fault::aws(400, "AccessDeniedException")).on("GetParameters");
     aws.proxy.set(denied.on("GetParameter"));
-    aws.expect("check", 78, "hint: allow it to the gateway's role")
-        .await;
-    aws.expect("check --offline", 0, "ssm:/a: AWS is not asked offline")
-        .await;
+    aws.expect(
+        "check",
+        78,
+        "hint: allow this action in the policy of this process's IAM role",
+    )
+    .await;
+    aws.expect(
+        "check --offline",
+        0,
+        "ssm:/a: AWS is not contacted with `--offline`",
+    )
+    .await;
     let gateway = aws.serve().await;
     assert!(
         !aws.tells(&gateway, "troubles", "ssm:/a: AccessDenied")

@@ -474,7 +474,10 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
             .unwrap();
     }
     let (_, said) = site.check().await.unwrap();
-    assert!(said.contains("hostless.key_hosts: it is missing"), "{said}");
+    assert!(
+        said.contains("hostless.key_hosts: this key is missing"),
+        "{said}"
+    );
 
     let gateway = site.start().await.unwrap();
     let headers = vector["headers"].as_object().unwrap().iter();

@@ -49,7 +49,11 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
     // Each case has an option, the message from `check`, and whether the option makes it impossible to accept any
     // delivery.
     let cases = [
-        ("options.header = \"X Y\"", "it is no header's name", true),
+        (
+            "options.header = \"X Y\"",
+            "the value is not a header name",
+            true,
+        ),
         (
             "options.algorithm = \"hmac-sha265\"",
             "did you mean `hmac-sha256`?",
@@ -68,7 +72,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
         ),
         (
             "options.max_age = \"5m\"",
-            "it is not a number of seconds",
+            "this option is not a number of seconds",
             true,
         ),
         // These options are valid individually but inconsistent with each other, which only the plugin can detect.
@@ -79,7 +83,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
         ),
         (
             "options.type = \"signature:t\"",
-            "it is required where a locator is signature:",
+            "this option is required where a locator is signature:",
             true,
         ),
         (
@@ -157,20 +161,20 @@ const HOPELESS: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "is none of hmac-sha1"),
     ("hmac", "algorithm = 'sha256'", "options.algorithm", "begins with hmac-"),
     ("hmac", "id = 'Header:X-Id'", "options.id", "did you mean `header`?"),
-    ("hmac", "signed = '{url}{body}'", "public_url", "it is required"),
-    ("hmac", "signed = '{header:X Id}.{body}'", "options.signed", "no header's name"),
-    ("hmac", "signed = '{id}.{body}'; id = 'json:/id '", "options.id", "ends with a blank"),
+    ("hmac", "signed = '{url}{body}'", "public_url", "this key is required"),
+    ("hmac", "signed = '{header:X Id}.{body}'", "options.signed", "not a header name"),
+    ("hmac", "signed = '{id}.{body}'; id = 'json:/id '", "options.id", "ends with a space"),
     ("hmac", "timestamp = 'json:/t|jsn:/u'", "options.timestamp", "did you mean `json`?"),
     ("hmac", "signed = '{timestamp}.{body}'; timestamp = 'claim:/iat'", "options.timestamp", "kinds: header"),
     ("paddle", "id = 'json:/event_id+jsn:/state'", "options.id", "did you mean `json`?"),
-    ("paddle", "timestamp = 'signature:ts '", "options.timestamp", "ends with a blank"),
-    ("signature", "algorithm = 'rsa-sha256'", "options", "a key of RSA, but `secrets.public_key` is one of Ed25519"),
+    ("paddle", "timestamp = 'signature:ts '", "options.timestamp", "ends with a space"),
+    ("signature", "algorithm = 'rsa-sha256'", "options", "an RSA key, but `secrets.public_key` is an Ed25519 key"),
     ("token", "token = 'header:X-T'; encoding = 'Base64'", "options.encoding", "did you mean `base64`?"),
-    ("jwt", "algorithms = ' '", "options.algorithms", "it is empty"),
-    ("jwt", "algorithms = ['HS256']", "options.algorithms", "write one text"),
+    ("jwt", "algorithms = ' '", "options.algorithms", "this option is empty"),
+    ("jwt", "algorithms = ['HS256']", "options.algorithms", "write one string"),
     ("jwt", "algorithms = 'RS256'; token = 'header:X-T'", "options", "`secrets.public_key`, which is missing"),
     ("jwt", "algorithms = 'RS256'; jwks = 'https://keys.test/a'", "options.jwks", "`key_hosts`"),
-    ("jwt", "algorithms = 'HS256'; issuer = ['a', 'b']", "options.issuer", "write one text"),
+    ("jwt", "algorithms = 'HS256'; issuer = ['a', 'b']", "options.issuer", "write one string"),
     ("jwt", "algorithms = 'HS256'; claims = 'sub=acme'", "options.claims", "begins with /"),
     ("jwt", "algorithms = 'HS256'; body_sha256 = 'sha256'", "options.body_sha256", "begins with /"),
     ("jwt", "algorithms = 'HS256'; audience = 'me'; audience_at = 'aud'", "options.audience_at", "no JSON pointer"),

@@ -79,7 +79,7 @@ fn signed(target: &str, body: &str, of: &str) -> Vec<u8> {
 #[tokio::test]
 async fn a_refusal_is_listed_and_shown_with_its_cause() {
     let rig = rig("").await;
-    assert_eq!(rig.text(&["list"]).await, "0 refusals\n");
+    assert_eq!(rig.text(&["list"]).await, "0 rejections\n");
     let body = r#"{"id": "o-1", "card": "private"}"#;
     let good = raw::exchange(rig.gateway.ingress, &signed(ORDERS, body, body)).await;
     assert_eq!(good.unwrap().status, 202);
@@ -91,7 +91,7 @@ async fn a_refusal_is_listed_and_shown_with_its_cause() {
         "Z  {id}  acme/orders  401     bad-signature  no signature fits; would fit: with the body's JSON without spaces"
     );
     assert!(lines[1].ends_with(&row), "{listed}");
-    assert_eq!(lines[2..], ["1 refusal"]);
+    assert_eq!(lines[2..], ["1 rejection"]);
     let shown = rig
         .text(&["show", &format!(" {} ", id.to_uppercase())])
         .await;
@@ -133,13 +133,18 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
             "unknown-source",
             "no such",
         ),
-        (empty("DELETE", ORDERS), 405, "method", "DELETE is no"),
+        (
+            empty("DELETE", ORDERS),
+            405,
+            "method",
+            "do not accept the method DELETE",
+        ),
         (head(10).into(), 408, "too-slow", "only 3 bytes"),
         (
             head(300_000).into(),
             413,
             "too-large",
-            "300000 bytes or more, of which `server.max_body` allows 262144",
+            "at least 300000 bytes, but `server.max_body` allows 262144",
         ),
         (
             signed(ORDERS, &large, &large),
@@ -173,13 +178,13 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
     let listed: Vec<_> = listed.map(|it| it["delivery"].as_str().unwrap()).collect();
     assert_eq!(listed, ids);
     let unknown = rig.text(&["list", "--status", "404"]).await;
-    let told = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 refusal\n";
+    let told = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
     assert!(unknown.ends_with(told), "{unknown}");
     let cut = rig
         .text(&["list", "--source", "/acme/orders", "--limit", "2"])
         .await;
     assert!(
-        cut.ends_with("the newest 2 of 5 refusals; all: `--limit 5`\n"),
+        cut.ends_with("the newest 2 of 5 rejections; to see all, use `--limit 5`\n"),
         "{cut}"
     );
     let unread = rig.text(&["show", &ids[2]]).await;
@@ -312,7 +317,7 @@ async fn floods_leave_the_newest_and_hide_nothing_else() {
     let shown = rig
         .text(&["show", plain["delivery"].as_str().unwrap()])
         .await;
-    assert!(shown.contains("explanation  not looked for"), "{shown}");
+    assert!(shown.contains("explanation  not diagnosed"), "{shown}");
 }
 
 #[tokio::test]
@@ -325,7 +330,7 @@ async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
         .replace(".orders]", ".later]");
     std::fs::write(config, renamed).unwrap();
     world::until("the reload", async || {
-        rig.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 refusals\n".into())
+        rig.run(&["list", "--source", "acme/later"]).await == (Some(0), "0 rejections\n".into())
     })
     .await;
     let newest = rig.json(&["show", "--source", "acme/orders"]).await;
@@ -335,14 +340,18 @@ async fn refusals_outlast_a_reload_and_what_is_not_there_is_said() {
         (
             &["show", other][..],
             1,
-            "no refusal of that delivery is kept",
+            "no rejection is recorded for that delivery",
         ),
-        (&["show", "17"], 2, "it is no delivery's id"),
-        (&["show", "--status", "404"], 1, "no such refusal is kept"),
+        (&["show", "17"], 2, "not a delivery id"),
+        (
+            &["show", "--status", "404"],
+            1,
+            "no record of a matching rejection",
+        ),
         (
             &["list", "--source", "orders"],
             1,
-            "write it as TENANT/SOURCE",
+            "write the source as TENANT/SOURCE",
         ),
     ] {
         let (got, printed) = rig.run(arguments).await;

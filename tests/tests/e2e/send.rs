@@ -96,7 +96,7 @@ async fn what_cannot_be_sent_is_said_with_a_reason() {
         (&misspelt, "hint: did you mean `acme/slack`?"),
         (
             &asymmetric,
-            "the source has no value of the secret `secret`",
+            "the source has no value for the secret `secret`",
         ),
         (&by_public_key, "only the provider has the private key"),
         (

@@ -127,12 +127,12 @@ async fn commands_send_the_token_and_are_told_nothing_without_it() {
     fs::write(at.path().join("other.toml"), text).unwrap();
     let (code, said) = run(&["claims", "show", "--config", "other.toml", "acme/shop/1"]).await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("nothing is known of this event"), "{said}");
+    assert!(said.contains("nothing is known about this event"), "{said}");
     fs::write(at.path().join("token"), "short").unwrap();
     let (code, said) = run(&["health", "--config", "other.toml"]).await;
     assert_ne!(code, Some(0), "{said}");
     assert!(
-        said.contains("admin.token") && said.contains("5 bytes"),
+        said.contains("admin.token") && said.contains("5 characters"),
         "{said}"
     );
 }

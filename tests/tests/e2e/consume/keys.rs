@@ -35,7 +35,7 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
     let [key, config] = ["first.key", "hookgate.toml"].map(|name| directory.path().join(name));
     let (_, said, _) = hookgate(&directory, "check").await;
     assert!(
-        said.contains("hint: `hookgate queue keys new first` makes it"),
+        said.contains("hint: `hookgate queue keys new first` creates the file"),
         "{said}"
     );
     let (_, first, _) = hookgate(&directory, "queue keys new").await;
@@ -45,7 +45,7 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
     );
     let (exit, lines, said) = hookgate(&directory, "queue keys new first").await;
     assert!(
-        exit == 1 && lines.is_empty() && said.contains("has a secret already"),
+        exit == 1 && lines.is_empty() && said.contains("already has a secret"),
         "{said}"
     );
     let gateway = Consumed::serve(directory, &[]).await;
@@ -80,7 +80,7 @@ async fn the_lines_name_the_listener_and_what_is_left_to_do() {
         (
             "",
             "http://127.0.0.1:9324",
-            "Add this under [queue.listen] in hookgate.toml, and start",
+            "Add this under [queue.listen] in hookgate.toml, and restart",
         ),
         (
             elsewhere,
@@ -134,7 +134,7 @@ async fn a_secret_that_is_not_text_is_named_and_refuses_no_start() {
     std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
     let (exit, said, _) = hookgate(&directory, "check").await;
     assert!(
-        exit == 0 && said.contains("first.key is not text"),
+        exit == 0 && said.contains("first.key is not UTF-8 text"),
         "{said}"
     );
 }

@@ -84,7 +84,7 @@ async fn metrics_readyz_and_the_list_tell_depth_age_and_what_is_in_flight() {
     let list = format!("events list --admin {}", gateway.gateway.admin);
     let (_, text, _) = hookgate(&gateway.directory, &list).await;
     assert!(
-        text.contains("5 events\n3 waiting, 2 in flight, 1 dead; the oldest came "),
+        text.contains("5 events\n3 waiting, 2 in flight, 1 dead; the oldest arrived "),
         "{text}"
     );
     let (_, text, _) = hookgate(&gateway.directory, &format!("{list} --json")).await;
@@ -105,17 +105,17 @@ async fn check_says_what_becomes_of_messages() {
         (
             "",
             0,
-            "note: queue: without `[queue.listen]` nobody can consume: all messages are kept (data holds up to 50)",
+            "note: queue: without `[queue.listen]` no consumer can connect: all messages are kept (up to sequence number 50 in data)",
         ),
         (
             LISTEN,
             0,
-            "note: queue: from the first consumer on, messages are deleted after 14days",
+            "note: queue: once a consumer first receives, messages are deleted after 14days",
         ),
         (
             start,
             0,
-            "warning: queue: from the start on, messages are deleted after 2days",
+            "warning: queue: once the gateway starts, messages are deleted after 2days",
         ),
         (
             &format!("{LISTEN}[store]\nclaim_ttl = \"20days\"\n"),
@@ -167,7 +167,7 @@ async fn a_directory_of_the_first_release_keeps_100_000_old_messages_and_takes_n
     old_directory(&directory.path().join("data"), 100_000).expect("a directory of 0.1.0");
     let (_, said, _) = hookgate(&directory, "check").await;
     assert!(
-        said.contains("(data holds up to 100000) are kept for 1h from then"),
+        said.contains("(up to sequence number 100000 in data) are kept for 1h from that moment"),
         "{said}"
     );
 

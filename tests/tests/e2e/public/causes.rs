@@ -122,7 +122,7 @@ async fn a_public_url_is_used_as_the_provider_was_told_it() {
     let (is_good, said) = site.check().await.unwrap();
     assert!(is_good && !said.contains("warning"), "{said}");
     assert!(
-        said.contains("note: tenants.acme.sources.twilio-7.public_url: no provider sends"),
+        said.contains("note: tenants.acme.sources.twilio-7.public_url: providers do not send"),
         "{said}"
     );
     let gateway = start(&site).await;
@@ -304,11 +304,11 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
         ),
         (
             token("exp", now - 3650),
-            ["it expired 36", " s ago by this clock"],
+            ["the token expired 36", " s ago by the gateway's clock"],
         ),
         (
             token("nbf", now + 3650),
-            ["it begins 36", " s ahead of this clock"],
+            ["the token starts 36", " s ahead of the gateway's clock"],
         ),
     ] {
         assert_eq!(deliver(&gateway, &delivery).await.status, 401, "{says:?}");
@@ -324,18 +324,22 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
 #[tokio::test]
 async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     let rows = [
-        ("double", format!("\"{KEY}\""), "it is in quotes"),
-        ("single", format!("'{KEY}'"), "it is in quotes"),
+        ("double", format!("\"{KEY}\""), "the value is in quotes"),
+        ("single", format!("'{KEY}'"), "the value is in quotes"),
         (
             "blank",
             format!("{KEY} "),
-            "it begins or ends with white space",
+            "the value begins or ends with white space",
         ),
-        ("cr", format!("{KEY}\r"), "it ends in a carriage return"),
+        (
+            "cr",
+            format!("{KEY}\r"),
+            "the value ends in a carriage return",
+        ),
         (
             "export",
             format!("export SECRET={KEY}"),
-            "it looks like NAME=value",
+            "the value looks like NAME=value",
         ),
     ];
     let mut site = site();
@@ -387,14 +391,14 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
             &shown,
             "key_forms.secret = \"raw\"",
             401,
-            "it begins with the version `v1,`",
+            "the value begins with the version `v1,`",
         ),
         (
             "marked",
             &marked,
             "",
             503,
-            "which its form demands; it begins with a byte order mark",
+            "which its key form requires; the value begins with a byte order mark",
         ),
     ];
     let mut site = site();
@@ -525,7 +529,7 @@ async fn a_missing_header_is_named_beside_those_that_came() {
             "github",
             "X-Other",
             "header x-hub-signature-256: absent",
-            "none that looks like a signature's",
+            "none that looks like a signature header",
         ),
         (
             "svix",
@@ -575,7 +579,7 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
             format!("v1={}", hex(BODY)),
             BODY,
             "identity",
-            "as hexadecimal behind",
+            "as hexadecimal after",
         ),
         (
             hex(r#"{"a": "é/b"}"#),
@@ -593,7 +597,7 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
             hex(r#"{"a":"\u00e9/b"}"#),
             plain,
             "identity",
-            "letters beyond ASCII",
+            "non-ASCII characters",
         ),
         (hex(r#"{"a":"é\/b"}"#), plain, "identity", "with / as"),
         (hex("a\r\nb"), "a\nb", "identity", "with LF as CR LF"),
@@ -602,13 +606,13 @@ async fn a_signature_that_nearly_fits_is_told_with_what_it_would() {
             hex(BODY),
             "?",
             "zstd",
-            "encoding=\"its Content-Encoding is not just one of gzip",
+            "encoding=\"the Content-Encoding is not exactly one of gzip",
         ),
         (
             hex(BODY),
             "?",
             "gzip",
-            "encoding=\"its Content-Encoding is gzip, and it is not coded so",
+            "encoding=\"the Content-Encoding is gzip, but the body is not valid gzip data",
         ),
     ];
     let names: Vec<_> = (0..rows.len()).map(|number| format!("s{number}")).collect();

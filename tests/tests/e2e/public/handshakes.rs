@@ -288,10 +288,14 @@ async fn mistakes_about_answers_are_warned_of() {
             200,
         ),
         ("challenge_if = '!json:/event'", None, 202),
-        ("answer = 'OK'", Some("it is never sent"), 202),
+        (
+            "answer = 'OK'",
+            Some("this handshake response is never sent"),
+            202,
+        ),
         (
             "answer = 'LONG'; probe = 'GET'",
-            Some("4000 bytes at most"),
+            Some("at most 4000 bytes"),
             202,
         ),
         ("accepted_answer = 'LONG'", Some("1 to 4000 bytes"), 202),

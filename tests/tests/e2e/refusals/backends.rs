@@ -181,7 +181,7 @@ async fn no_credentials_at_all_are_told_with_where_they_come_from() {
     let output = command.output().await.expect("the binary runs");
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(78), "{text}");
-    assert!(text.contains("give the gateway credentials"), "{text}");
+    assert!(text.contains("provide credentials: an IAM role"), "{text}");
 }
 
 #[tokio::test]

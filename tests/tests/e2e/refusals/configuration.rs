@@ -141,7 +141,7 @@ async fn more_mistakes_than_are_told_are_said_to_be_there() {
         let text = said(configured(&config).path(), &["check", "--offline"]).await;
         assert_eq!(text.matches("unknown key").count(), 50, "{text}");
         assert_eq!(
-            text.contains("more than 50 such mistakes"),
+            text.contains("more than 50 invalid entries"),
             is_cut,
             "{text}"
         );
@@ -158,7 +158,7 @@ async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
     );
     let site = Site::new(&head).and_then(|site| site.source("s", "messagebird", &secret, url));
     let (is_good, said) = site.unwrap().check().await.unwrap();
-    let says = "warning: tenants.acme.sources.s: its sample would be answered 500: the plugin used up its fuel";
+    let says = "warning: tenants.acme.sources.s: the plugin's sample would get 500: the plugin used up its fuel";
     assert!(is_good && said.contains(says), "{said}");
 }
 

@@ -147,7 +147,7 @@ async fn start_again(room: &Room, directory: &Path, accepted: &[String]) {
         }
         Err(refusal) => {
             let refusal = refusal.to_string();
-            assert!(refusal.contains("hint: free some space"), "{refusal}");
+            assert!(refusal.contains("hint: free some disk space"), "{refusal}");
         }
     }
 }

@@ -105,7 +105,7 @@ async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
         ("parked list", "0 keys"),
         ("parked audit", "0 records"),
         ("parked drop --all", "0 keys"),
-        ("replay --all", "no worker runs here"),
+        ("replay --all", "no worker is running here"),
     ] {
         let text = worker_said(at, &line.split(' ').collect::<Vec<_>>()).await;
         assert!(text.contains(words), "{text}");
@@ -162,7 +162,10 @@ async fn the_workers_file_names_the_queue_of_the_gateway_beside_it() {
         let directory = world::directory();
         fs::write(directory.path().join("hookgate.toml"), gateway).unwrap();
         let text = worker_said(directory.path(), &["init"]).await;
-        assert_eq!(text.contains("name yours in [queue]"), gateway.is_empty());
+        assert_eq!(
+            text.contains("set your queue in [queue]"),
+            gateway.is_empty()
+        );
         let written = read(directory.path(), "worker.toml");
         assert!(written.contains(lines), "{written}");
     }
@@ -212,7 +215,8 @@ async fn a_shipped_provider_takes_over_from_a_file_that_is_removed_and_the_log_s
     let gateway = serving(at).await;
     fs::remove_file(at.join("plugins/hmac.wasm")).unwrap();
     world::until("the log tells", || async {
-        read(at, "log").contains("the shipped `hmac` serves now, and plugins/hmac.wasm no longer")
+        read(at, "log")
+            .contains("the built-in plugin `hmac` is now used instead of plugins/hmac.wasm")
     })
     .await;
     let order = world::order("acme/orders", SECRET, "o-1", "c-1", "");

@@ -170,7 +170,7 @@ impl Site {
         };
         let directory = site.directory(&site.direct(), "");
         let made = site.run(directory.path(), &["dev", "create-tables"]).await;
-        assert!(made.contains("queue are there"), "{made}");
+        assert!(made.contains("dead-letter queue exist"), "{made}");
         site
     }
 
