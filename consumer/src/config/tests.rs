@@ -100,10 +100,10 @@ fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
         ":4: error: queue.drain: 25 has no unit\n  hint: write \"25s\"",
         ":5: error: queue.max_in_flight: the value must be greater than zero",
         ":7: error: destinations.orders.url: 10.0.0.1 is not a public address",
-        ":8: error: destinations.orders.secrets: it is text, but must be a list",
+        ":8: error: destinations.orders.secrets: the value is a string, but must be a list",
         ":9: error: destinations.orders.timeout: the value must not exceed 12 hours",
         ":10: error: destinations.mail.url: this key is required",
-        ":11: error: destinations.mail.secrets: it is neither `env:NAME` nor `file:PATH`",
+        ":11: error: destinations.mail.secrets: the value is neither `env:NAME` nor `file:PATH`",
         ":13: error: routes[0].to: there is no destination `order`\n  hint: did you mean `orders`?",
         ":14: error: routes[1].to: this key is required",
         ":15: error: routes[1].sorce: unknown key",
@@ -276,7 +276,7 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
         ),
         (
             DATABASE.replace("postgres://shop@localhost/shop", "file:quoted"),
-            "looks wrong (it is in quotes",
+            "looks wrong (the value is in quotes",
         ),
         (
             DATABASE.replace(user, "database = 'Shop'"),
@@ -312,7 +312,7 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
         ),
         (
             and(url, "password = 'hunter2'"),
-            "password: it is neither `env:NAME`",
+            "password: the value is neither `env:NAME`",
         ),
         (
             and(user, "url = 'http://a/'"),

@@ -411,14 +411,14 @@ fn of_optional_secrets_one_is_needed_and_any_will_do() {
 #[test]
 fn a_public_key_that_is_none_is_told_by_reason_and_never_shown() {
     let cases = [
-        ("whpk_c2hvcnQ=", "its 5 bytes are no public key"),
+        ("whpk_c2hvcnQ=", "the 5 bytes are not a public key"),
         (
             "whpk_not base64",
-            "it is not base64, which its form demands",
+            "the value is not base64, which its key form requires",
         ),
         (
             "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEf83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEXH8UTNG72bfocs3+257rn0s2ldbqkLJK2KRiMohYjlrQ==",
-            "it is a key of ECDSA P-256; the plugin verifies with Ed25519",
+            "the key is for ECDSA P-256, but the plugin verifies with Ed25519",
         ),
     ];
     for (value, reason) in cases {
@@ -763,7 +763,7 @@ fn what_no_consumer_could_use_is_refused() {
         ),
         (
             "[queue.listen.access_keys]\n\"a b\" = \"env:W\"\n",
-            "no id of an access key",
+            "an access key id must consist of",
         ),
         (
             "[queue.listen]\ntls_key = \"k\"\n[queue.listen.access_keys]\nw = \"env:W\"\n",

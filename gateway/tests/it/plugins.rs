@@ -281,8 +281,8 @@ fn a_stripe_delivery_replayed_ten_minutes_later_is_stale() {
         [
             "accepted evt_1".to_owned(),
             "accepted evt_1".to_owned(),
-            format!("refused as {stale}: signed 301 s ago; it is valid"),
-            format!("refused as {stale}: signed 600 s ago; it is valid"),
+            format!("rejected as {stale}: signed 301 s ago; the request should have been accepted"),
+            format!("rejected as {stale}: signed 600 s ago; the request should have been accepted"),
         ]
     );
 }

@@ -365,7 +365,7 @@ fn the_list_of_providers_is_made_of_the_manifests() {
     let mut page = stored[..stored.find("| [`").unwrap()].to_owned();
     for name in SHIPPED.names() {
         let manifest = shipped(name).manifest();
-        let known = manifest.evidence.map_or("its options", Evidence::name);
+        let known = manifest.evidence.map_or("set by options", Evidence::name);
         let checked = manifest.checked.as_deref().unwrap_or_default();
         let secrets = manifest.secrets.iter().map(|spec| match spec.required {
             true => format!("`{}`", spec.name),

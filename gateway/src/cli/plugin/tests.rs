@@ -85,7 +85,7 @@ fn test_prints_a_line_for_each_vector_and_counts_at_the_end() {
     assert_eq!(
         out,
         "ok     #1 acme/acme: accepted evt_1\n\
-         FAILED #3 acme-v2/acme: accepted evt_1; it should have been refused\n\
+         FAILED #3 acme-v2/acme: accepted evt_1; the request should have been rejected\n\
          1 skipped, for schemes that the manifest does not list: other (1)\n\
          1 passed, 1 failed\n"
     );
@@ -108,7 +108,7 @@ fn vectors_that_cannot_be_read_are_named_with_the_place() {
     let (finding, _) = test_with("[{\n\"provider\":1}]");
     let error = finding.unwrap_err();
     assert!(
-        error.starts_with("reading vectors.json: it is not an array of vectors: "),
+        error.starts_with("reading vectors.json: the file is not an array of vectors: "),
         "{error}"
     );
     assert!(
@@ -131,11 +131,14 @@ fn a_file_that_is_no_plugin_is_named_with_the_reason() {
         finding.unwrap_err().replace(&begin, "")
     };
     fs::write(directory.path().join("acme.txt"), "[]").unwrap();
-    let expected = "it is not WebAssembly\nhint: build it with `hookgate plugin build DIR`";
+    let expected = "the file is not WebAssembly\nhint: build it with `hookgate plugin build DIR`";
     assert_eq!(inspect("acme.txt"), expected);
     let refused = inspect("vectors.json");
-    assert!(refused.starts_with("it is not a preset: "), "{refused}");
-    assert!(refused.contains("\nhint: it needs `v`"), "{refused}");
+    assert!(
+        refused.starts_with("the file is not a valid preset: "),
+        "{refused}"
+    );
+    assert!(refused.contains("\nhint: a preset needs `v`"), "{refused}");
 }
 
 #[test]
@@ -158,7 +161,11 @@ fn a_directory_without_a_crate_builds_nothing() {
         directory: directory.path().into(),
         out: Some(directory.path().join("out")),
     });
-    assert!(finding.unwrap_err().contains("no Cargo.toml there\nhint: "));
+    assert!(
+        finding
+            .unwrap_err()
+            .contains("the directory has no Cargo.toml\nhint: ")
+    );
     assert!(out.is_empty() && !directory.path().join("out").exists());
 }
 
@@ -206,7 +213,9 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     let (refused, ..) = test(moved.clone(), None);
     let refused = refused.unwrap_err();
     assert!(
-        refused.contains("there is no plugin `acme`, which it is for\nhint: `--plugins"),
+        refused.contains(
+            "the preset is based on the plugin `acme`, which does not exist\nhint: `--plugins"
+        ),
         "{refused}"
     );
     let (finding, ..) = test(moved.clone(), Some(directory.path().into()));
@@ -216,7 +225,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     assert!(
         refused
             .unwrap_err()
-            .contains("there is no plugin `../acme`")
+            .contains("the plugin `../acme`, which does not exist")
     );
 }
 

@@ -161,7 +161,7 @@ fn an_algorithm_of_an_unknown_name_is_the_plugins_fault_and_no_refusal() {
         .handle(&Arc::new(post), &with("ebay", &[]));
     let fault = handled.unwrap_err().to_string();
     assert!(
-        fault.contains(r#""ecdsa-p256-sha0-der", which this gateway has not"#),
+        fault.contains(r#"this gateway has no algorithm named "ecdsa-p256-sha0-der""#),
         "{fault}"
     );
 }

@@ -160,7 +160,7 @@ async fn a_failover_by_sentinel_is_followed() {
     let refused = super::store(unknown).claim(&request("t.s.none")).await;
     let message = refused.unwrap_err().to_string();
     assert!(
-        message.contains("knows no primary of the name \"other\""),
+        message.contains("does not monitor a primary named \"other\""),
         "{message}"
     );
 }

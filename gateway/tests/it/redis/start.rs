@@ -30,8 +30,8 @@ async fn a_server_that_may_evict_claims_is_refused_with_the_remedy() {
         format!(
             "redis {} may evict claims when its memory is full (maxmemory-policy is \"allkeys-lru\"): a \
              delivery of an event whose claim was evicted is queued again\nhint: set maxmemory-policy to \
-             noeviction on the server (a managed one: in its parameter group), or allow_eviction = true if a \
-             duplicate now and then does no harm",
+             noeviction on the server (for a managed server, in its parameter group), or set \
+             allow_eviction = true if occasional duplicates are acceptable",
             redis.address()
         )
     );
@@ -75,12 +75,12 @@ async fn persistence_is_reported_and_demanded_where_the_operator_says_so() {
 async fn a_server_that_cannot_take_a_claim_is_refused() {
     let full = server(&["--maxmemory", "1"]);
     let message = refusal(settings(full.url())).await;
-    assert!(message.starts_with("a claim for trial failed"), "{message}");
+    assert!(message.starts_with("a test claim failed"), "{message}");
     assert!(message.contains("OOM"), "{message}");
     let replica = server(&["--replicaof", "127.0.0.1", "1"]);
     let message = refusal(settings(replica.url())).await;
     assert!(
-        message.contains("is a replica, which refuses claims"),
+        message.contains("is a replica, which cannot store claims"),
         "{message}"
     );
 }
@@ -130,7 +130,7 @@ async fn a_wrong_password_is_not_shown() {
         message,
         format!(
             "the claim store cannot be reached: the claim store refused: redis {}: cannot connect: the server \
-             refuses this user name or password",
+             rejected the user name or password",
             redis.address()
         )
     );
@@ -154,15 +154,18 @@ async fn addresses_that_cannot_be_are_refused_with_the_reason() {
         ..RedisSettings::default()
     };
     for (settings, part) in [
-        (nodes(&[]), "no Redis is named"),
-        (nodes(&["cache:6379"]), "no address of a Redis"),
-        (nodes(&["redis://:s3cret@cache"]), "settings of their own"),
+        (nodes(&[]), "no Redis server is configured"),
+        (nodes(&["cache:6379"]), "not a valid Redis address"),
+        (
+            nodes(&["redis://:s3cret@cache"]),
+            "must be configured separately",
+        ),
         (
             nodes(&["redis://a", "redis://b"]),
-            "several servers are named",
+            "several servers are configured",
         ),
         (nodes(&["redis://a", "rediss://b"]), "differ in TLS"),
-        (sentinels, "does without sentinels"),
+        (sentinels, "cannot be combined with Sentinel"),
     ] {
         let message = RedisStore::connect(settings, skew())
             .err()

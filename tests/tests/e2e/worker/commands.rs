@@ -32,7 +32,7 @@ async fn a_worker_says_what_is_wrong_with_its_configuration_and_exits_with_78() 
     let none = worker::run(site.path(), &["parked", "drop"])
         .await
         .expect("it runs");
-    assert_eq!(none.status.code(), Some(1), "no key is named");
+    assert_eq!(none.status.code(), Some(1), "no key is selected");
 }
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn health_asks_the_worker_that_runs_and_needs_nothing_but_its_address() {
     assert_eq!(none.status.code(), Some(1));
     let said = String::from_utf8_lossy(&none.stderr).into_owned();
     assert!(
-        said.contains("does not answer") && said.contains("hint:"),
+        said.contains("cannot reach the worker") && said.contains("hint:"),
         "{said}"
     );
     let worker = site.worker("").await;
@@ -69,8 +69,9 @@ async fn check_compares_the_queues_count_of_receives() {
     ] {
         let site = Site::beside(consumed, Parking::File).await;
         let told = said(site.path(), "check", 0).await;
-        let expected =
-            format!("worker.toml:2: warning: queue: a message is dead after {count} receives");
+        let expected = format!(
+            "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"
+        );
         assert!(told.contains(&expected), "{told}");
     }
     let site = Site::new("[queue.embedded]\nmax_receives = 100\n").await;
@@ -79,7 +80,7 @@ async fn check_compares_the_queues_count_of_receives() {
     assert!(
         said(site.path(), "check", 0)
             .await
-            .contains("its dead letters are not brought into the parking")
+            .contains("this queue's dead letters will not be moved to the parking store")
     );
 }
 
@@ -191,7 +192,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_refused_un
     assert_eq!(headers["webhook-signature"], expected.join(" "));
     let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
     assert!(
-        log.contains("old.key is odd: it begins with a byte order mark"),
+        log.contains("old.key looks wrong: the value begins with a byte order mark"),
         "{log}"
     );
 }
@@ -203,7 +204,7 @@ async fn a_missing_file_or_section_is_named() {
     assert!(
         said(here, "run", 78)
             .await
-            .contains("`--to URL` needs none")
+            .contains("use `--to URL` in a directory that has a hookgate.toml")
     );
     assert!(
         said(here, run, 78)

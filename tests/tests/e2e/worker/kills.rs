@@ -106,7 +106,7 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     let _second = site.worker("").await;
     site.emptied().await;
     stalled.signal(Signal::CONT).unwrap();
-    site.logs("it comes again").await;
+    site.logs("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     until("it holds nothing", || async {

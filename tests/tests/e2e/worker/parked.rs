@@ -62,8 +62,8 @@ async fn list_and_show_tell_the_same_whether_the_worker_runs_or_not() {
     expect(&site, &steps).await;
     let long = format!("parked drop --all --reason {}", "x".repeat(1001));
     let steps = [
-        ("replay --all", 1, "no worker runs here"),
-        (&long, 2, "shorten it to 1000 bytes"),
+        ("replay --all", 1, "no worker is running here"),
+        (&long, 2, "must not exceed 1000 bytes"),
         (
             "parked skip --key acme.orders.a --who ann --reason spam",
             0,
@@ -72,7 +72,7 @@ async fn list_and_show_tell_the_same_whether_the_worker_runs_or_not() {
         (
             "parked skip --key acme.orders.a",
             1,
-            "acme.orders.a begins with a1",
+            "the first event of acme.orders.a is a1",
         ),
         ("parked stop --all", 0, "1 key, changed"),
         (
@@ -90,7 +90,7 @@ async fn replay_waits_for_its_keys_and_names_those_that_fail_again() {
     site.destination.heal();
     site.destination.refuse(&format!("{SOURCE}b1"), 404);
     let steps = [
-        ("replay", 1, "no key is named"),
+        ("replay", 1, "no key is selected"),
         ("replay --key acme.orders.c", 0, "1 of 1 key unparked"),
         (
             "replay --source acme/orders --rate 20",

@@ -150,7 +150,7 @@ async fn a_foreign_message_is_parked_whole_with_a_reason() {
     let _worker = site.worker("").await;
     site.emptied().await;
     let shown = said(site.path(), "parked show", 0).await;
-    for expected in ["it is none of the gateway's", "a stray", "/w=="] {
+    for expected in ["the gateway did not write it", "a stray", "/w=="] {
         assert!(shown.contains(expected), "{expected}: {shown}");
     }
     assert_eq!(site.effects_of(""), ["a0"]);

@@ -181,7 +181,7 @@ async fn the_command_of_the_manual_serves_a_page_that_shows_a_payment_at_once() 
             .ask("POST", &format!("/customers/{name}"), &[], "")
             .await;
         assert_eq!(refusal.status, 400);
-        assert!(String::from_utf8_lossy(&refusal.body).contains("has 1 to 100 bytes"));
+        assert!(String::from_utf8_lossy(&refusal.body).contains("must have 1 to 100 bytes"));
     }
 }
 

@@ -72,7 +72,10 @@ async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_park
     let _worker = shop.worker("").await;
     shop.answers(APPLIED, "1 2 3 4").await;
     let audit = said(shop.path(), "parked audit", 0).await;
-    assert!(audit.contains("the earlier event a2 has come"), "{audit}");
+    assert!(
+        audit.contains("the earlier event a2 has arrived"),
+        "{audit}"
+    );
 }
 
 #[tokio::test]
@@ -82,7 +85,7 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
     shop.number("a", &[1, 42, 43]).await;
     shop.emptied().await;
     let shown = said(shop.path(), "parked show", 0).await;
-    let gap = "it is out of order: its sequence is 42, and the key goes on with 2";
+    let gap = "the event is out of order: its sequence is 42, and the key goes on with 2";
     assert!(
         shown.contains(gap) && shown.contains("set the key to 41"),
         "{shown}"

@@ -276,7 +276,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
         .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
         .await;
     assert!(
-        error.contains("the queue takes 1048576\nhint: shorten the row"),
+        error.contains("the queue's limit is 1048576\nhint: shorten the row"),
         "{error}"
     );
 
@@ -323,7 +323,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
     shop.logs("is at version 1, and this worker needs 2").await;
     assert_eq!(
         page(&relay, "/readyz").await,
-        "the database does not answer\n"
+        "the database is not responding\n"
     );
     shop.sql
         .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
@@ -333,15 +333,15 @@ async fn a_relay_waits_for_its_schema_and_each_command_refuses_the_others_file()
     for (arguments, hint) in [
         (
             "run --config relay.toml",
-            "hint: start it by `hookgate-worker relay`",
+            "hint: run `hookgate-worker relay`",
         ),
         (
             "relay --config worker.toml",
-            "hint: give the relay a file of its own, with [outbox]",
+            "hint: give the relay a separate file that has an [outbox] section",
         ),
         (
             "parked list --config relay.toml",
-            "hint: look at the table `outbox`",
+            "hint: query the table `outbox`",
         ),
     ] {
         let told = said(shop.path(), arguments, 78).await;

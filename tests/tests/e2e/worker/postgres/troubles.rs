@@ -54,7 +54,7 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
         .ask("INSERT INTO hookgate.schema_versions VALUES (3, 3)")
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("is at version 3, which needs a worker of version 3")
+    shop.logs("is at version 3, which needs a worker that supports version 3")
         .await;
     assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
     shop.sql
@@ -114,7 +114,7 @@ async fn events_wait_while_the_primary_is_read_only() {
         .ask("TRUNCATE wallets, hookgate.processed_events")
         .await;
     read_only("on").await;
-    shop.expect_check_to_say("hint: name the primary in the URL")
+    shop.expect_check_to_say("hint: use the primary's host in the URL")
         .await;
     // An existing connection fails at its next statement, and a new connection is rejected outright.
     shop.pay(&["a0", "a1"]).await;
@@ -147,7 +147,7 @@ async fn events_wait_while_the_disk_is_full() {
     let _worker = shop
         .expect_to_wait("No space left on device (SQLSTATE 53100)")
         .await;
-    shop.logs("make room on the database's disk").await;
+    shop.logs("free up space on the database's disk").await;
     assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
     std::fs::rename(&aside, &file).unwrap();
     shop.expect_to_go_on().await;
