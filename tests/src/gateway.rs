@@ -35,7 +35,7 @@ pub struct Gateway {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The binary could not be run.
-    #[error("cannot run {}: {source}; `make build` makes it", path.display())]
+    #[error("cannot run {}: {source}; run `make build` to build it", path.display())]
     Run {
         /// The path of the binary.
         path: PathBuf,
@@ -43,7 +43,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The gateway exited before it became ready.
-    #[error("the gateway ended with {status}:\n{stderr}")]
+    #[error("the gateway exited with {status}:\n{stderr}")]
     Ended {
         /// The exit status.
         status: ExitStatus,
@@ -206,7 +206,7 @@ impl Gateway {
         let mut lines = text.lines().filter_map(|line| line.split_once(' '));
         let value = lines.find(|(found, _)| *found == name);
         let value = value.and_then(|(_, value)| value.parse().ok());
-        value.ok_or_else(|| io::Error::other(format!("no metric {name}")))
+        value.ok_or_else(|| io::Error::other(format!("the gateway has no metric {name}")))
     }
 
     /// Sends a signal to the gateway, unless it has already exited.
@@ -243,7 +243,11 @@ impl Gateway {
             match page["events"].take() {
                 Value::Array(page) if page.is_empty() => return Ok(all),
                 Value::Array(page) => all.extend(page),
-                _ => return Err(io::Error::other(format!("no events: {page}"))),
+                _ => {
+                    return Err(io::Error::other(format!(
+                        "the response has no list of events: {page}"
+                    )));
+                }
             }
         }
     }

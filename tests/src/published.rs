@@ -18,7 +18,7 @@ use crate::provider::{Answer, Signed};
 /// A published example signature, with the source configuration and the delivery that test it.
 #[allow(
     clippy::struct_excessive_bools,
-    reason = "each says something else of a delivery"
+    reason = "each flag is an independent property of a delivery"
 )]
 pub struct Published {
     /// The name of the plugin.

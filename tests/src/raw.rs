@@ -25,7 +25,12 @@ pub struct Answer {
 impl Answer {
     /// Parses a response. Fails if the header section is incomplete.
     pub fn parse(bytes: &[u8]) -> io::Result<Self> {
-        let cut = || io::Error::other(format!("no answer: {:?}", String::from_utf8_lossy(bytes)));
+        let cut = || {
+            io::Error::other(format!(
+                "incomplete or malformed response: {:?}",
+                String::from_utf8_lossy(bytes)
+            ))
+        };
         let end = bytes.windows(4).position(|four| four == b"\r\n\r\n");
         let (head, body) = bytes.split_at(end.ok_or_else(cut)?);
         let head = String::from_utf8_lossy(head);

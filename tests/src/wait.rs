@@ -34,7 +34,7 @@ pub async fn within<T>(
     what: &str,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| format!("this did not come about in {limit:?}: {what}");
+    let late = |_| format!("timed out after {limit:?} waiting for {what}");
     timeout(limit, work).await.map_err(late)?
 }
 
@@ -44,11 +44,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_look_that_never_returns_ends_the_wait() {
-        let hung = until("an answer", async || std::future::pending().await);
+        let hung = until("a response", async || std::future::pending().await);
         let ended = timeout(2 * PATIENCE, hung).await.expect("it ends");
         assert_eq!(
             ended.expect_err("it fails").to_string(),
-            "this did not come about in 120s: an answer"
+            "timed out after 120s waiting for a response"
         );
     }
 }

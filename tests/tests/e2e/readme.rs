@@ -187,7 +187,7 @@ async fn the_demo_prints_the_lines_that_are_quoted_and_leaves_nothing_behind() {
     for line in excerpt.lines() {
         assert!(rest.any(|printed| printed == line), "{line}\n{printed}");
     }
-    assert_eq!(rest.next(), None, "the count of effects is the last line");
+    assert_eq!(rest.next(), None, "the summary is the last line");
 }
 
 #[tokio::test]

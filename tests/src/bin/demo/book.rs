@@ -33,7 +33,10 @@ impl Book {
 
     pub fn check(&mut self, what: &str, holds: bool) {
         self.wrong += usize::from(!holds);
-        say(&format!("  {} {what}", if holds { "yes" } else { "NO " }));
+        say(&format!(
+            "  {} {what}",
+            if holds { "[ok]" } else { "[FAILED]" }
+        ));
     }
 
     /// Returns the summary line. The line is returned as an error if an acknowledged event was not processed exactly
@@ -41,13 +44,13 @@ impl Book {
     pub fn close(&self, count: Count) -> Result<String, Failure> {
         let count = count.against(self.promised);
         let line = format!(
-            "{} deliveries, {} events promised with a 2xx, {count}.",
+            "{} webhooks sent, {} events accepted, {count}.",
             self.deliveries, self.promised
         );
         match self.wrong {
             0 if count.is_exact() => Ok(line),
             0 => Err(line.into()),
-            wrong => Err(format!("{line} Answers and checks that are wrong: {wrong}.").into()),
+            wrong => Err(format!("{line} Unexpected responses and failed checks: {wrong}.").into()),
         }
     }
 }
@@ -55,13 +58,13 @@ impl Book {
 pub fn verdict(answer: &Answer) -> &'static str {
     match answer.status {
         202 => "accepted",
-        200 if answer.duplicate => "duplicate, same answer",
-        200 => "answered",
+        200 if answer.duplicate => "detected as duplicate",
+        200 => "successful",
         400 => "malformed",
-        401 => "refused",
-        413 => "larger than a message",
+        401 => "rejected",
+        413 => "too large",
         204 => "accepted, no content",
-        503 => "come again",
+        503 => "retry later",
         _ => "?",
     }
 }
@@ -93,7 +96,7 @@ mod tests {
 
     #[test]
     fn what_the_gateway_lost_or_made_up_is_in_the_last_line() {
-        for (promised, expected) in [(3, "1 lost"), (1, "1 never promised")] {
+        for (promised, expected) in [(3, "1 lost"), (1, "1 never accepted")] {
             let book = Book {
                 promised,
                 ..Book::default()

@@ -8,7 +8,7 @@ pub type Keys = BTreeMap<String, Vec<String>>;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    pub effects: usize,
+    pub processed: usize,
     pub lost: usize,
     pub doubled: usize,
     /// The number of events that were processed after a later event of the same key.
@@ -29,7 +29,7 @@ impl Count {
             );
         }
         let mut count = Self {
-            effects: effects.len(),
+            processed: effects.len(),
             ..Self::default()
         };
         let (mut had, mut latest) = (HashSet::new(), HashMap::new());
@@ -65,13 +65,13 @@ impl Count {
 
 impl fmt::Display for Count {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} effects: ", self.effects)?;
+        write!(out, "{} processed: ", self.effects)?;
         if self.is_exact() {
             return out.write_str("each exactly once, in order");
         }
         write!(
             out,
-            "{} lost, {} doubled, {} out of order, {} never promised",
+            "{} lost, {} duplicated, {} out of order, {} never accepted",
             self.lost, self.doubled, self.out_of_order, self.unpromised
         )
     }
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn keys_may_interleave() {
         for effects in ["a1 b1 a2 a3", "b1 a1 a2 a3", "a1 a2 a3 b1"] {
-            assert_eq!(counted(effects), "4 effects: each exactly once, in order");
+            assert_eq!(counted(effects), "4 processed: each exactly once, in order");
         }
     }
 
@@ -103,27 +103,27 @@ mod tests {
         for (effects, expected) in [
             (
                 "",
-                "0 effects: 4 lost, 0 doubled, 0 out of order, 0 never promised",
+                "0 processed: 4 lost, 0 duplicated, 0 out of order, 0 never accepted",
             ),
             (
                 "a1 a3 b1",
-                "3 effects: 1 lost, 0 doubled, 0 out of order, 0 never promised",
+                "3 processed: 1 lost, 0 duplicated, 0 out of order, 0 never accepted",
             ),
             (
                 "a1 a2 a3 b1 a1",
-                "5 effects: 0 lost, 1 doubled, 0 out of order, 0 never promised",
+                "5 processed: 0 lost, 1 duplicated, 0 out of order, 0 never accepted",
             ),
             (
                 "a3 a1 b1 a2",
-                "4 effects: 0 lost, 0 doubled, 2 out of order, 0 never promised",
+                "4 processed: 0 lost, 0 duplicated, 2 out of order, 0 never accepted",
             ),
             (
                 "a1 a2 a3 b1 x",
-                "5 effects: 0 lost, 0 doubled, 0 out of order, 1 never promised",
+                "5 processed: 0 lost, 0 duplicated, 0 out of order, 1 never accepted",
             ),
             (
                 "a1 a2 a2 b1",
-                "4 effects: 1 lost, 1 doubled, 0 out of order, 0 never promised",
+                "4 processed: 1 lost, 1 duplicated, 0 out of order, 0 never accepted",
             ),
         ] {
             assert_eq!(counted(effects), expected);

@@ -39,7 +39,7 @@ async fn main() -> ExitCode {
 async fn run() -> Result<String, Failure> {
     let plugins: Vec<String> = std::env::args().skip(1).collect();
     if plugins.is_empty() {
-        return Err("no plugins are named\nhint: `make demo` names them".into());
+        return Err("no plugin names were given\nhint: run `make demo`, which passes the names as arguments".into());
     }
     let directory = tempfile::tempdir()?;
     let story = Box::pin(story(directory.path(), &plugins));
@@ -54,7 +54,10 @@ async fn story(directory: &Path, plugins: &[String]) -> Result<String, Failure> 
     let mut book = Book::default();
     let published = site::configure_gateway(directory, plugins)?;
     let gateway = site::start_gateway(directory).await?;
-    say("Hookgate on this machine: embedded store and queue, every 2xx durable before it is sent.");
+    say(
+        "This demo sends webhooks through the Hookgate gateway and worker to an example shop, all on this machine.\n\
+         The gateway writes each event to its embedded queue on disk before it responds with a 2xx status.",
+    );
     way_in::show(&mut book, gateway.ingress, &published).await?;
     let gateway = storm::show(&mut book, gateway, directory).await?;
     let count = way_out::show(&mut book, &gateway, directory).await?;

@@ -90,9 +90,7 @@ pub fn configure_worker(
     gateway: &Gateway,
     shop: SocketAddr,
 ) -> Result<(), Failure> {
-    let queue = gateway
-        .queue
-        .ok_or("the gateway listens for no consumers")?;
+    let queue = gateway.queue.ok_or("the gateway has no queue listener")?;
     let config = format!(
         r#"
 [queue]

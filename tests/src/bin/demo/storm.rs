@@ -44,7 +44,7 @@ pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result
     let total = CUSTOMERS.len() * ORDERS_OF_EACH;
     let before = seen.wait_for(|seen| seen.promised >= total / 3).await;
     let before = before
-        .map_err(|_| "the gateway stopped accepting before it was killed")?
+        .map_err(|_| "the gateway stopped accepting orders before it was killed")?
         .promised;
     gateway.kill().await?;
     let gateway = site::start_gateway(directory).await?;
@@ -54,7 +54,8 @@ pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result
     book.deliveries += total;
     book.promised += total;
     say(&format!(
-        "\nSIGKILL of the gateway amid {total} orders of {} customers: {before} promised before it, {} after, {} retries",
+        "\nKilling and restarting the gateway while {} customers send {total} orders\n  \
+         {before} orders were accepted before the SIGKILL and {} after it; the senders retried {} times",
         CUSTOMERS.len(),
         total - before,
         seen.borrow().retries
@@ -76,7 +77,7 @@ async fn provide(
         let total = if id == POISON { TOTAL_AS_TEXT } else { TOTAL };
         let delivery = order(id, customer, total, now());
         let (ingress, progress) = (ingress.clone(), progress.clone());
-        until(&format!("a 2xx for {id}"), async move || {
+        until(&format!("a 2xx response to {id}"), async move || {
             let address = *ingress.borrow();
             let answer = Connection::to(address).deliver(&delivery).await;
             let is_promise = answer.is_ok_and(|answer| answer.is_promise());
@@ -115,7 +116,7 @@ async fn show_queue(
     }
     say(&format!(
         "  {:<28} {:>8}  first and last event",
-        "in the queue", "messages"
+        "source", "queued"
     ));
     let published = by_source
         .range("/published".to_owned()..)
@@ -133,17 +134,26 @@ async fn show_queue(
     }
     say(&format!(
         "  {:<28} {published:>8}",
-        "/published/* (each its own)"
+        "/published/* (the examples)"
     ));
-    book.check("every event once", times.values().all(|times| *times == 1));
     book.check(
-        &format!("as many messages as promises ({})", book.promised),
+        "no event is in the queue more than once",
+        times.values().all(|times| *times == 1),
+    );
+    book.check(
+        &format!(
+            "the queue holds as many events as the gateway accepted ({})",
+            book.promised
+        ),
         events.len() == book.promised,
     );
     let orders = by_source.get("/acme/orders").cloned().unwrap_or_default();
     let in_order = storm
         .iter()
         .all(|sent| orders.iter().filter(|id| sent.contains(id)).eq(sent));
-    book.check("each customer's events in the order of their 2xx", in_order);
+    book.check(
+        "each customer's events are queued in the order in which they were accepted",
+        in_order,
+    );
     Ok(())
 }

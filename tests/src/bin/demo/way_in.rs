@@ -28,11 +28,11 @@ async fn deliver_published(
     published: &[Published],
 ) -> Result<(), Failure> {
     say(
-        "\nsignatures as providers sent them, many published by the providers (max_age raised for their old timestamps)",
+        "\nSending signed example requests, many published by the providers (max_age is raised to allow their old timestamps)",
     );
     say(&format!(
-        "  {:<22} {:>14} {:>14} {:>24}",
-        "plugin", "accepted", "answered", "forged, stale: refused"
+        "  {:<22} {:>16} {:>21} {:>26}",
+        "plugin", "events accepted", "handshakes completed", "invalid requests rejected"
     ));
     let mut tally = BTreeMap::<&str, [Tally; 3]>::new();
     for vector in published {
@@ -58,7 +58,7 @@ async fn deliver_published(
     }
     for (plugin, [accepted, answered, refused]) in &tally {
         say(&format!(
-            "  {plugin:<22} {:>14} {:>14} {:>24}",
+            "  {plugin:<22} {:>16} {:>21} {:>26}",
             accepted.text(),
             answered.text(),
             refused.text()
@@ -86,7 +86,9 @@ impl Tally {
 }
 
 async fn deliver_fresh(book: &mut Book, connection: &mut Connection) -> Result<(), Failure> {
-    say("\nfresh signatures (default tolerance of 300 s)");
+    say(
+        "\nSending newly signed webhooks (by default, a signed timestamp must be within 300 s of the gateway's clock)",
+    );
     let issue = r#"{"action":"opened","repository":{"id":7}}"#;
     let github = sign::github("acme/github", GITHUB_SECRET, "0a4c-1", issue);
     let event =
@@ -97,7 +99,7 @@ async fn deliver_fresh(book: &mut Book, connection: &mut Connection) -> Result<(
     for (name, delivery) in [
         ("github", &github),
         ("stripe", &stripe),
-        ("hmac by options", &placed),
+        ("generic hmac", &placed),
     ] {
         let answer = connection.deliver(delivery).await?;
         book.row(name, &answer, &[202]);
@@ -106,23 +108,23 @@ async fn deliver_fresh(book: &mut Book, connection: &mut Connection) -> Result<(
     for (name, delivery) in [
         ("github", &github),
         ("stripe", &stripe),
-        ("hmac by options", &placed),
+        ("generic hmac", &placed),
     ] {
         let answer = connection.deliver(delivery).await?;
         let same = first.get(name) == Some(&answer.body) && answer.duplicate;
-        let title = format!("{name}, delivered again");
+        let title = format!("{name}, sent again");
         book.row(&title, &answer, if same { &[200] } else { &[] });
     }
     let mut tampered = github.clone();
     tampered.body = issue.replace("opened", "closed").into();
     let answer = connection.deliver(&tampered).await?;
-    book.row("github, body tampered with", &answer, &[401]);
+    book.row("github, body changed after signing", &answer, &[401]);
     for (name, at) in [
-        ("replayed 10 minutes later", now() - 600),
-        ("from the future", now() + 600),
+        ("signed 10 minutes ago", now() - 600),
+        ("timestamp 10 minutes in the future", now() + 600),
     ] {
         let answer = connection.deliver(&order("o-2", "c-1", TOTAL, at)).await?;
-        book.row(&format!("hmac by options, {name}"), &answer, &[401]);
+        book.row(&format!("generic hmac, {name}"), &answer, &[401]);
     }
     Ok(())
 }
@@ -148,8 +150,8 @@ async fn deliver_copies(book: &mut Book, ingress: SocketAddr) -> Result<(), Fail
         .collect();
     say(&format!(
         "  {:<58} {:<22} {}",
-        "hmac by options, 32 copies at once",
-        "one message",
+        "generic hmac, 32 concurrent copies",
+        "accepted once",
         statuses.join(", ")
     ));
     Ok(())

@@ -27,13 +27,14 @@ pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Resul
 
     let key = key_of(POISONED);
     say(&format!(
-        "\na poison event: the shop refuses {POISON}, whose total is {TOTAL_AS_TEXT}"
+        "\nThe shop rejects order {POISON} because its total, {TOTAL_AS_TEXT}, is not a number\n  \
+         The worker parks the order (sets it aside) with all later events of its ordering key, which is the customer"
     ));
     for customer in [POISONED, "ben"] {
         let id = format!("{customer}-late");
         let delivery = order(&id, customer, TOTAL, now());
         let answer = Connection::to(gateway.ingress).deliver(&delivery).await?;
-        book.row(&format!("one more order of {customer}"), &answer, &[202]);
+        book.row(&format!("a new order from {customer}"), &answer, &[202]);
         promised
             .entry(key_of(customer))
             .or_default()
@@ -43,11 +44,11 @@ pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Resul
     operate(directory, "parked list").await?;
     check_parking(book, directory, &shop, &promised).await?;
 
-    say("\nthe shop is repaired: it takes such totals now");
+    say("\nFixing the shop so that it accepts such totals, and replaying the parked orders");
     shop.heal();
     operate(directory, &format!("replay --key {key}")).await?;
     book.check(
-        "nothing is parked any more",
+        "no events remain parked",
         parked(directory).await?.is_empty(),
     );
     worker.terminate().await?;
@@ -58,7 +59,7 @@ pub async fn show(book: &mut Book, gateway: &Gateway, directory: &Path) -> Resul
 fn total_is_text(body: &[u8]) -> Option<&'static str> {
     let order: Value = serde_json::from_slice(body).ok()?;
     let is_refused = order["customer"].is_string() && order["total"].is_string();
-    is_refused.then_some("total is no number")
+    is_refused.then_some("total is not a number")
 }
 
 /// Kills a worker at the worst moment: after the shop has processed events but before it has responded. Returns the
@@ -72,7 +73,7 @@ async fn kill_the_worker(
     let answered = book.promised / 3;
     shop.fall_silent_after(Some(answered));
     let first = Worker::start(directory, &[]).await?;
-    until("a third of the effects", async || {
+    until("the shop to process a third of the events", async || {
         Ok(shop.calls() > answered)
     })
     .await?;
@@ -80,13 +81,14 @@ async fn kill_the_worker(
     let before = shop.effects().len();
     shop.fall_silent_after(None);
     say(&format!(
-        "\nSIGKILL of the worker after {before} effects at a shop, before the last of them were answered"
+        "\nKilling and restarting the worker while it delivers the queued events to the shop\n  \
+         The shop had processed {before} events at the SIGKILL, but had not yet responded to all of them"
     ));
     let second = Worker::start(directory, &[]).await?;
     emptied(gateway).await?;
     let again = shop.calls() - shop.effects().len();
     book.check(
-        &format!("the next worker called again ({again}), and the shop knew each call by its Idempotency-Key"),
+        &format!("the new worker repeated requests ({again}), and the shop recognized each by its Idempotency-Key"),
         again > 0,
     );
     Ok(second)
@@ -103,7 +105,7 @@ async fn check_parking(
     let events = due.entry(key.clone()).or_default();
     let place = events.iter().position(|event| *event == poison);
     let waiting = events
-        .split_off(place.ok_or("the poison event was not in the queue")?)
+        .split_off(place.ok_or("the order with the malformed total was not in the queue")?)
         .len();
     let is_parked = match &parked(directory).await?[..] {
         [only] => only["key"] == key && only["first"] == POISON && only["events"] == waiting,
@@ -111,7 +113,7 @@ async fn check_parking(
     };
     book.check(
         &format!(
-            "{POISON} and the {} later orders of {POISONED} wait, and nothing else does",
+            "only {POISON} and the {} later orders from {POISONED} are parked",
             waiting - 1
         ),
         is_parked,
@@ -119,7 +121,7 @@ async fn check_parking(
     let count = Count::of(&shop.effects(), &due);
     book.check(
         &format!(
-            "the other {} keys went on: {} effects so far",
+            "the other {} ordering keys were not blocked: {} events processed so far",
             due.len() - 1,
             count.effects
         ),
@@ -159,12 +161,7 @@ async fn emptied(gateway: &Gateway) -> Result<(), Failure> {
 async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     let arguments: Vec<_> = line.split(' ').collect();
     let run = async { Ok(worker::run(directory, &arguments).await?) };
-    let output = within(
-        PATIENCE,
-        &format!("the end of `hookgate-worker {line}`"),
-        run,
-    )
-    .await?;
+    let output = within(PATIENCE, &format!("`hookgate-worker {line}` to exit"), run).await?;
     let printed =
         [output.stderr, output.stdout].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     match output.status.success() {

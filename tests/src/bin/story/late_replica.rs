@@ -12,20 +12,25 @@ use crate::stage::SECRET;
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
-    title: "Write, then read",
-    setting: "A user changes their name, and reads it four times, one after another. The replica applies each commit 2 s late.",
+    title: "Reading from a lagging replica",
+    setting: "A user changes their name and then reads it four times in a row. The replica applies each commit 2 s late. A token\n\
+        records a position in the primary's write-ahead log. A read with a token waits for the replica to reach that position,\n\
+        and uses the primary if the wait times out.",
     ways: [
-        ("naive: read at once", "the old name, from the replica"),
+        (
+            "naive: read without a token",
+            "the old name, from the replica",
+        ),
         (
             "naive: token inside the transaction",
             "the old name, from the replica (10 ms)",
         ),
         (
-            "right: token after COMMIT, wait 200 ms",
+            "correct: token after COMMIT, wait 200 ms",
             "the new name, from the primary (213 ms)",
         ),
         (
-            "right: token after COMMIT, wait 3 s",
+            "correct: token after COMMIT, wait 3 s",
             "the new name, from the replica (1790 ms)",
         ),
     ],
@@ -71,7 +76,7 @@ async fn replicas(
     (settings.max_wait, settings.poll_timeout) = (max_wait, Duration::from_secs(10));
     let pools = [("replica", pool(replica)?)];
     let replicas = Replicas::start(pool(primary)?, pools, SECRET, settings).await?;
-    until("a replica that takes reads", async || {
+    until("the replica to serve reads", async || {
         Ok(replicas
             .status()
             .iter()

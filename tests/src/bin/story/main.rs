@@ -27,13 +27,14 @@ use table::Table;
 /// The timeout for the whole run. It also ends a request to a program that hangs.
 const WHOLE_RUN: Duration = Duration::from_mins(4);
 
-const HEAD: &str = "# The story, run for real
+const HEAD: &str = "# Six webhook mistakes
 
-Six ways to get a webhook wrong, each run the naive way and the right way. This is the output of `make story`.
-Gateway, queue, worker and PostgreSQL are real, in a development build; a handler's work is a sleep.
+This is the output of `make story`, which runs naive and correct solutions to six common webhook problems.
+It uses development builds of the real gateway, queue and worker, and a real PostgreSQL server. Handlers sleep to
+simulate work.
 
-The reference is the same story with Node 24, Express 5 and PostgreSQL 17 on another machine. Each outcome must be the
-reference's. What stands in parentheses is shown and not compared: it depends on the machine or the program.";
+The reference results come from the same scenarios, run with Node 24, Express 5 and PostgreSQL 17 on another machine.
+Each outcome must match the reference. Details in parentheses depend on the machine or the program and are not compared.";
 
 // Use one thread, like the reference implementation, so that timers that expire together fire in order.
 #[tokio::main(flavor = "current_thread")]
@@ -121,7 +122,7 @@ mod tests {
         ];
         let manual = include_str!("../../../../docs/guides/story.md");
         let (manual, _) = manual.split_once(" This run took").unwrap_or_default();
-        let hint = "hint: `make story UPDATE=1` writes docs/guides/story.md";
+        let hint = "hint: `make story UPDATE=1` regenerates docs/guides/story.md";
         assert_eq!(settled(manual), settled(&parts.join("\n")), "{hint}");
     }
 }

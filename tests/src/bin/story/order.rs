@@ -18,20 +18,25 @@ use crate::stage::{Site, Stage};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
-    title: "Order",
-    setting: "The events are o1 Paid, o2 Paid, o1 Shipped, o2 Shipped. Paid is version 2 and takes 50 ms; Shipped is version 3 and\n\
-        takes 5 ms. Only the right ways acknowledge, durably, before a key's next event. The guard gets Shipped first.",
+    title: "Event order",
+    setting: "Orders o1 and o2 produce four events: o1 Paid, o2 Paid, o1 Shipped, o2 Shipped. Paid sets version 2 and takes 50 ms to\n\
+        process; Shipped sets version 3 and takes 5 ms. Only the correct approaches durably acknowledge each event before they\n\
+        process the next event with the same ordering key. The version guard accepts only an order's next version, and\n\
+        receives Shipped first.",
     ways: [
-        ("naive: the batch in parallel", "o1 Paid v2, o2 Paid v2"),
+        ("naive: all events in parallel", "o1 Paid v2, o2 Paid v2"),
         (
-            "naive: one after another",
+            "naive: one event at a time",
             "o1 Shipped v3, o2 Shipped v3 (112 ms)",
         ),
         (
-            "right: in parallel per key",
+            "correct: keys in parallel",
             "o1 Shipped v3, o2 Shipped v3 (59 ms)",
         ),
-        ("right: a guard", "rejects Shipped at v1, takes Paid"),
+        (
+            "correct: a version guard",
+            "rejects Shipped at v1, accepts Paid",
+        ),
     ],
 };
 
@@ -102,7 +107,7 @@ impl Orders {
         let (has, state) = (has.try_get(0)?, &change.state);
         let judged = guard::expect_next(has, change.version);
         let verdict = match judged {
-            Ok(()) => format!("takes {state}"),
+            Ok(()) => format!("accepts {state}"),
             Err(_) => format!("rejects {state} at v{has}"),
         };
         let mut verdicts = self.verdicts.lock().await;
@@ -167,7 +172,7 @@ async fn per_key(stage: &Stage) -> Result<String, Failure> {
     site.consume(handler, async { Ok(()) }).await?;
     Ok(match orders.most_at_work.load(Relaxed) {
         2 => orders.result().await,
-        other => format!("{other} at once: {}", orders.result().await),
+        other => format!("{other} concurrent handlers: {}", orders.result().await),
     })
 }
 
@@ -182,7 +187,7 @@ async fn guarded(stage: &Stage) -> Result<String, Failure> {
     };
     let provider = async {
         site.send(&event("shipping", "o1", SHIPPED)).await?;
-        until("the guard's verdict on Shipped", async || {
+        until("the guard to check Shipped", async || {
             Ok(!orders.verdicts.lock().await.is_empty())
         })
         .await?;
@@ -191,10 +196,10 @@ async fn guarded(stage: &Stage) -> Result<String, Failure> {
     site.consume(handler, provider).await?;
     let verdicts = orders.verdicts.lock().await;
     Ok(match verdicts.split_last() {
-        Some((last, before)) if last == "takes Shipped" => {
+        Some((last, before)) if last == "accepts Shipped" => {
             format!("{} (then Shipped)", before.join(", "))
         }
-        _ => format!("{}, and never Shipped", verdicts.join(", ")),
+        _ => format!("{}, but never accepts Shipped", verdicts.join(", ")),
     })
 }
 

@@ -13,17 +13,18 @@ use crate::stage::{ACCESS_KEY, Site, Stage, beside};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
-    title: "A poison event",
-    setting: "Five customers send an event each, in four rounds. The handler refuses ann-2 until it is repaired. The lag is the number\n\
-        of events that are not acknowledged after each round.",
+    title: "An event that always fails",
+    setting: "Five customers each send one event per round, for four rounds. The handler rejects the event ann-2 until the handler is\n\
+        fixed. The lag is the number of unacknowledged events after each round. Each customer is an ordering key, and parking a\n\
+        key sets its events aside until they are replayed.",
     ways: [
         (
-            "naive: one partition, retry until it works",
-            "the lag grows (for ever)",
+            "naive: one partition, retry forever",
+            "the lag grows (without limit)",
         ),
-        ("right: the worker parks the key", "other keys go on"),
-        ("right: the parked key", "waits"),
-        ("right: repair, and replay", "it comes in order"),
+        ("correct: the worker parks the key", "other keys continue"),
+        ("correct: the parked key's events", "are held"),
+        ("correct: fix the handler and replay", "delivered in order"),
     ],
 };
 
@@ -33,7 +34,7 @@ const POISON: &str = "ann-2";
 
 fn objection(body: &[u8]) -> Option<&'static str> {
     let event: Value = serde_json::from_slice(body).ok()?;
-    (event["id"] == POISON).then_some("the total is no number")
+    (event["id"] == POISON).then_some("the total is not a number")
 }
 
 /// Sends the rounds of events, with one ordering key per customer or with `one_key` for all. Returns the consumer lag
@@ -73,23 +74,26 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
     let lags = rounds(&site, None, async || site.emptied().await).await?;
     let have_all = |customer: &&str| effects(&shop, customer) == ROUNDS;
     let others = match CUSTOMERS[1..].iter().all(have_all) {
-        true => format!("other keys go on (lag {})", listed(&lags)),
-        false => format!("other keys lack events: {:?}", shop.called()),
+        true => format!("other keys continue (lag {})", listed(&lags)),
+        false => format!(
+            "other keys are missing events; delivered: {:?}",
+            shop.called()
+        ),
     };
 
     let parked: Value =
         serde_json::from_slice(&operate(&site, &["parked", "list", "--json"]).await?)?;
     let (parked, done) = (&parked["keys"][0], effects(&shop, "ann"));
     let waiting = match parked["first"] == POISON && done == [1] {
-        true => format!("waits ({} events, from {POISON})", parked["events"]),
-        false => format!("has had {done:?}; parked is {parked}"),
+        true => format!("are held ({} events, from {POISON})", parked["events"]),
+        false => format!("delivered: {done:?}; parked: {parked}"),
     };
 
     shop.heal();
     operate(&site, &["replay", "--key", "acme.shop.ann"]).await?;
     let replayed = match effects(&shop, "ann") {
-        all if all == ROUNDS => format!("it comes in order (ann-{})", listed(&all)),
-        all => format!("it comes as {all:?}"),
+        all if all == ROUNDS => format!("delivered in order (ann-{})", listed(&all)),
+        all => format!("delivered in the order {all:?}"),
     };
     Ok([naive, others, waiting, replayed])
 }
@@ -111,7 +115,7 @@ async fn naive(stage: &Stage) -> Result<String, Failure> {
     };
     let settled = async || {
         let enough = refusals.load(Relaxed) + 20;
-        until("an empty queue, or 20 more refusals", async || {
+        until("an empty queue, or 20 more rejections", async || {
             Ok(site.lag().await? == 0 || refusals.load(Relaxed) >= enough)
         })
         .await

@@ -17,15 +17,15 @@ use crate::table::{Row, counted};
 
 pub const ROW: Row<2> = Row {
     title: "A slow handler",
-    setting: "It sends an email, calls the ERP and updates the order, in 150 ms. The provider waits 100 ms and retries 3 times.\n\
-        That is 15 s and 10 s at 1/100.",
+    setting: "The handler takes 150 ms to send an email, call an ERP system and update the order. The provider times out after 100 ms\n\
+        and retries 3 times. These times represent a 15 s handler and a 10 s timeout, scaled down by a factor of 100.",
     ways: [
         (
-            "naive: work, then answer",
+            "naive: process, then respond",
             "4 emails, 4 calls, 4 updates; 4 attempts",
         ),
         (
-            "right: acknowledge first",
+            "correct: queue, then respond",
             "1 email, 1 call, 1 update; 1 attempt",
         ),
     ],
@@ -93,7 +93,10 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
 
 /// Waits for the handlers to finish, and counts their side effects since the previous call.
 async fn effects() -> Result<String, Failure> {
-    until("the handlers' end", async || Ok(AT_WORK.load(Relaxed) == 0)).await?;
+    until("the handlers to finish", async || {
+        Ok(AT_WORK.load(Relaxed) == 0)
+    })
+    .await?;
     let effects = EFFECTS.iter().zip(["email", "call", "update"]);
     let effects = effects.map(|(count, name)| counted(count.swap(0, Relaxed), name));
     Ok(effects.collect::<Vec<_>>().join(", "))

@@ -14,19 +14,17 @@ use crate::stage::{SIGNATURE, Stage, TIMESTAMP, signature, signed};
 use crate::table::Row;
 
 pub const ROW: Row<4> = Row {
-    title: "Four spellings of one body",
-    setting: "Compact, spaced, with `100.50` for `100.5`, and with `\\u00e9` for `é`. Each is signed as it is sent.",
+    title: "Four serializations of the same JSON",
+    setting: "The provider sends the same JSON value four times: compact, with spaces, with `100.50` instead of `100.5`, and with\n\
+        `\\u00e9` instead of `é`. Each signature covers the exact bytes that are sent. The results are HTTP status codes.",
     ways: [
         (
-            "naive: verify re-serialised JSON",
+            "naive: verify re-serialized JSON",
             "2xx, 401, 401, 401 (200)",
         ),
-        ("right: verify the raw bytes", "2xx, 2xx, 2xx, 2xx (200)"),
-        ("right: signed 10 minutes ago", "401"),
-        (
-            "right: a signature of another length",
-            "refused, and no crash",
-        ),
+        ("correct: verify the raw bytes", "2xx, 2xx, 2xx, 2xx (200)"),
+        ("correct: signed 10 minutes ago", "401"),
+        ("correct: a truncated signature", "rejected without a crash"),
     ],
 };
 
@@ -53,7 +51,7 @@ pub async fn tell(stage: &Stage) -> Result<[String; 4], Failure> {
         value.truncate(32);
     }
     let cut = match &*answers(gateway, &[cut]).await? {
-        "401" => "refused, and no crash (401)".to_owned(),
+        "401" => "rejected without a crash (401)".to_owned(),
         other => other.to_owned(),
     };
     site.send(&serde_json::json!({"id": "after-the-cut"}))

@@ -103,7 +103,7 @@ impl Site {
         let mut provider = Connection::to(self.gateway.ingress);
         match provider.deliver(&delivery).await?.status {
             202 => Ok(()),
-            status => Err(format!("the gateway answered {status} to {event}").into()),
+            status => Err(format!("the gateway responded with {status} to {event}").into()),
         }
     }
 
@@ -152,7 +152,7 @@ pub fn beside<T>(
 ) -> impl Future<Output = Result<T, Failure>> {
     Box::pin(async {
         tokio::select! {
-            ended = consumer => Err(ended.err().unwrap_or("the consumer ended early".into())),
+            ended = consumer => Err(ended.err().unwrap_or("the consumer stopped unexpectedly".into())),
             result = work => result,
         }
     })

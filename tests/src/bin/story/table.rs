@@ -35,7 +35,7 @@ impl Table {
     /// Compares a scenario's results with the reference. Returns the scenario's table, with columns aligned for a
     /// terminal.
     pub fn add<const N: usize>(&mut self, row: &Row<N>, results: [String; N]) -> String {
-        let mut lines = vec![["way", "reference", "this run"].map(str::to_owned)];
+        let mut lines = vec![["approach", "reference", "this run"].map(str::to_owned)];
         for ((way, reference), mut result) in row.ways.into_iter().zip(results) {
             if outcome(&result) != outcome(reference) {
                 self.differing += 1;
@@ -63,8 +63,8 @@ impl Table {
     pub fn close(&self) -> Result<String, Failure> {
         let all = self.outcomes;
         match self.differing {
-            0 => Ok(format!("All {all} outcomes are the reference's")),
-            some => Err(format!("outcomes that are not the reference's: {some} of {all}").into()),
+            0 => Ok(format!("All {all} outcomes match the reference")),
+            some => Err(format!("outcomes that differ from the reference: {some} of {all}").into()),
         }
     }
 }
@@ -78,22 +78,22 @@ mod tests {
         let row = Row {
             title: "Title",
             setting: "Setting.",
-            ways: [("right", "once (59 ms)")],
+            ways: [("correct", "once (59 ms)")],
         };
         let mut table = Table::default();
         assert_eq!(
             table.add(&row, ["once (7 ms)".into()]),
             "\n## 1. Title\nSetting.\n\n\
-             | way   | reference    | this run    |\n\
-             | ----- | ------------ | ----------- |\n\
-             | right | once (59 ms) | once (7 ms) |"
+             | approach | reference    | this run    |\n\
+             | -------- | ------------ | ----------- |\n\
+             | correct  | once (59 ms) | once (7 ms) |"
         );
         assert!(table.close().is_ok());
         let text = table.add(&row, ["twice (59 ms)".into()]);
         assert!(text.ends_with("| **DIFFERS:** twice (59 ms) |"), "{text}");
         assert_eq!(
             table.close().unwrap_err().to_string(),
-            "outcomes that are not the reference's: 1 of 2"
+            "outcomes that differ from the reference: 1 of 2"
         );
     }
 }

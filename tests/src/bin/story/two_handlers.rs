@@ -14,21 +14,22 @@ use crate::stage::{Site, Stage, beside};
 use crate::table::{Row, counted};
 
 pub const ROW: Row<3> = Row {
-    title: "One event in two handlers at once",
-    setting: "It adds 100 to a balance, with 30 ms between look and write. The right way is `Consumer::run_in`, twice: each has the\n\
-        event from a gateway of its own.",
+    title: "Two handlers receive the same event",
+    setting: "Each handler checks whether the event was already processed and, if not, adds 100 to a balance 30 ms later. The correct\n\
+        approach runs two consumers with `Consumer::run_in`, and each receives the event from a separate gateway. The results\n\
+        count the rows in the table of processed events. Error 23505 is PostgreSQL's unique violation.",
     ways: [
         (
-            "naive: look first, no unique key",
+            "naive: SELECT first, no unique key",
             "applied, applied; balance 200; 2 rows",
         ),
         (
-            "naive: look first, primary key",
+            "naive: SELECT first, primary key",
             "applied, error 23505; balance 100; 1 row",
         ),
         (
-            "right: INSERT ON CONFLICT first",
-            "applied, skip; balance 100; 1 row",
+            "correct: INSERT ON CONFLICT first",
+            "applied, skipped; balance 100; 1 row",
         ),
     ],
 };
@@ -61,7 +62,7 @@ async fn naive(stage: &Stage, key: &str) -> Result<String, Failure> {
             .await;
         both.wait().await;
         if !seen.is_empty() {
-            return Ok::<_, Failure>("skip".to_owned());
+            return Ok::<_, Failure>("skipped".to_owned());
         }
         sleep(BETWEEN).await;
         let write = format!("{CREDIT}; INSERT INTO processed VALUES ('paid-1'); COMMIT");
@@ -104,7 +105,7 @@ async fn right(stage: &Stage) -> Result<String, Failure> {
         .await;
     let ends = [
         ["applied"].repeat(CALLS.load(Relaxed)),
-        ["skip"].repeat(skips.parse()?),
+        ["skipped"].repeat(skips.parse()?),
     ];
     result(&sql, &ends.concat().join(", "), table).await
 }
