@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs the crash and fault-injection tests for much longer than the regular suite. At the end, prints `N deliveries, N
-# lost, N doubled` for the gateway, and the same totals for the events that the worker delivered. Fails if any event was
-# lost, duplicated or out of order, or if any test failed.
+# lost, N duplicated` for the gateway, and the same totals for the events that the worker delivered. Fails if any event
+# was lost, duplicated or out of order, or if any test failed.
 set -u
 
 tally=$(mktemp)
@@ -43,9 +43,9 @@ awk -v failed="$failed" '
     $1 == "effects" { effects += $2; missing += $3; twice += $4; disordered += $5; next }
     { deliveries += $1; lost += $2; doubled += $3 }
     END {
-        if (failed) print "not all tests passed: see above"
-        if (!deliveries || !effects) print "a kind of run told nothing"
-        printf "%d deliveries, %d lost, %d doubled\n", deliveries, lost, doubled
-        printf "%d effects, %d missing, %d doubled, %d out of order\n", effects, missing, twice, disordered
+        if (failed) print "some tests failed: see the output above"
+        if (!deliveries || !effects) print "the gateway tests or the worker tests reported no counts"
+        printf "%d deliveries, %d lost, %d duplicated\n", deliveries, lost, doubled
+        printf "%d events processed, %d missing, %d duplicated, %d out of order\n", effects, missing, twice, disordered
         exit failed || !deliveries || !effects || lost || doubled || missing || twice || disordered
     }' "$tally"

@@ -9,10 +9,10 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 is_over=0
 while read -r package budget; do
     count=$(crates "$package" | wc -l)
-    echo "$package stands on $((count - 1)) crates (budget: $budget)"
+    echo "$package depends on $((count - 1)) crates (budget: $budget)"
     if [ "$((count - 1))" -gt "$budget" ]; then
         is_over=1
-        echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` tells what brings a crate in"
+        echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
 hookgate 320

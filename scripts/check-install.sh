@@ -17,12 +17,12 @@ finish() {
     rm -rf "$work"
 }
 trap finish EXIT
-fail() { printf 'installed: %s\n' "$1" >&2; tail -n 20 ./*.log >&2; exit 1; }
+fail() { printf 'install-check: %s\n' "$1" >&2; tail -n 20 ./*.log >&2; exit 1; }
 # await WORDS FILE
 await() {
     local deadline=$((SECONDS + 60))
     until grep -qs "$1" "$2"; do
-        [ $SECONDS -lt $deadline ] || fail "$2 does not say \"$1\""
+        [ $SECONDS -lt $deadline ] || fail "timed out waiting for \"$1\" in $2"
         sleep 0.05
     done
 }
@@ -59,7 +59,7 @@ chmod +x "$work"/toolchain/bin/*
 scripts/timed.sh "the installed worker" "5 minutes" "${install[@]}" hookgate-consumer
 if HOOKGATE_PLUGIN_TOOLCHAIN=$work/toolchain "${install[@]}" hookgate 2>"$work/lacking.log" ||
     ! grep -q '^error: .*: run `rustup target add wasm32-unknown-unknown`$' "$work/lacking.log"; then
-    cd "$work" && fail "a build without the WebAssembly target does not say how to add it"
+    cd "$work" && fail "a build without the WebAssembly target did not fail with instructions for adding the target"
 fi
 grep '^error: .*rustup' "$work/lacking.log"
 scripts/timed.sh "the installed gateway" "5 minutes" "${install[@]}" hookgate
@@ -76,7 +76,7 @@ hookgate serve >gateway.log 2>&1 &
 started+=($!)
 await '^ready' gateway.log
 hookgate send | tee send.log
-grep -q '^202' send.log || fail "the delivery is not accepted"
+grep -q '^202' send.log || fail "the gateway did not accept the webhook"
 
 python3 -u - "$app" >app.log 2>&1 <<'PYTHON' &
 import http.server, sys
@@ -99,13 +99,13 @@ await '^ready' app.log
 hookgate-worker init
 sed -i "s/:8090\b/:$of_worker/; s/:3000\b/:$app/" worker.toml
 hookgate-worker check 2>&1 | tee check.log
-[ "$(cat check.log)" = ok ] || fail "what init wrote has problems"
+[ "$(cat check.log)" = ok ] || fail "the configuration that 'hookgate-worker init' wrote has problems"
 hookgate-worker run >worker.log 2>&1 &
 started+=($!)
 await '^got /acme/github v1,' app.log
 
-kill "${started[2]}" && wait "${started[2]}" || fail "the worker does not stop well"
-kill "${started[0]}" && wait "${started[0]}" || fail "the gateway does not stop well"
+kill "${started[2]}" && wait "${started[2]}" || fail "the worker did not shut down cleanly"
+kill "${started[0]}" && wait "${started[0]}" || fail "the gateway did not shut down cleanly"
 kill "${started[1]}"
 started=()
-echo "installed: an event went from hookgate send to the application, signed"
+echo "install-check: the event from 'hookgate send' reached the application as a signed request"

@@ -14,11 +14,11 @@ says() {
     local what=$1 words=$2 said
     shift 2
     if said=$(PATH="$stubs:$PATH" CARGO_TARGET_DIR="$stubs/target" "$@" 2>&1); then
-        echo "$what: no failure"
+        echo "$what: the command succeeded, but was expected to fail"
         exit 1
     fi
     if ! tail -n 1 <<<"$said" | grep -qF "$words"; then
-        printf '%s: the last line does not say "%s":\n%s\n' "$what" "$words" "$said"
+        printf '%s: the last line does not contain "%s":\n%s\n' "$what" "$words" "$said"
         exit 1
     fi
     rm -rf "${stubs:?}"/*
@@ -26,17 +26,17 @@ says() {
 
 stub sleep true
 stub cargo 'echo "error: could not resolve host" >&2; exit 101'
-says "no network" "could not install the crates of Cargo.lock (cargo) in three tries; is there a network" scripts/setup-build.sh
+says "no network" "could not install the crates in Cargo.lock (cargo) after three attempts; check the network" scripts/setup-build.sh
 
 stub sleep true
 stub rustc 'case "$*" in *target-libdir*) echo /nowhere ;; *) exec "$real" "$@" ;; esac'
 stub rustup 'exit 1'
-says "no target" "could not install wasm32-unknown-unknown (rustup; 'Toolchain' in CONTRIBUTING.md has other ways)" scripts/setup-build.sh
+says "no target" "could not install wasm32-unknown-unknown (rustup; see 'Toolchain' in CONTRIBUTING.md for alternatives)" scripts/setup-build.sh
 
 stub rustc 'echo "rustc 1.80.0 (000000000 2024-07-21)"'
-says "an old compiler" "rustc is 1.80.0; Hookgate needs 1.95 or newer (rustup update)" scripts/setup-build.sh
+says "an old compiler" "rustc 1.80.0 is too old; Hookgate needs 1.95 or newer (run 'rustup update')" scripts/setup-build.sh
 
 stub df 'printf "Filesystem 1024-blocks Used Available Capacity Mounted\\n/dev/a 100 90 20480 99%% /\\n"'
-says "a full disk" "building the gateway failed: its disk has 20 MB left" scripts/timed.sh "the gateway" "minutes" false
+says "a full disk" "building the gateway failed: the disk has only 20 MB free" scripts/timed.sh "the gateway" "minutes" false
 
-echo "4 messages of a build that lacks something are as they should be"
+echo "all 4 error messages about missing build prerequisites are correct"

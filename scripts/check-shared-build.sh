@@ -18,7 +18,7 @@ sys.setrecursionlimit(10_000)
 
 
 def units(path):
-    """Each unit of a build with a digest of all that makes it what it is, its dependencies included."""
+    """Returns each unit of a build with a digest of its package, settings and dependencies."""
     units, digests = json.load(open(path))["units"], {}
 
     def digest(index):
@@ -37,7 +37,7 @@ demo, tests = units(sys.argv[1]), units(sys.argv[2])
 known = {digest for _, digest in tests}
 # The workspace crates may differ. Building the programs twice takes only seconds.
 other = [unit for unit, digest in demo if digest not in known and not unit["pkg_id"].startswith("path+")]
-print(f"{len(demo)} crates of the demo's build, {len(other)} of which the tests would compile again")
+print(f"the demo's build has {len(demo)} crates; the tests would recompile {len(other)} of them")
 if other:
     features = {}
     for unit, _ in tests:
@@ -45,6 +45,6 @@ if other:
     for unit, _ in demo:
         more = sorted(features.get(unit["pkg_id"], set()) - set(unit["features"]))
         if more and unit["mode"] == "build":
-            print(f'  {unit["pkg_id"].split("#")[-1]} lacks {", ".join(more)}')
-    sys.exit("hint: name the features that are missing in tests/Cargo.toml, as it does for others")
+            print(f'  {unit["pkg_id"].split("#")[-1]} is missing these features: {", ".join(more)}')
+    sys.exit("hint: enable the missing features in tests/Cargo.toml, following the existing entries")
 PYTHON

@@ -9,7 +9,7 @@ fail() { printf 'setup: %s\n' "$*" >&2; exit 1; }
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"
     elif command -v sudo >/dev/null 2>&1; then sudo "$@"
-    else fail "this needs root, and sudo is missing; run it as root"
+    else fail "this step needs root privileges, but sudo is not installed; run the command again as root"
     fi
 }
 
@@ -19,11 +19,11 @@ try() {
     shift
     for pause in 2 5 0; do
         if output=$("$@" 2>&1); then return; fi
-        [ "$pause" = 0 ] || say "that failed; trying again"
+        [ "$pause" = 0 ] || say "installation failed; retrying"
         sleep "$pause"
     done
     printf '%s\n' "$output" | tail -n 20 >&2
-    fail "could not install $tried in three tries; is there a network, and free disk space? Then run this again"
+    fail "could not install $tried after three attempts; check the network and the free disk space, then try again"
 }
 
 # apt_install WHY PACKAGE...
@@ -31,7 +31,7 @@ apt_install() {
     why=$1
     shift
     command -v apt-get >/dev/null 2>&1 ||
-        fail "'$*' is missing, and so is apt-get; install it by other means, then run this again"
+        fail "cannot install '$*' because apt-get is not available; use your system's package manager, then try again"
     say "installing $*, $why"
     as_root true
     try "$* (apt-get)" apt_get "$@"
@@ -46,17 +46,17 @@ apt_get() {
 # pip_install REQUIREMENTS DIRECTORY WHAT [OPTION]: creates a virtual environment with exactly the listed packages.
 pip_install() {
     if [ -x "$2/bin/python" ] && cmp -s "$1" "$2/requirements.txt"; then
-        say "$2 has what $1 lists"
+        say "the packages in $1 are already installed in $2"
         return
     fi
-    python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install "where packages in Python are installed" python3-venv
+    python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install "which is needed to install Python packages" python3-venv
     say "installing $3 ($1)"
     rm -rf "$2"
     python3 -m venv "$2"
     # Install nothing that is not listed: no dependencies, and no build tools for source packages.
     try "$3 (pip)" "$2/bin/pip" install -q --disable-pip-version-check --no-deps --only-binary :all: ${4:+"$4"} -r "$1"
     "$2/bin/pip" check >/dev/null ||
-        fail "$1 does not fit $(python3 --version); '$2/bin/pip check' tells what is missing"
+        fail "the packages in $1 are incomplete or incompatible with $(python3 --version); run '$2/bin/pip check' for details"
     cp "$1" "$2/requirements.txt"
 }
 
@@ -64,11 +64,11 @@ pip_install() {
 # DIRECTORY/node_modules.
 npm_install() {
     if cmp -s "$1/package-lock.json" "$2/node_modules/package-lock.json"; then
-        say "$2 has what $1/package-lock.json lists"
+        say "the packages in $1/package-lock.json are already installed in $2"
         return
     fi
     if ! command -v node >/dev/null 2>&1 || ! command -v npm >/dev/null 2>&1; then
-        apt_install "which packages in JavaScript run on" nodejs npm
+        apt_install "which are needed to install and run JavaScript packages" nodejs npm
     fi
     say "installing $3 ($1/package-lock.json)"
     mkdir -p "$2"
@@ -86,7 +86,7 @@ npm_ci() {
 # cargo_install PROGRAM VERSION WHY: installs an unoptimized build, because optimizing would take longer than it saves.
 cargo_install() {
     if cargo install --list | grep "^$1 v$2:" >/dev/null; then return; fi
-    say "installing $1 $2, $3: it is built, which takes minutes"
+    say "installing $1 $2, $3; building it from source takes several minutes"
     try "$1 $2 (cargo)" cargo install --locked --debug --version "$2" "$1" \
         --config 'profile.dev.package."*".opt-level=0' --config 'profile.dev.debug=false'
 }

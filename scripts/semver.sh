@@ -34,12 +34,12 @@ document() {
         --target-dir "$work" "${crates[@]/#/--package=}"
     mv "$work/doc" "$work/json/$2"
 }
-echo "semver: documenting $release and this checkout"
+echo "semver: extracting the public APIs of $release and of this checkout"
 document "$work/released" released
 document . current
 
 for crate in "${crates[@]}"; do
-    echo "semver: $crate"
+    echo "semver: checking $crate"
     # Without --release-type, the step from 0.1 to 0.2 would permit any change.
     cargo semver-checks --release-type minor \
         --baseline-rustdoc "$work/json/released/${crate//-/_}.json" --current-rustdoc "$work/json/current/${crate//-/_}.json"

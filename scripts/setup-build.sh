@@ -9,22 +9,22 @@ target=wasm32-unknown-unknown
 wanted=1.95
 
 command -v cargo >/dev/null 2>&1 ||
-    fail "cargo is missing; install Rust $wanted or newer (https://rustup.rs), then run this again"
+    fail "cargo is not installed; install Rust $wanted or newer (https://rustup.rs), then try again"
 
 found=$(rustc --version | cut -d' ' -f2)
 oldest=$(printf '%s\n%s\n' "$wanted" "$found" | sort -V | head -n1)
-[ "$oldest" = "$wanted" ] || fail "rustc is $found; Hookgate needs $wanted or newer (rustup update)"
+[ "$oldest" = "$wanted" ] || fail "rustc $found is too old; Hookgate needs $wanted or newer (run 'rustup update')"
 
-command -v cc >/dev/null 2>&1 || apt_install "which some crates build C code with" gcc libc6-dev
+command -v cc >/dev/null 2>&1 || apt_install "which some crates need to compile C code" gcc libc6-dev
 
 # Query rustc instead of rustup, because a distribution's Rust may have the target without rustup.
 if [ -d "$(rustc --print target-libdir --target $target)" ]; then
-    say "rustc $found and its target $target are here"
+    say "rustc $found and the target $target are already installed"
 elif command -v rustup >/dev/null 2>&1; then
     say "adding the target $target to rustc $found"
-    try "$target (rustup; 'Toolchain' in CONTRIBUTING.md has other ways)" rustup target add "$target"
+    try "$target (rustup; see 'Toolchain' in CONTRIBUTING.md for alternatives)" rustup target add "$target"
 else
-    fail "rustc has no target $target, and rustup is missing; see 'Toolchain' in CONTRIBUTING.md"
+    fail "the Rust target $target is not installed, and rustup is not available to add it; see 'Toolchain' in CONTRIBUTING.md"
 fi
 
 # fetch LOCK_FILE ARGUMENTS...: fetches crates for this platform only, since those for other platforms are never built.
@@ -33,8 +33,8 @@ fetch() {
     shift
     set -- ${CI:+--locked} --target "$(rustc -vV | sed -n 's/^host: //p')" "$@"
     if cargo fetch --offline "$@" >/dev/null 2>&1; then return; fi
-    say "fetching the crates of $lock"
-    try "the crates of $lock (cargo)" cargo fetch "$@"
+    say "fetching the crates in $lock"
+    try "the crates in $lock (cargo)" cargo fetch "$@"
 }
 cd "$(dirname "$0")/.."
 fetch Cargo.lock

@@ -10,9 +10,9 @@ times=${CARGO_TARGET_DIR:-target}/times
 mkdir -p "$times"
 file=$times/${what// /-}
 if [ -s "$file" ]; then
-    echo "building $what (last time: $(cat "$file"))"
+    echo "building $what (the previous build took $(cat "$file"))"
 else
-    echo "building $what (typically $typical on two cores, the first time)"
+    echo "building $what (the first build typically takes $typical on two cores)"
 fi
 begun=$SECONDS
 "$@" || {
@@ -20,7 +20,7 @@ begun=$SECONDS
     # Check for a full disk here, because compilers and linkers report it in many different ways or not at all.
     free=$(df -Pk "${file%/times/*}" 2>/dev/null | awk 'NR == 2 { print int($4 / 1024) }')
     if [ "${free:-1000}" -lt 1000 ]; then
-        echo "building $what failed: its disk has $free MB left; a whole build takes 15 GB (\`make clean\` frees an old one)" >&2
+        echo "building $what failed: the disk has only $free MB free; a full build needs 15 GB (\`make clean\` deletes the previous build)" >&2
     fi
     exit "$code"
 }

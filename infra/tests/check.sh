@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# All checks of infra/ that need neither an account nor a stand-in. A check that cannot run is an error.
+# Runs all checks of infra/ that need neither an AWS account nor an emulator. A check that cannot run counts as a failure.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh
 
 passed=0
-step() { # step WHAT COMMAND...: its output only where it fails
+# step WHAT COMMAND...: runs one check. Prints the command's output and exits if the command fails.
+step() {
     local what=$1
     shift
     if "$@" >"$target/infra-check.log" 2>&1; then
@@ -20,9 +21,9 @@ step() { # step WHAT COMMAND...: its output only where it fails
 }
 
 [ -x "$python" ] || fail "$python is missing
-hint: infra/tests/setup.sh"
+hint: run infra/tests/setup.sh"
 
-step "format" terraform -chdir=infra fmt -check -diff -recursive
+step "Terraform files are formatted" terraform -chdir=infra fmt -check -diff -recursive
 
 # The example in infra/README.md must be valid as written, apart from the module's path.
 shown=$target/infra-readme
@@ -31,15 +32,15 @@ readme=infra/README.md
 file=$shown/$readme/main.tf
 mkdir -p "$shown/$readme"
 sed -n '/^```hcl$/,/^```$/{/^```/d;p}' "$readme" | sed "s|\"./infra\"|\"$root/infra\"|" >"$file"
-[ -s "$file" ] || fail "$readme shows no module
-hint: put one into a block of hcl"
+[ -s "$file" ] || fail "$readme contains no example module
+hint: add an example in an hcl code block"
 
-# Without a warning, such as of what a provider has deprecated.
+# Succeeds only if validation reports no errors and no warnings, such as a provider's deprecation warnings.
 is_valid() { terraform -chdir="$1" validate -no-color | tee -a /dev/stderr | grep -x 'Success! The configuration is valid.'; }
 
-# Terraform uses one core: so two files at once, the largest first.
+# Terraform uses only one core, so run two test files in parallel, starting with the largest.
 terraform_tests() {
-    # shellcheck disable=SC2012 # The names are the project's.
+    # shellcheck disable=SC2012 # The file names contain no special characters.
     (cd infra && ls -S tests/*.tftest.hcl) |
         xargs -P 2 -I FILE sh -c 'said=$(terraform -chdir=infra test -no-color -filter=FILE 2>&1)
             code=$?; printf "%s\n" "$said"; exit $code'
@@ -48,7 +49,7 @@ terraform_tests() {
 trap stop_provider EXIT
 for version in "${providers[@]}"; do
     use_provider "$version"
-    # With each, the modules that it calls: together all of them.
+    # Validating a directory also validates the modules that it calls, so these directories cover every module.
     for directory in infra infra/examples/* "$shown/$readme"; do
         tf_init "$directory"
         step "aws $version: ${directory#"$shown"/} is valid" is_valid "$directory"
@@ -57,19 +58,19 @@ for version in "${providers[@]}"; do
 done
 stop_provider
 
-# It is installed without bytecode, which its first run leaves for the others.
+# Checkov is installed without bytecode. Let its first run write the bytecode, so that later runs start faster.
 scan() { env -u PYTHONDONTWRITEBYTECODE "$target/infra/bin/checkov" "$@" --compact --quiet --skip-download; }
 step "policies: Terraform" scan --directory infra --framework terraform --skip-path '\.terraform' --skip-path infra/tests
 step "policies: image" scan --file Dockerfile --framework dockerfile
 step "policies: Kubernetes" scan --directory infra/kubernetes --framework kubernetes
-# A scanner that finds nothing in this has found nothing in the rest.
+# Check that the scanner reports a deliberately insecure queue. If it does not, the clean scans above prove nothing.
 bad="$target/infra-bad"
 mkdir -p "$bad"
 printf 'resource "aws_sqs_queue" "bad" {\n  name = "bad"\n  sqs_managed_sse_enabled = false\n}\n' >"$bad/main.tf"
 finds() { ! scan --directory "$bad" --framework terraform; }
-step "policies: the scanner finds a queue without encryption" finds
+step "policies: the scanner reports an unencrypted queue" finds
 
-step "tables of variables and outputs" "$python" infra/tests/docs.py
-step "names of metrics, alarms, actions and keys are the programs'" "$python" infra/tests/names.py
-step "Kubernetes manifests fit its schemas" "$python" infra/tests/manifests.py
+step "the READMEs' tables of variables and outputs are up to date" "$python" infra/tests/docs.py
+step "the names of metrics, alarms, actions and configuration keys match the programs" "$python" infra/tests/names.py
+step "the Kubernetes manifests match the Kubernetes schemas" "$python" infra/tests/manifests.py
 printf '%d passed, 0 failed\n' "$passed"
