@@ -8,7 +8,7 @@ pub type Keys = BTreeMap<String, Vec<String>>;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    pub processed: usize,
+    pub effects: usize,
     pub lost: usize,
     pub doubled: usize,
     /// The number of events that were processed after a later event of the same key.
@@ -29,7 +29,7 @@ impl Count {
             );
         }
         let mut count = Self {
-            processed: effects.len(),
+            effects: effects.len(),
             ..Self::default()
         };
         let (mut had, mut latest) = (HashSet::new(), HashMap::new());
