@@ -58,14 +58,18 @@ fn items() -> Result<Vec<Json>, Rejection> {
     for element in Json::Body.objects("/notificationItems")? {
         match element.value("/NotificationRequestItem") {
             Ok(Some(JsonValue::Raw(item))) => items.push(Json::Text(item)),
-            _ => return Err(Rejection::malformed("notificationItems: one is no item")),
+            _ => {
+                return Err(Rejection::malformed(
+                    "notificationItems: an element has no NotificationRequestItem object",
+                ));
+            }
         }
     }
     if items.is_empty() && Json::Body.text("/pspReference")?.is_some() {
         items.push(Json::Body);
     }
     if items.is_empty() {
-        return Err(Rejection::malformed("notificationItems: no item"));
+        return Err(Rejection::malformed("notificationItems: the list is empty"));
     }
     Ok(items)
 }
@@ -73,14 +77,14 @@ fn items() -> Result<Vec<Json>, Rejection> {
 fn verify(item: &Json) -> Result<(), Rejection> {
     let signature = item
         .text("/additionalData/hmacSignature")?
-        .ok_or_else(|| Rejection::missing_signature("an item without hmacSignature"))?;
+        .ok_or_else(|| Rejection::missing_signature("a notification item has no hmacSignature"))?;
     let mut signed = Vec::new();
     for (name, field) in SIGNED.into_iter().zip(item.texts(SIGNED)) {
         let field = field?.unwrap_or_default();
         let colon = name != MERCHANTS_OWN && field.contains(':');
         if colon || field.bytes().any(|byte| byte.is_ascii_control()) {
             return Err(Rejection::malformed(
-                [name, ": a colon or a control character"].concat(),
+                [name, ": contains a colon or a control character"].concat(),
             ));
         }
         signed.push(field);

@@ -69,13 +69,20 @@ fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
     } else {
         let why = match &proof {
             Some(proof) if !is_secret(proof) => {
-                "which log_new_secret does not show, since anybody could have sent it: set that option to a random \
-                 text of 16 characters or more, no longer to true, and give the provider the URL with ?proof= and \
-                 that text"
+                "which is not logged because anyone could have sent it: set log_new_secret to a random text of 16 \
+                 characters or more (true is no longer supported), and give the provider the URL with ?proof= \
+                 followed by that text"
             }
-            _ => "from nobody knows whom; log_new_secret says how the next one is shown",
+            _ => {
+                "from an unverified sender; see the option log_new_secret for how to log the next secret"
+            }
         };
-        [place, ": a secret that the source does not have, ", why].concat()
+        [
+            place,
+            ": received a secret that the source does not have, ",
+            why,
+        ]
+        .concat()
     };
     source::log(source::Level::Warn, &line);
     Ok(())

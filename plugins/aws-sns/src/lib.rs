@@ -51,7 +51,7 @@ impl Provider for Sns {
         }
         if delivery::header("x-amz-sns-rawdelivery")?.as_deref() == Some("true") {
             return Err(Rejection::missing_signature(
-                "raw message delivery is not signed: switch it off in the subscription",
+                "raw message delivery is not signed: disable it in the subscription",
             ));
         }
         let kind = Json::Body.text("/Type")?;
@@ -59,7 +59,7 @@ impl Provider for Sns {
             Some("Notification") => notification(),
             Some("SubscriptionConfirmation") => subscription(),
             Some("UnsubscribeConfirmation") => unsubscription(),
-            _ => Err(Rejection::malformed("Type: not one of SNS")),
+            _ => Err(Rejection::malformed("Type: not an SNS message type")),
         }
     }
 }
@@ -71,7 +71,7 @@ fn notification() -> Result<Verdict, Rejection> {
     if !check_topic()? {
         source::log(
             source::Level::Warn,
-            "the option topics is not set: anybody's topic is taken",
+            "the option topics is not set: messages from any AWS account's topics are accepted",
         );
     }
     let occurred_at = Json::Body.label("/Timestamp");
@@ -95,7 +95,7 @@ fn subscription() -> Result<Verdict, Rejection> {
     let url = Json::Body.required_text("/SubscribeURL")?;
     if !url::is_of_sns(&url) || !handshake::confirm(&url) {
         return Err(Rejection::malformed(
-            "SubscribeURL: not of a host that is approved",
+            "SubscribeURL: not on an approved host",
         ));
     }
     Response::empty(200).respond()
@@ -105,7 +105,7 @@ fn subscription() -> Result<Verdict, Rejection> {
 fn unsubscription() -> Result<Verdict, Rejection> {
     verify(&CONFIRMATION)?;
     check_topic()?;
-    source::log(source::Level::Warn, "the subscription was ended");
+    source::log(source::Level::Warn, "the subscription was cancelled");
     Response::empty(200).respond()
 }
 
@@ -119,11 +119,11 @@ fn check_topic() -> Result<bool, Rejection> {
     let mut all = topics.split_ascii_whitespace();
     let known = all
         .find(|known| topics::matches(known, &topic))
-        .ok_or_else(|| Rejection::bad_signature("TopicArn: not one of the option topics"))?;
+        .ok_or_else(|| Rejection::bad_signature("TopicArn: not listed in the option topics"))?;
     if !topics::names_account(known) {
         source::log(
             source::Level::Warn,
-            "topics holds a * before the account's end, so strangers' topics are taken: \
+            "the option topics has a * before the end of the account id, so other accounts' topics are accepted: \
              write arn:aws:sns:REGION:ACCOUNT:*",
         );
     }
@@ -147,7 +147,9 @@ fn verify(fields: &[&str]) -> Result<Message, Rejection> {
     };
     let certificate = certificate
         .filter(|url| url::is_certificate(url))
-        .ok_or_else(|| Rejection::bad_signature("SigningCertURL: not of SNS"))?;
+        .ok_or_else(|| {
+            Rejection::bad_signature("SigningCertURL: not the URL of an SNS certificate")
+        })?;
     let message = signed(fields)?;
     message.verify_signature(
         scheme,
@@ -165,7 +167,7 @@ fn signed(fields: &[&str]) -> Result<Message, Rejection> {
         if let Some(text) = text {
             if *field != "Message" && text.bytes().any(|byte| byte.is_ascii_control()) {
                 return Err(Rejection::malformed(
-                    [field, ": a control character"].concat(),
+                    [field, ": contains a control character"].concat(),
                 ));
             }
             message = message.literal([field, "\n", &text, "\n"].concat());

@@ -36,7 +36,7 @@ fn verify() -> Result<u64, Rejection> {
     expect("box-signature-algorithm", "HmacSHA256")?;
     let timestamp = delivery::signature_header("box-delivery-timestamp")?;
     let signed_at = time::from_rfc3339(&timestamp)
-        .ok_or_else(|| Rejection::malformed("box-delivery-timestamp: not a time"))?;
+        .ok_or_else(|| Rejection::malformed("box-delivery-timestamp: not an RFC 3339 time"))?;
     let primary = delivery::header("box-signature-primary")?;
     let secondary = delivery::header("box-signature-secondary")?;
     let signatures = [primary, secondary].into_iter().flatten();

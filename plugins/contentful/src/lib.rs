@@ -70,7 +70,7 @@ fn signed_headers() -> Result<String, Rejection> {
     let mut names: Vec<_> = names.split(',').map(str::trim_ascii).collect();
     if !names.contains(&"x-contentful-timestamp") {
         return Err(Rejection::missing_signature(
-            "x-contentful-signed-headers: without the timestamp",
+            "x-contentful-signed-headers: does not list x-contentful-timestamp",
         ));
     }
     names.sort_unstable();

@@ -52,7 +52,11 @@ fn verify() -> Result<(), Rejection> {
         Json::Text(text.unwrap_or_default()).labels(["/signature", "/kid"])
     else {
         return Err(Rejection::missing_signature(
-            [HEADER, ": not base64 of JSON with a signature"].concat(),
+            [
+                HEADER,
+                ": not base64-encoded JSON that contains a signature",
+            ]
+            .concat(),
         ));
     };
     let (key, signature) = (
@@ -67,7 +71,7 @@ fn verify() -> Result<(), Rejection> {
     ) {
         return Ok(());
     }
-    let reason = "no value of public_key fits; the delivery names the key ";
+    let reason = "the signature matches no value of public_key; the delivery's key id is ";
     Err(Rejection::bad_signature(
         [reason, &key_id.unwrap_or_default()].concat(),
     ))

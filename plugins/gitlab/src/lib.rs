@@ -41,7 +41,9 @@ fn verify() -> Result<(Option<String>, Option<u64>), Rejection> {
             Ok(signed_at) => return Ok((Some(signed.id), Some(signed_at))),
             Err(refused) => refused,
         },
-        None => Rejection::missing_signature("neither a good X-Gitlab-Token nor webhook-signature"),
+        None => Rejection::missing_signature(
+            "the request has neither a valid X-Gitlab-Token nor a webhook-signature",
+        ),
     };
     let token = delivery::header("x-gitlab-token")?.filter(|_| counts_plain_token());
     let Some(token) = token else {
@@ -79,7 +81,7 @@ impl Signed {
     fn verify(&self) -> Result<u64, Rejection> {
         if id::holds_time(&self.id) {
             return Err(Rejection::malformed(
-                "webhook-id: holds what could be the time behind it",
+                "webhook-id: contains a dot followed by a timestamp, which makes the signed content ambiguous",
             ));
         }
         let signed_at = time::from_seconds(&self.timestamp)

@@ -20,11 +20,12 @@ impl Provider for Hmac {
         let algorithm = algorithm()?;
         match (algorithm.is_some_and(is_plain), options.holds_secret()) {
             (true, false) => {
-                let problem = "is a plain digest, and signed holds no {secret}; the name of an HMAC begins with hmac-";
+                let problem = "is a plain digest, but the option signed does not contain {secret}; \
+                               HMAC names start with hmac-";
                 return Err(wrong("algorithm", problem));
             }
             (false, true) => {
-                let problem = "holds {secret}, which needs the algorithm sha1, sha256 or sha512";
+                let problem = "contains {secret}, which needs the algorithm sha1, sha256 or sha512";
                 return Err(wrong("signed", problem));
             }
             _ => {}
@@ -58,7 +59,7 @@ fn algorithm() -> Result<Option<MacAlgorithm>, Rejection> {
         Some(_) => {
             return Err(wrong(
                 "algorithm",
-                "is none of hmac-sha1, hmac-sha256, hmac-sha384, hmac-sha512, sha1, sha256, sha512, hmac-md5",
+                "must be one of hmac-sha1, hmac-sha256, hmac-sha384, hmac-sha512, sha1, sha256, sha512, hmac-md5",
             ));
         }
     }))

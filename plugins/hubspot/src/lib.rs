@@ -30,7 +30,7 @@ impl Provider for HubSpot {
             None if takes_older()? => verify_older().map(|()| None)?,
             None => {
                 return Err(Rejection::missing_signature(
-                    "X-HubSpot-Signature-v3: absent; older_signatures takes v1 and v2",
+                    "X-HubSpot-Signature-v3: absent; set older_signatures to accept v1 and v2",
                 ));
             }
         };

@@ -67,7 +67,10 @@ impl Options {
         });
         let timestamp = Timestamp::read()?;
         if !timestamp.locator.as_ref().is_none_or(is_claim) {
-            return Err(wrong("timestamp", "is not claim:, which alone is signed"));
+            return Err(wrong(
+                "timestamp",
+                "must be a claim: locator, because only the token's claims are signed",
+            ));
         }
         check_dependent_options()?;
         Ok(Self {
@@ -101,10 +104,12 @@ impl Options {
             let key = self
                 .key
                 .as_ref()
-                .ok_or_else(|| wrong("algorithms", "has no key"))?;
+                .ok_or_else(|| wrong("algorithms", "requires a key, but none is configured"))?;
             verification::verify_jwt(&algorithms, key, &token).map(Json::Text)
         };
-        claims.ok_or_else(|| Rejection::bad_signature("the token does not fit, or not now"))
+        claims.ok_or_else(|| {
+            Rejection::bad_signature("the token is invalid, has expired or is not valid yet")
+        })
     }
 
     /// Verifies a JSON Web Signature and returns its payload. For a detached signature, the payload is the request
@@ -113,7 +118,12 @@ impl Options {
         let key = match (&self.chain, &self.key) {
             (Some(chain), _) => JwsKey::Chain(chain.clone()),
             (None, Some(key)) => JwsKey::Known(key.clone()),
-            (None, None) => return Err(wrong("algorithms", "has no key")),
+            (None, None) => {
+                return Err(wrong(
+                    "algorithms",
+                    "requires a key, but none is configured",
+                ));
+            }
         };
         if self.is_detached {
             check_detached(token)?;
@@ -142,7 +152,7 @@ fn is_claim(locator: &Locator) -> bool {
 fn check_dependent_options() -> Result<(), Rejection> {
     let is_pointer = |places: String| places.trim_ascii_start().starts_with('/');
     if text("audience").is_some() && !text("audience_at").is_none_or(is_pointer) {
-        return Err(wrong("audience_at", "is no JSON pointer, such as /aud"));
+        return Err(wrong("audience_at", "must be a JSON pointer, such as /aud"));
     }
     if text("body_sha256").is_some() {
         is_digest_in_base64()?;
@@ -174,13 +184,13 @@ fn no_key(algorithms: &[String]) -> Result<Option<Key>, Rejection> {
     if algorithms.iter().any(|name| is_hmac(name)) {
         return Err(wrong(
             "algorithms",
-            "holds HMACs, and x5c_roots is for public keys",
+            "lists HMAC algorithms, but x5c_roots applies only to public keys",
         ));
     }
     if text("jwks").is_some() {
         return Err(wrong(
             "jwks",
-            "is given beside x5c_roots: keys are in one place",
+            "cannot be combined with x5c_roots: set only one of the two",
         ));
     }
     Ok(None)
@@ -202,7 +212,7 @@ fn token() -> Result<Vec<u8>, Rejection> {
             Ok(token.trim_ascii().as_bytes().to_vec())
         }
         _ => Err(Rejection::missing_signature(
-            [&place, ": without its prefix"].concat(),
+            [&place, ": does not start with the configured prefix"].concat(),
         )),
     }
 }
@@ -213,7 +223,7 @@ fn check_detached(token: &[u8]) -> Result<(&str, &str), Rejection> {
     match token.split('.').collect::<Vec<_>>().as_slice() {
         [header, "", signature] => Ok((header, signature)),
         _ => Err(Rejection::missing_signature(
-            "the token is no detached signature: HEADER..SIGNATURE",
+            "the token is not a detached signature of the form HEADER..SIGNATURE",
         )),
     }
 }
@@ -237,7 +247,7 @@ fn algorithm(name: &str) -> Result<JwtAlgorithm, Rejection> {
         "RS512" => JwtAlgorithm::Rs512,
         "PS256" => JwtAlgorithm::Ps256,
         "EdDSA" => JwtAlgorithm::Eddsa,
-        _ => return Err(wrong("algorithms", "holds an unknown one")),
+        _ => return Err(wrong("algorithms", "lists an unknown algorithm")),
     })
 }
 
@@ -253,8 +263,11 @@ fn key(algorithms: &[String]) -> Result<Key, Rejection> {
         })),
         (0, None) => Ok(Key::Named("public_key".into())),
         (count, None) if count == algorithms.len() => Ok(Key::Named("secret".into())),
-        (_, Some(_)) => Err(wrong("jwks", "holds public keys, which make no HMACs")),
-        _ => Err(wrong("algorithms", "holds HMACs and others")),
+        (_, Some(_)) => Err(wrong(
+            "jwks",
+            "provides public keys, which cannot verify HMAC algorithms",
+        )),
+        _ => Err(wrong("algorithms", "mixes HMAC and public-key algorithms")),
     }
 }
 
@@ -265,7 +278,8 @@ fn warn_of_strangers() {
     if text("jwks").is_some() && names_customer.iter().all(Option::is_none) {
         source::log(
             source::Level::Warn,
-            "none of the options audience, email and claims is set: tokens of all of the issuer's customers are taken",
+            "none of the options audience, email and claims is set: tokens of all of the issuer's customers are \
+             accepted",
         );
     }
 }
@@ -277,7 +291,7 @@ fn check_claims(claims: &Json) -> Result<(), Rejection> {
             .split_ascii_whitespace()
             .any(|known| Some(known) == issuer.as_deref());
         if !known {
-            return Err(Rejection::bad_signature("iss: another issuer"));
+            return Err(Rejection::bad_signature("iss: not an allowed issuer"));
         }
     }
     if let Some(audience) = text("audience") {
@@ -290,10 +304,10 @@ fn check_claims(claims: &Json) -> Result<(), Rejection> {
     for demand in demanded.split_ascii_whitespace() {
         let (pointer, value) = demand
             .split_once('=')
-            .ok_or_else(|| wrong("claims", "holds something that is not /POINTER=VALUE"))?;
+            .ok_or_else(|| wrong("claims", "contains an entry that is not /POINTER=VALUE"))?;
         if claims.text(pointer)?.as_deref() != Some(value) {
             return Err(Rejection::bad_signature(
-                [pointer, ": another value"].concat(),
+                [pointer, ": does not have the required value"].concat(),
             ));
         }
     }
@@ -311,7 +325,7 @@ fn check_email(claims: &Json, known: &str) -> Result<(), Rejection> {
         return Ok(());
     }
     Err(Rejection::bad_signature(
-        "email: another sender's, or not verified",
+        "email: not an allowed address, or not verified",
     ))
 }
 
@@ -337,11 +351,11 @@ fn check_audience(claims: &Json, wanted: &str) -> Result<(), Rejection> {
         }
         // Only the first audience claim that is present is considered.
         return Err(Rejection::bad_signature(
-            [at, ": another audience"].concat(),
+            [at, ": not an allowed audience"].concat(),
         ));
     }
     Err(Rejection::bad_signature(
-        [&places, ": no audience"].concat(),
+        [&places, ": the token has no audience"].concat(),
     ))
 }
 
@@ -362,7 +376,7 @@ fn check_body(claims: &Json) -> Result<(), Rejection> {
         Ok(())
     } else {
         Err(Rejection::bad_signature(
-            [&pointer, ": not the body's"].concat(),
+            [&pointer, ": does not match the body"].concat(),
         ))
     }
 }

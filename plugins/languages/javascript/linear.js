@@ -25,7 +25,7 @@ export function handle() {
   if (!signature) return reject("missing-signature", "header linear-signature: absent");
   const text = new TextEncoder().encode(signature);
   if (!verifyMac("hmac-sha256", "secret", [{ tag: "body" }], { encoding: "hex", text })) {
-    return reject("bad-signature", "no signature fits");
+    return reject("bad-signature", "no signature matches");
   }
   const time = find("/webhookTimestamp");
   return {

@@ -27,10 +27,10 @@ class WitWorld(WitWorld):
     def handle(self) -> types.Verdict:
         header = delivery.header("typeform-signature")
         if not header or not header.startswith("sha256="):
-            return reject(types.RejectKind.MISSING_SIGNATURE, "header typeform-signature: absent, or of another form")
+            return reject(types.RejectKind.MISSING_SIGNATURE, "header typeform-signature: absent, or in another format")
         signature = types.Signature(types.Encoding.BASE64, header.removeprefix("sha256=").encode())
         if not verification.verify_mac(types.MacAlgorithm.HMAC_SHA256, "secret", [types.Segment_Body()], signature):
-            return reject(types.RejectKind.BAD_SIGNATURE, "no signature fits")
+            return reject(types.RejectKind.BAD_SIGNATURE, "no signature matches")
         event = types.Event(
             id=find("/event_id"),
             ordering_key=find("/form_response/token"),

@@ -37,7 +37,7 @@ impl Provider for Mandrill {
 fn verify() -> Result<(), Rejection> {
     let header = delivery::signature_header("x-mandrill-signature")?;
     if !delivery::has_content_type("application/x-www-form-urlencoded") {
-        return Err(Rejection::malformed("the body is no form"));
+        return Err(Rejection::malformed("the body is not a form"));
     }
     let mut signed = delivery::called_url()?.into_bytes();
     for pair in delivery::sorted_form() {

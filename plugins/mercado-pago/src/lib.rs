@@ -38,8 +38,8 @@ fn verify(data_id: Option<&str>) -> Result<(), Rejection> {
     let elements = Elements::new(&header, b',');
     let timestamp = elements
         .value("ts")
-        .map_err(|_| Rejection::malformed("x-signature: two different ts"))?
-        .ok_or_else(|| Rejection::missing_signature("x-signature: no ts"))?;
+        .map_err(|_| Rejection::malformed("x-signature: ts has two different values"))?
+        .ok_or_else(|| Rejection::missing_signature("x-signature: ts is missing"))?;
     if !timestamp.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(Rejection::malformed("x-signature: ts is not a number"));
     }
@@ -51,7 +51,7 @@ fn verify(data_id: Option<&str>) -> Result<(), Rejection> {
     };
     if data_id.is_some_and(ends_itself) || request_id.as_deref().is_some_and(ends_itself) {
         return Err(Rejection::malformed(
-            "data.id or x-request-id: a semicolon or control character",
+            "data.id or x-request-id: contains a semicolon or control character",
         ));
     }
     let verify = |data_id: Option<&str>| {

@@ -43,7 +43,9 @@ fn claims() -> Result<Json, Rejection> {
     let key = Key::Named("secret".into());
     verification::verify_jwt(&algorithms, &key, token.as_bytes())
         .map(Json::Text)
-        .ok_or_else(|| Rejection::bad_signature("the token does not fit, or not now"))
+        .ok_or_else(|| {
+            Rejection::bad_signature("the token is invalid, has expired or is not valid yet")
+        })
 }
 
 fn check_issuer(claims: &Json) -> Result<(), Rejection> {
@@ -60,7 +62,7 @@ fn check_url(claims: &Json) -> Result<(), Rejection> {
     if claims.text("/url_hash")?.as_deref() == Some(&encode::hex(&digest)) {
         return Ok(());
     }
-    Err(Rejection::bad_signature("url_hash: not the URL's"))
+    Err(Rejection::bad_signature("url_hash: does not match the URL"))
 }
 
 fn check_body(claims: &Json) -> Result<(), Rejection> {
@@ -69,10 +71,12 @@ fn check_body(claims: &Json) -> Result<(), Rejection> {
         None => Err(Rejection::bad_signature(
             "payload_hash: absent, but there is a body",
         )),
-        Some(_) if delivery::body_length() == 0 => {
-            Err(Rejection::bad_signature("payload_hash: there is no body"))
-        }
+        Some(_) if delivery::body_length() == 0 => Err(Rejection::bad_signature(
+            "payload_hash: present, but there is no body",
+        )),
         Some(hash) if hash == verification::body_digest(DigestAlgorithm::Sha256) => Ok(()),
-        Some(_) => Err(Rejection::bad_signature("payload_hash: not the body's")),
+        Some(_) => Err(Rejection::bad_signature(
+            "payload_hash: does not match the body",
+        )),
     }
 }

@@ -40,7 +40,9 @@ impl Provider for Graph {
 fn verify() -> Result<(), Rejection> {
     let items = Json::Body.objects("/value")?;
     if items.is_empty() {
-        return Err(Rejection::missing_signature("value: no item"));
+        return Err(Rejection::missing_signature(
+            "value: the list of notifications is absent or empty",
+        ));
     }
     items.iter().try_for_each(|item| {
         let state = item.text("/clientState")?;

@@ -48,7 +48,7 @@ fn serialized(fields: &[Pair]) -> Result<Vec<u8>, Rejection> {
     let mut before: Option<&[u8]> = None;
     for Pair { name, value } in fields {
         if before == Some(name) {
-            return Err(Rejection::malformed("the form has a field twice"));
+            return Err(Rejection::malformed("the form has a duplicate field"));
         }
         before = Some(name);
         for part in [name, value] {

@@ -53,7 +53,7 @@ fn verify() -> Result<(), Rejection> {
             .any(|byte| byte == b'|' || byte.is_ascii_control())
     }) {
         return Err(Rejection::malformed(
-            "a signed header holds | or a control character",
+            "a signed header contains | or a control character",
         ));
     }
     Message::new().literal(signed.join("|")).verify_signature(

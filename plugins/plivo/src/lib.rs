@@ -26,7 +26,8 @@ impl Provider for Plivo {
             None if options::flag("older_signatures")? => verify_v2()?,
             None => {
                 return Err(Rejection::missing_signature(
-                    "X-Plivo-Signature-V3: absent; older_signatures takes V2, which covers no body",
+                    "X-Plivo-Signature-V3: absent; set older_signatures to accept V2, which does not cover the \
+                     body",
                 ));
             }
         }
@@ -78,12 +79,12 @@ fn verify_v3(signatures: &str, parameters: &Parameters) -> Result<(), Rejection>
     // the last parameter into the nonce.
     if nonce.contains('.') {
         return Err(Rejection::malformed(
-            "X-Plivo-Signature-V3-Nonce: a full stop, which ends what is signed before it",
+            "X-Plivo-Signature-V3-Nonce: contains a dot, which makes the signed content ambiguous",
         ));
     }
     if !is_form() && delivery::body_length() > 0 {
         return Err(Rejection::bad_signature(
-            "the body is no form: nothing covers it",
+            "the body is not a form, so the signature does not cover it",
         ));
     }
     let url = delivery::called_url()?;

@@ -34,7 +34,9 @@ fn verify() -> Result<(), Rejection> {
     if let Some(keys) = source::option("key").filter(|keys| !keys.is_empty()) {
         let key = delivery::signature_header("x-pusher-key")?;
         if !keys.split_ascii_whitespace().any(|known| known == key) {
-            return Err(Rejection::bad_signature("X-Pusher-Key: another key"));
+            return Err(Rejection::bad_signature(
+                "X-Pusher-Key: not listed in the option key",
+            ));
         }
     }
     let header = delivery::signature_header("x-pusher-signature")?;

@@ -18,7 +18,10 @@ impl Provider for PublicKeySignature {
         let options = Signed::read()?;
         let scheme = scheme()?;
         if options.holds_secret() {
-            return Err(wrong("signed", "holds {secret}: there is none"));
+            return Err(wrong(
+                "signed",
+                "contains {secret}, but this plugin verifies with a public key and has no secret",
+            ));
         }
         let key = Key::Named("public_key".into());
         options.handle(None, |message, signatures| {
@@ -39,7 +42,7 @@ fn scheme() -> Result<SignatureScheme, Rejection> {
         _ => {
             return Err(wrong(
                 "algorithm",
-                "is none of ed25519, ecdsa-p256, ecdsa-p256-fixed, rsa-sha1, rsa-sha256, rsa-sha512, \
+                "must be one of ed25519, ecdsa-p256, ecdsa-p256-fixed, rsa-sha1, rsa-sha256, rsa-sha512, \
                  rsa-pss-sha256",
             ));
         }

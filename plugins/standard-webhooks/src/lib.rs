@@ -69,7 +69,7 @@ impl Signed {
             let event = delivery::signature_header(id)?;
             if id::holds_time(&event) {
                 return Err(Rejection::malformed(
-                    "the id holds what could be the time behind it",
+                    "the id contains a dot followed by a timestamp, which makes the signed content ambiguous",
                 ));
             }
             return Ok(Self {
@@ -102,7 +102,7 @@ impl Signed {
         let verified = message.verify_mac(MacAlgorithm::HmacSha256, "secret", symmetric);
         verified.map_err(|rejection| match asymmetric.as_slice() {
             [] => rejection,
-            _ => Rejection::bad_signature("no signature fits"),
+            _ => Rejection::bad_signature("no signature matches"),
         })
     }
 }

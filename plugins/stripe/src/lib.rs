@@ -40,8 +40,8 @@ fn verify() -> Result<u64, Rejection> {
     let elements = Elements::new(&header, b',');
     let text = elements
         .value("t")
-        .map_err(|_| Rejection::malformed("Stripe-Signature: two different t"))?
-        .ok_or_else(|| Rejection::missing_signature("Stripe-Signature: no t"))?;
+        .map_err(|_| Rejection::malformed("Stripe-Signature: t has two different values"))?
+        .ok_or_else(|| Rejection::missing_signature("Stripe-Signature: t is missing"))?;
     let signed_at = time::from_seconds(text)
         .ok_or_else(|| Rejection::malformed("Stripe-Signature: t is not a number of seconds"))?;
     let signatures = elements.values("v1").map(Signature::hex);

@@ -39,8 +39,11 @@ fn verify() -> Result<(), Rejection> {
     let Some(found) = found else {
         return verification::check_token::<&str>("secret", &place, None);
     };
-    let token = behind(&found, &prefix)
-        .ok_or_else(|| Rejection::missing_signature([&place, ": without its prefix"].concat()))?;
+    let token = behind(&found, &prefix).ok_or_else(|| {
+        Rejection::missing_signature(
+            [&place, ": does not start with the configured prefix"].concat(),
+        )
+    })?;
     match text("encoding").as_deref() {
         None | Some("text") => verification::check_token("secret", &place, Some(token)),
         Some("base64") => {

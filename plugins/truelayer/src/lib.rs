@@ -81,7 +81,7 @@ fn signed_headers(signature: &str) -> Result<(String, Option<u64>), Rejection> {
     let names = names.unwrap_or_default();
     if names.split(',').nth(MOST).is_some() {
         return Err(Rejection::malformed(
-            [HEADER, ": names more than 32 headers"].concat(),
+            [HEADER, ": lists more than 32 headers"].concat(),
         ));
     }
     let (mut lines, mut signed_at) = (String::new(), None);
@@ -116,5 +116,5 @@ fn verify(signature: &str, headers: &str) -> Result<(), Rejection> {
         .is_some()
     });
     fits.then_some(())
-        .ok_or_else(|| Rejection::bad_signature("no signature fits"))
+        .ok_or_else(|| Rejection::bad_signature("no signature matches"))
 }

@@ -61,7 +61,7 @@ fn verify(form: &Form) -> Result<(), Rejection> {
         }
         Ok(())
     };
-    let mut verified = Err(Rejection::bad_signature("no signature fits"));
+    let mut verified = Err(Rejection::bad_signature("no signature matches"));
     for spelling in url::spellings(&url) {
         verified = verify(&spelling);
         if verified.is_ok() {
@@ -79,10 +79,12 @@ fn check_body(form: &Form) -> Result<(), Rejection> {
         {
             Ok(())
         }
-        Some(_) => Err(Rejection::bad_signature("bodySHA256: not the body's")),
+        Some(_) => Err(Rejection::bad_signature(
+            "bodySHA256: does not match the body",
+        )),
         None if delivery::body_length() == 0 || form.is_body() => Ok(()),
         None => Err(Rejection::bad_signature(
-            "bodySHA256: absent, and the body is no form",
+            "bodySHA256: absent, and the body is not a form",
         )),
     }
 }

@@ -44,7 +44,12 @@ impl Carrier {
             Locator::Header(_) => return Ok(()),
             Locator::Query(_) => [Piece::Url, Piece::Target],
             Locator::Form(_) | Locator::Json(_) => [Piece::Body, Piece::BodySha256],
-            _ => return Err(wrong("header", "is none of header:, query:, form:, json:")),
+            _ => {
+                return Err(wrong(
+                    "header",
+                    "must be a locator that starts with header:, query:, form: or json:",
+                ));
+            }
         };
         if around.iter().any(|piece| template.contains(piece)) {
             let problem = "covers the signature itself; name the signed values one by one, as in {form:a}{query:b}";
@@ -119,7 +124,7 @@ fn list_separator() -> Result<Option<&'static str>, Rejection> {
         Some("comma-blank") => Ok(Some(", ")),
         Some(_) => Err(wrong(
             "list_separator",
-            "is none of comma, blank, comma-blank",
+            "must be one of comma, blank, comma-blank",
         )),
     }
 }

@@ -84,7 +84,7 @@ fn may_be_hidden(locator: &Locator) -> bool {
 
 fn word(text: &str) -> Result<&str, &'static str> {
     if text.bytes().any(|byte| byte.is_ascii_whitespace()) {
-        return Err("holds a word that is no condition");
+        return Err("contains a word that is not a condition");
     }
     Ok(text)
 }

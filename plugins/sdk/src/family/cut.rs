@@ -51,7 +51,7 @@ pub(super) fn check_value(
         || (is_ended || touches_body) && text.bytes().any(|byte| byte.is_ascii_control())
     {
         return Err(Rejection::malformed(
-            "a signed value holds what could be the value beside it, or a control character",
+            "a signed value contains a control character, or text that could belong to the adjacent signed value",
         ));
     }
     Ok(())
@@ -84,7 +84,7 @@ pub(super) fn check_body(template: &[Piece]) -> Result<(), Rejection> {
 pub fn check_behind_url(url: &str) -> Result<(), Rejection> {
     if !ends_as_url(url) {
         return Err(Rejection::malformed(
-            "the URL holds what could be the body's beginning",
+            "the URL contains text that could be the start of the body, which makes the signed content ambiguous",
         ));
     }
     check_beginning(ends_value)
@@ -95,7 +95,7 @@ fn check_beginning(ends: fn(u8) -> bool) -> Result<(), Rejection> {
         return Ok(());
     }
     Err(Rejection::malformed(
-        "the body begins with what could be the end of the value before it",
+        "the body starts with text that could be the end of the preceding signed value",
     ))
 }
 
