@@ -163,7 +163,11 @@ impl Relay {
             }
         };
         if let Err(error) = noted {
-            tracing::warn!(%error, position = row.position, "a row of the outbox is sent again when its lease ends");
+            tracing::warn!(
+                %error,
+                position = row.position,
+                "an outbox row could not be updated: it will be sent again when its lease expires"
+            );
         }
     }
 

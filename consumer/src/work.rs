@@ -383,7 +383,10 @@ impl<D: Deliver, P: Parking> Work<D, P> {
                 Err(error) => error,
             };
             self.telemetry.parking_failed();
-            tracing::error!(%error, key = event.group(), "nothing of this key is acknowledged");
+            tracing::error!(
+                %error, key = event.group(),
+                "the parking store failed: this key's events are not acknowledged until it recovers"
+            );
             hold.over()
                 .run_until_cancelled(sleep(PARKING_REST))
                 .await

@@ -29,7 +29,7 @@ pub enum SendResult {
 #[derive(Debug, thiserror::Error)]
 pub enum QueueError {
     /// The queue rejected the request. Nothing was changed.
-    #[error("the queue refused: {0}")]
+    #[error("the queue request failed: {0}")]
     Refused(String),
     /// The queue is temporarily unable to serve the request. Nothing was changed.
     #[error("the queue is busy: {0}")]

@@ -196,7 +196,10 @@ fn first_parts(
             && let Some(why) = objection(&old.tenants)
         {
             let copy = copy.path.display();
-            tracing::error!(target: target::SERVE, "starting on the last good copy, {copy}\n{why}");
+            tracing::error!(
+                target: target::SERVE,
+                "starting with the last good copy of the configuration, {copy}\n{why}"
+            );
             return Ok((old, text.and(Some(why))));
         }
         if let (Ok(_), Some(text)) = (&new, text) {

@@ -267,7 +267,7 @@ pub enum Replication {
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The store rejected the operation. Nothing was changed.
-    #[error("the claim store refused: {0}")]
+    #[error("the claim store request failed: {0}")]
     Refused(String),
     /// The store is temporarily unable to serve the operation. Nothing was changed.
     #[error("the claim store is busy: {0}")]

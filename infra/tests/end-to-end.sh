@@ -157,7 +157,7 @@ ok "a tenant is served $took after the apply, without a new task"
 
 at_stand_in put hookgate/GITHUB_WEBHOOK_SECRET "rotated-$secret"
 begun=$EPOCHREALTIME
-until_true "the new secret is loaded" grep -q '/acme/github takes a new secret' log
+until_true "the new secret is loaded" grep -q '/acme/github now uses a new secret' log
 took=$(since "$begun")
 "$hookgate" send acme/github "${from_s3[@]}" >sent 2>&1 || wrong "the new secret was rejected" sent
 "$hookgate" send acme/github "${config[@]}" >sent 2>&1 || true

@@ -128,7 +128,10 @@ impl<B: Broker> Lease<B> {
         let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
         let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())));
         if let Err(BrokerError::Unavailable(error)) = &answer {
-            tracing::warn!(error, "a receipt could not be extended yet");
+            tracing::warn!(
+                error,
+                "a message's visibility timeout could not be extended yet"
+            );
             sleep_until(deadline.min(now + self.rest())).await;
         }
         answer.map(|()| now + hidden)

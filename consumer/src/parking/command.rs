@@ -211,7 +211,7 @@ impl Command {
         if !change.steps.is_empty() {
             parking.change(&change).await?;
         }
-        tracing::warn!(who = self.who, what = ?self.what, keys = rows.len(), "an operator changed what is parked");
+        tracing::warn!(who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
         Ok(())
     }
 

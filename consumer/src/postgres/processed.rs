@@ -85,8 +85,8 @@ impl Horizon {
         let [queue, dead, parking, provider] = self.parts().map(in_days);
         (ttl <= self.sum()).then(|| {
             format!(
-                "{} is not longer than the {} for which an event may come again: {queue} in the queue + {dead} in \
-                 its dead letters + {parking} parked + {provider} of a provider's retries\n\
+                "{} is not longer than the {} during which an event can be redelivered: {queue} in the queue + \
+                 {dead} in the dead-letter queue + {parking} parked + {provider} of a provider's retries\n\
                  hint: raise `processed_ttl`, or lower the durations in `horizon` that are shorter in your setup",
                 in_days(ttl),
                 in_days(self.sum()),

@@ -88,8 +88,8 @@ fn tell(before: &Status, after: &Status) {
     let server = &*after.name;
     match &after.trouble {
         _ if kind(before) == kind(after) => {}
-        Some(reason) => tracing::warn!(server, %reason, "a server takes no reads"),
-        None => tracing::info!(server, "a server takes reads"),
+        Some(reason) => tracing::warn!(server, %reason, "a server is unavailable for reads"),
+        None => tracing::info!(server, "a server is available for reads"),
     }
 }
 

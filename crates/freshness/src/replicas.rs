@@ -126,7 +126,7 @@ impl<P: Pool> Replicas<P> {
         };
         tracing::warn!(
             error = &error as &dyn std::error::Error,
-            "a write has no token"
+            "cannot create a token for a write"
         );
         Err(error)
     }

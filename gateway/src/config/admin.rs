@@ -14,7 +14,7 @@ impl LoadedConfig {
         let path = KeyPath::new(&["admin", "token"]);
         let key = self.settings.admin_token.as_ref().and_then(|at| {
             if let Some(oddity) = at.read(surroundings).ok().and_then(|value| value.oddity()) {
-                let what = format!("{at} is odd: {oddity}");
+                let what = format!("{at} looks wrong: {oddity}");
                 problems.add(Problem::warning(path.clone(), what));
             }
             let key = token(at, surroundings);

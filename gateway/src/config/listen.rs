@@ -160,7 +160,7 @@ impl LoadedConfig {
             let path = at("access_keys").then(id);
             let secret = place.read(surroundings).and_then(|value| {
                 if let Some(oddity) = value.oddity() {
-                    let what = format!("{place} is odd: {oddity}");
+                    let what = format!("{place} looks wrong: {oddity}");
                     problems.add(Problem::warning(path.clone(), what));
                 }
                 let secret = str::from_utf8(value.expose())

@@ -10,7 +10,7 @@ use crate::store::redis::Password;
 pub fn password(at: &SecretRef, from: &impl Environment) -> Result<Password, String> {
     let value = at.read(from)?;
     if let Some(oddity) = value.oddity() {
-        tracing::warn!("{at} is odd: {oddity}");
+        tracing::warn!("{at} looks wrong: {oddity}");
     }
     let text = std::str::from_utf8(value.expose());
     let text = text.map_err(|_| format!("{at} is not UTF-8 text"))?;

@@ -463,7 +463,9 @@ fn a_file_that_is_no_plugin_is_a_warning() {
     let (_, problems) = loaded.plugins(&sandbox);
     assert!(!problems.has_errors());
     assert!(
-        problems.to_string().contains("junk.wasm is refused"),
+        problems
+            .to_string()
+            .contains("junk.wasm: the file is not WebAssembly"),
         "{problems}"
     );
 }

@@ -23,7 +23,7 @@ pub(super) fn tell_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetr
         tracing::warn!(
             target: HTTP,
             %from, max_connections_per_address = limits.max_connections_per_address, left_out = line.left_out,
-            "too many connections of one address: closed (`server.max_connections_per_address`)"
+            "too many connections from one address: closed (`server.max_connections_per_address`)"
         );
     }
 }
@@ -54,7 +54,7 @@ pub(super) fn tell(
         CloseCause::SlowHead => tracing::info!(
             target: HTTP,
             %from, read, header_timeout = ?limits.header_timeout, left_out,
-            "the head did not arrive in time: closed (`server.header_timeout`)"
+            "request headers timed out: connection closed (`server.header_timeout`)"
         ),
         CloseCause::NotHttp => tracing::info!(
             target: HTTP,
@@ -64,7 +64,8 @@ pub(super) fn tell(
         CloseCause::Tls => tracing::info!(
             target: HTTP,
             %from, %error, left_out,
-            "no TLS handshake: closed; the sender may speak plain HTTP, or distrust `server.tls_certificate`"
+            "no TLS handshake: closed; the sender may be using plain HTTP, or may not trust \
+             `server.tls_certificate`"
         ),
     }
 }

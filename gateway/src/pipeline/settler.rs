@@ -93,8 +93,11 @@ impl<B: Backend> Gateway<B> {
         settlement: &Settlement,
     ) -> Result<(), StoreError> {
         let settled = timeout(self.timing.claim_timeout, store.settle(settlement)).await;
-        let kept =
-            settled.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())))?;
+        let kept = settled.unwrap_or_else(|_| {
+            Err(StoreError::Ambiguous(
+                "timed out waiting for a response".into(),
+            ))
+        })?;
         self.store_breaker.record_success();
         if kept == Replication::ByTooFew {
             self.telemetry.unreplicated();

@@ -342,7 +342,7 @@ async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
     let rig = memory();
     rig.says(Ok(Verdict::Reject(Rejection::new(
         RejectKind::Malformed,
-        "configuration: signed holds {id}, but the option id is not set",
+        "configuration: signed contains {id}, but the option id is not set",
     ))));
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let metrics = rig.gateway.telemetry.encode();

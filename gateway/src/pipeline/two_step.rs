@@ -199,8 +199,11 @@ impl<B: Backend> Gateway<B> {
             // The lease is measured from before the claim request is sent, and restarts with each retry of the request.
             let span = Deadline::start(&self.clock, request.lease);
             let claimed = timeout(self.timing.claim_timeout, store.claim(&request)).await;
-            let claimed =
-                claimed.unwrap_or_else(|_| Err(StoreError::Ambiguous("no answer in time".into())));
+            let claimed = claimed.unwrap_or_else(|_| {
+                Err(StoreError::Ambiguous(
+                    "timed out waiting for a response".into(),
+                ))
+            });
             if claimed.is_ok() {
                 self.store_breaker.record_success();
             }
@@ -378,7 +381,11 @@ impl<B: Backend> Gateway<B> {
             queue.send_recorded(recorded, message, &lease.span),
         )
         .await
-        .unwrap_or_else(|_| Err(QueueError::Ambiguous("no answer in time".into())));
+        .unwrap_or_else(|_| {
+            Err(QueueError::Ambiguous(
+                "timed out waiting for a response".into(),
+            ))
+        });
         // A queue that rejects a single message is still responsive, so the owners of other events are not stuck
         // waiting for it.
         let answers = match &sent {

@@ -41,7 +41,7 @@ pub struct Registry {
 
 /// A plugin or preset file that could not be loaded.
 #[derive(Debug, thiserror::Error)]
-#[error("plugin {} is refused: {reason}", path.display())]
+#[error("cannot load the plugin {}: {reason}", path.display())]
 pub struct RejectedPlugin {
     /// The file.
     pub path: PathBuf,

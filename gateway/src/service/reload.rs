@@ -194,7 +194,7 @@ impl Reloader {
         match &outcome {
             Ok(sources) => tracing::info!(
                 target: target::RELOAD,
-                sources, "the configuration and the plugins were taken"
+                sources, "the configuration and the plugins were reloaded"
             ),
             Err(why) => tracing::error!(
                 target: target::RELOAD,

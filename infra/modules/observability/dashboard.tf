@@ -10,17 +10,17 @@ locals {
 
   widgets = [
     {
-      title = "Deliveries a minute, by outcome"
+      title = "Deliveries per minute, by outcome"
       stat  = "Sum"
       lines = [for outcome in local.outcomes : concat([var.metrics_namespace, "hookgate_deliveries_total"], local.of_service, ["outcome", outcome])]
     },
     {
-      title = "Mean time of each step, in s"
+      title = "Average duration of each step, in seconds"
       stat  = "Average"
       lines = [for step in local.steps : concat([var.metrics_namespace, "hookgate_step_seconds"], local.of_service, ["step", step])]
     },
     {
-      title = "Messages that wait"
+      title = "Queued messages: waiting, in flight and dead letters"
       stat  = "Maximum"
       lines = [
         ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", var.queue_name],
@@ -29,12 +29,12 @@ locals {
       ]
     },
     {
-      title = "Age of the oldest message, in s"
+      title = "Age of the oldest message, in seconds"
       stat  = "Maximum"
       lines = [["AWS/SQS", "ApproximateAgeOfOldestMessage", "QueueName", var.queue_name]]
     },
     {
-      title = "Ready gateways, and their CPU and memory in percent"
+      title = "Ready gateways, and their CPU and memory usage in percent"
       stat  = "Average"
       lines = [
         [local.elb, "HealthyHostCount", "LoadBalancer", var.load_balancer_suffix, "TargetGroup", var.target_group_suffix],
@@ -43,7 +43,7 @@ locals {
       ]
     },
     {
-      title = "In the gateways: connections, running deliveries, memory of bodies, pressure"
+      title = "Gateway load: connections, deliveries in flight, memory used by bodies, backpressure"
       stat  = "Maximum"
       lines = [
         for metric in ["hookgate_connections", "hookgate_running_deliveries", "hookgate_in_flight_bytes", "hookgate_pressure"] :
@@ -51,7 +51,7 @@ locals {
       ]
     },
     {
-      title = "Troubles: unknown sources, unsettled, without a claim, plugin faults, sources without plugin or secret"
+      title = "Problems: unknown sources, unsettled claims, events sent without a claim, plugin faults, unavailable sources"
       stat  = "Sum"
       lines = [
         for metric in ["hookgate_unroutable_total", "hookgate_unsettled_total", "hookgate_unclaimed_total", "hookgate_plugin_faults_total", "hookgate_sources_unavailable"] :
@@ -59,7 +59,7 @@ locals {
       ]
     },
     {
-      title = "Claims: writes and throttles"
+      title = "Claim store: writes, throttled requests and cache memory usage"
       stat  = "Sum"
       lines = [
         for line in concat(

@@ -102,7 +102,7 @@ async fn a_form_that_ends_early_is_malformed() {
         &[FORM],
         part("1").into(),
         MALFORMED,
-        "no form of its boundary",
+        "not a valid multipart form with the declared boundary",
     )
     .await;
 }

@@ -198,7 +198,10 @@ async fn providers_are_told_to_scripts() {
     assert_eq!(own[0]["file"], "plugins/github.wasm");
     assert_eq!(own[0]["secrets"][0], "secret");
     let refused = told["refused"][0].as_str().unwrap();
-    assert!(refused.contains("none.json is refused"), "{refused}");
+    assert!(
+        refused.starts_with("cannot load the plugin ") && refused.contains("none.json: "),
+        "{refused}"
+    );
 }
 
 #[tokio::test]

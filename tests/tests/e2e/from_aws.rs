@@ -293,7 +293,7 @@ async fn parameters_are_read_by_tens_and_at_a_hangup_and_health_needs_no_aws() {
     assert_eq!(aws.proxy.requests(), 1 + 3);
     aws.put_parameter("/p/24", NEW).await;
     gateway.signal(Signal::HUP).unwrap();
-    aws.logs("/t24/orders takes a new secret").await;
+    aws.logs("/t24/orders now uses a new secret").await;
     assert_eq!(status(&gateway, 24, NEW).await, 202);
     aws.expect(
         &format!("send t24/orders --to http://{}", gateway.ingress),

@@ -254,7 +254,7 @@ async fn a_connection_that_is_ended_before_its_request_leaves_a_line_and_a_probe
     let rig = limited("info", "header_timeout = \"300ms\"\n").await;
     drop(TcpStream::connect(rig.gateway.ingress).await.unwrap());
     closed_after(&rig, b"POST /in/acme/orders HTTP/1.1\r\n").await;
-    let slow = rig.awaited("the head did not arrive in time").await;
+    let slow = rig.awaited("request headers timed out").await;
     assert!(slow.contains("read=31 header_timeout=300ms"), "{slow}");
     assert_eq!(
         rig.post("/in/acme/orders", &[("X-Note", "\u{1b}[2J")], b"")
@@ -293,7 +293,7 @@ async fn one_connection_too_many_of_an_address_leaves_a_line() {
     let rig = limited("info", "max_connections_per_address = 1\n").await;
     let _first = TcpStream::connect(rig.gateway.ingress).await.unwrap();
     closed_after(&rig, b"").await;
-    let line = rig.awaited("too many connections of one address").await;
+    let line = rig.awaited("too many connections from one address").await;
     assert!(line.contains("max_connections_per_address=1"), "{line}");
 }
 

@@ -83,7 +83,7 @@ async fn nonsense_is_told_with_what_was_meant_and_costs_no_delivery() {
         ),
         (
             "options.type = \"signature:t\"",
-            "this option is required where a locator is signature:",
+            "this option is required when a locator starts with signature:",
             true,
         ),
         (
@@ -158,8 +158,8 @@ fn problems(said: &str, number: usize) -> Vec<&str> {
 const HOPELESS: [(&str, &str, &str, &str); 23] = [
     ("hmac", "algorithm = 'hmac-sha265'", "options.algorithm", "did you mean `hmac-sha256`?"),
     ("hmac", "algorithm = 'HMAC-SHA256 '", "options.algorithm", "did you mean `hmac-sha256`?"),
-    ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "is none of hmac-sha1"),
-    ("hmac", "algorithm = 'sha256'", "options.algorithm", "begins with hmac-"),
+    ("hmac", "algorithm = 'HMAC-MD5'", "options.algorithm", "must be one of hmac-sha1"),
+    ("hmac", "algorithm = 'sha256'", "options.algorithm", "HMAC names start with hmac-"),
     ("hmac", "id = 'Header:X-Id'", "options.id", "did you mean `header`?"),
     ("hmac", "signed = '{url}{body}'", "public_url", "this key is required"),
     ("hmac", "signed = '{header:X Id}.{body}'", "options.signed", "not a header name"),
@@ -177,7 +177,7 @@ const HOPELESS: [(&str, &str, &str, &str); 23] = [
     ("jwt", "algorithms = 'HS256'; issuer = ['a', 'b']", "options.issuer", "write one string"),
     ("jwt", "algorithms = 'HS256'; claims = 'sub=acme'", "options.claims", "begins with /"),
     ("jwt", "algorithms = 'HS256'; body_sha256 = 'sha256'", "options.body_sha256", "begins with /"),
-    ("jwt", "algorithms = 'HS256'; audience = 'me'; audience_at = 'aud'", "options.audience_at", "no JSON pointer"),
+    ("jwt", "algorithms = 'HS256'; audience = 'me'; audience_at = 'aud'", "options.audience_at", "must be a JSON pointer"),
     ("jwt", "algorithms = 'HS256'; body_sha256 = '/s'; body_sha256_encoding = 'Hex'", "options.body_sha256_encoding", "did you mean `hex`?"),
 ];
 

@@ -88,7 +88,7 @@ async fn a_refusal_is_listed_and_shown_with_its_cause() {
     let listed = rig.text(&["list"]).await;
     let lines: Vec<_> = listed.lines().collect();
     let row = format!(
-        "Z  {id}  acme/orders  401     bad-signature  no signature fits; would fit: with the body's JSON without spaces"
+        "Z  {id}  acme/orders  401     bad-signature  no signature matches; would fit: with the body's JSON without spaces"
     );
     assert!(lines[1].ends_with(&row), "{listed}");
     assert_eq!(lines[2..], ["1 rejection"]);

@@ -217,7 +217,7 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_says_why() -> io::Result
         .unwrap()
         .to_owned();
     assert!(
-        why.contains("plugins/acme.wasm is refused: the file is not WebAssembly"),
+        why.contains("plugins/acme.wasm: the file is not WebAssembly"),
         "{why}"
     );
     let mut to = Connection::to(gateway.ingress);

@@ -195,5 +195,5 @@ async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_
         let told = format!("the new secret of this source is the-new-one-of-{name}");
         assert!(log.contains(&told), "{log}");
     }
-    assert!(log.contains("from nobody knows whom"), "{log}");
+    assert!(log.contains("from an unverified sender"), "{log}");
 }

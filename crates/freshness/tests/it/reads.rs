@@ -32,7 +32,9 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
          hint: create the token after COMMIT"
     );
     assert_eq!(
-        logged("a write has no token error=cannot create a token inside a transaction"),
+        logged(
+            "cannot create a token for a write error=cannot create a token inside a transaction"
+        ),
         1
     );
     let early = replicas.token(&mut other).await.unwrap();

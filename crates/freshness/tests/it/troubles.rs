@@ -65,7 +65,7 @@ async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
     let service = Service::of(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
     let told = || {
         logged(
-            "a server takes no reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
+            "a server is unavailable for reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
         )
     };
     let before = told();

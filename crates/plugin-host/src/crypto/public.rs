@@ -16,8 +16,8 @@ use super::Hash;
 pub enum PublicKeyError {
     /// The bytes are not in any supported key format.
     #[error(
-        "the {length} bytes are not a public key: expected 32 bytes for Ed25519, 65 or 97 bytes for an \
-         uncompressed P-256 or P-384 point, or the DER encoding of such a key or of an RSA key"
+        "the {length} bytes are not a public key: expected 32 bytes for Ed25519, 65, 97 or 133 bytes for an \
+         uncompressed P-256, P-384 or P-521 point, or the DER encoding of such a key or of an RSA key"
     )]
     NoKey {
         /// The decoded length in bytes.

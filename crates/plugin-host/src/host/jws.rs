@@ -135,6 +135,6 @@ fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
 fn tell(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.line() {
         let (source, left_out) = (&setup.label, line.left_out);
-        tracing::info!(target: LOG_TARGET, source, %error, left_out, "certificates of a signature refused");
+        tracing::info!(target: LOG_TARGET, source, %error, left_out, "a signature's certificate chain was refused");
     }
 }

@@ -190,7 +190,10 @@ impl KeyCache {
         let Some(slot) = lane.slot(wanted, self.clock.monotonic()) else {
             if let Some(line) = self.observer.permit() {
                 let left_out = line.left_out;
-                tracing::warn!(target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out, "too many keys by URL: not fetched");
+                tracing::warn!(
+                    target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out,
+                    "the cache of fetched keys is full: a key was not fetched"
+                );
             }
             return;
         };

@@ -83,7 +83,7 @@ pub(super) fn make(
     let found = whole.or_else(|| trimmed.and_then(fits));
     let (proof, request) = found.ok_or_else(|| match secret.oddity() {
         Some(odd) => PresetCommandError::Secret(format!(
-            "no signature scheme matches, and {} is odd: {odd}",
+            "no signature scheme matches, and {} looks wrong: {odd}",
             asked.secret
         )),
         None => PresetCommandError::NothingFits(asked.request.clone()),

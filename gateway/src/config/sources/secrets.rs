@@ -63,7 +63,7 @@ pub(super) fn read(
                 (Err(error), odd) => problems.push(Problem::error(path, no_key(at, error, odd))),
                 // A PEM or JWK document that was parsed successfully needs no warning about stray characters.
                 (Ok(()), Some(odd)) if !is_document(form) => {
-                    let what = format!("{at} is odd: {}", odd.what);
+                    let what = format!("{at} looks wrong: {}", odd.what);
                     problems.push(Problem::warning(path, &what).hint(odd.hint));
                     oddities.push(what);
                 }

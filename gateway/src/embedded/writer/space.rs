@@ -44,7 +44,7 @@ impl Writer {
                 .stored()
                 .filter(|stored| !rests && stored.is_due(idle, is_full));
             if let Some(Err(error)) = due.map(|stored| writer.compact(stored)) {
-                tracing::error!(%error, "the database could not be compacted; it is opened again");
+                tracing::error!(%error, "the database could not be compacted and will be reopened");
                 writer.failed_compaction = Some(Deadline::start(&writer.clock, RETRY_AFTER));
                 // `open` logs its own errors.
                 let _ = writer.open();

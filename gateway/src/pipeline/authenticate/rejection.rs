@@ -220,11 +220,7 @@ impl<B: Backend> Gateway<B> {
 fn how_stale(source: &Source, age: i128) -> String {
     let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
     let (what, key, limit) = if age < 0 {
-        (
-            "ahead of this clock",
-            "max_future",
-            source.policy.max_future,
-        )
+        ("in the future", "max_future", source.policy.max_future)
     } else {
         ("ago", "max_age", source.policy.max_age)
     };

@@ -145,7 +145,9 @@ impl BatchSender {
             }
             Ok(Err(error)) => error,
             Err(_) => {
-                answer_all(batch, || QueueError::Ambiguous("no answer in time".into()));
+                answer_all(batch, || {
+                    QueueError::Ambiguous("timed out waiting for a response".into())
+                });
                 return None;
             }
         };

@@ -120,7 +120,7 @@ impl AwsRefresher {
     /// Records whether `user`, a source or listener, can use its new secrets. Returns `true` if it can.
     fn takes(&mut self, user: String, error: Option<String>) -> bool {
         let Some(why) = error else {
-            tracing::info!(target: target::RELOAD, "{user} takes a new secret");
+            tracing::info!(target: target::RELOAD, "{user} now uses a new secret");
             self.unusable.remove(&user);
             return true;
         };

@@ -238,7 +238,7 @@ fn a_challenge_too_long_to_echo_is_its_senders_fault() {
             panic!("{name} does not refuse");
         };
         assert_eq!(refusal.kind, RejectKind::Malformed, "{name}");
-        assert!(refusal.reason.contains("more than 4096 bytes"), "{name}");
+        assert!(refusal.reason.contains("would exceed 4096 bytes"), "{name}");
     }
 }
 

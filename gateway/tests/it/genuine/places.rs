@@ -29,7 +29,7 @@ fn a_signature_in_the_query_counts_with_its_pluses_escaped_or_not() {
     assert_eq!(of(format!("?a=1&sig={good}")), None);
     assert_eq!(of(format!("?sig={}", good.replace('+', "%2B"))), None);
     for (query, reason) in [
-        (format!("?sig={other}"), "no signature fits"),
+        (format!("?sig={other}"), "no signature matches"),
         (
             format!("?sig={good}&sig={other}"),
             "parameter sig: two different values",
@@ -67,7 +67,7 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
     ] {
         assert_eq!(by_hmac(&options, "", media, &body).err(), None, "{media}");
         let forged = by_hmac(&options, "", media, &body.replace("n1", "n2"));
-        assert_eq!(forged.unwrap_err(), "no signature fits", "{media}");
+        assert_eq!(forged.unwrap_err(), "no signature matches", "{media}");
         let unsent = sample::sign(shipped("hmac"), &with("hmac", &options), &draft());
         assert!(
             unsent

@@ -101,18 +101,21 @@ fn a_signature_that_ebay_or_truelayer_never_write_is_refused_with_its_fault() {
         )
     };
     for ((name, header, value), reason) in [
-        (ebay("{"), "not base64 of JSON with a signature"),
+        (
+            ebay("{"),
+            "not base64-encoded JSON that contains a signature",
+        ),
         (
             ebay(r#"{"signature":"AAAA","kid":"k\n7"}"#),
-            r"the delivery names the key k\n7",
+            r"the delivery's key id is k\n7",
         ),
         (truelayer(1, ""), "no signature of version 2"),
         (truelayer(2, "X-Gone"), "X-Gone: absent"),
         (truelayer(2, "no name"), "no name: absent"),
-        (truelayer(2, &["A"; 32].join(",")), "no signature fits"),
+        (truelayer(2, &["A"; 32].join(",")), "no signature matches"),
         (
             truelayer(2, &["A"; 33].join(",")),
-            "names more than 32 headers",
+            "lists more than 32 headers",
         ),
     ] {
         let said = verdict(name, &[(header, &value), ("A", "1")], "{}");

@@ -129,7 +129,7 @@ async fn a_wrong_password_is_not_shown() {
     assert_eq!(
         message,
         format!(
-            "the claim store cannot be reached: the claim store refused: redis {}: cannot connect: the server \
+            "the claim store cannot be reached: the claim store request failed: redis {}: cannot connect: the server \
              rejected the user name or password",
             redis.address()
         )

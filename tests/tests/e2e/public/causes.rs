@@ -292,11 +292,11 @@ async fn a_clock_that_is_far_off_is_told_by_how_much_and_which_way() {
     };
     // The logged differences start with `36` as long as the test takes less than 50 s.
     for (delivery, says) in [
-        (stripe(now + 3650), ["signed 36", " s ahead of this clock"]),
+        (stripe(now + 3650), ["signed 36", " s in the future"]),
         (stripe(now - 3650), ["signed 36", " s ago"]),
         (
             timed("timed", now * 1000),
-            ["ahead of this clock", "with the time read as milliseconds"],
+            ["in the future", "with the time read as milliseconds"],
         ),
         (
             timed("brief", now - 3650),
@@ -360,7 +360,7 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_refusal() {
     let gateway = Gateway::start(site.path(), &environment).await.unwrap();
     let mut refusals = Refusals::of(&site);
     for (name, _, odd) in &rows {
-        let says = format!("env:{name} is odd: {odd}");
+        let says = format!("env:{name} looks wrong: {odd}");
         assert_eq!(
             deliver(&gateway, &github(name, KEY, "d", BODY))
                 .await

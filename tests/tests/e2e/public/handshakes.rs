@@ -230,7 +230,7 @@ async fn a_challenge_is_logged_only_where_it_is_entered_by_hand() {
         assert_eq!(deliver(&gateway, &check).await.status, 200, "{name}");
     }
     for (name, _) in &checks[1..] {
-        let line = format!("has the challenge of-{name}");
+        let line = format!("with the challenge of-{name}");
         world::until(&line, async || site.log().unwrap().contains(&line)).await;
     }
     let log = site.log().unwrap();

@@ -41,7 +41,7 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
         if answer.status != 202 {
             let (line, says) = (
                 refusals.next().await,
-                format!("{name}.secret.0.key is odd: "),
+                format!("{name}.secret.0.key looks wrong: "),
             );
             assert!(line.contains(&says) && !line.contains(SECRET), "{line}");
         }

@@ -53,7 +53,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
         );
     }
     for told in [
-        "nothing of this key is acknowledged",
+        "this key's events are not acknowledged",
         "File too large",
         "its free space",
     ] {
@@ -88,7 +88,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
     let failures = || {
         site.log()
-            .matches("nothing of this key is acknowledged")
+            .matches("this key's events are not acknowledged")
             .count()
     };
     let (before, current) = (failures(), Some(64 << 10));
@@ -163,7 +163,7 @@ async fn events_are_held_while_the_parking_is_away_and_use_up_no_receives() {
     site.configure("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;
     let _worker = site.worker("").await;
-    site.logs("nothing of this key is acknowledged").await;
+    site.logs("this key's events are not acknowledged").await;
     site.consumed.accept(&["a2"]).await;
     create_table(&stand_in().endpoint(), &site.account).await;
     until("all have their effect", || site.is_consumed(3)).await;

@@ -202,7 +202,8 @@ async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_
         dead_letter_retention = '1day'\nparking_age = '1day'\nretry_window = '1day'\n[destinations",
     );
     let told = said(shop.path(), "check", 78).await;
-    let numbers = "5days is not longer than the 30days for which an event may come again: 14days in the queue + 14days";
+    let numbers = "5days is not longer than the 30days during which an event can be redelivered: \
+                   14days in the queue + 14days";
     assert!(told.contains(numbers), "{told}");
     shop.sql
         .ask(
