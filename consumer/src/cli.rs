@@ -139,6 +139,7 @@ impl Cli {
             variables: ["HOOKGATE_LOG", "RUST_LOG"],
             default_filter: level,
             show_target: false,
+            json_context: false,
             modules: FilterModules::default(),
         };
         if let Some(warning) = settings.init() {

@@ -69,11 +69,11 @@ pub(crate) enum Program {
 /// [`Worker`] has no fields for `admin.token` and `admin.hosts`. A file that sets them is rejected, so that the admin
 /// listener is never left unprotected by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
-    Loader::load(path, |file: File, reading| {
+    Loader::load(path, |file: File, loader| {
         let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
         let what = "`token` and `hosts` are not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
-        reading.refuse(KeyPath::new(&["admin"]), is_protected.then_some(what));
-        only_worker(&file, reading)
+        loader.refuse(KeyPath::new(&["admin"]), is_protected.then_some(what));
+        only_worker(&file, loader)
     })
 }
 
@@ -81,50 +81,49 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
 pub(crate) fn load_worker(
     path: &Path,
 ) -> Result<Loaded<(Worker<ConfiguredDestination>, AdminAccess)>, Problems> {
-    Loader::load(path, |file: File, reading| {
-        let access = admin::access(&file.admin, reading);
-        Some((only_worker(&file, reading)?, access))
+    Loader::load(path, |file: File, loader| {
+        let access = admin::access(&file.admin, loader);
+        Some((only_worker(&file, loader)?, access))
     })
 }
 
-fn only_worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
+fn only_worker(file: &File, loader: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
     if file.outbox.is_some() {
         let what = "a file with this section configures a relay, not a worker\n\
             hint: run `hookgate-worker relay` with this file, and use a separate file for the worker";
-        reading.error(KeyPath::new(&["outbox"]), what);
+        loader.error(KeyPath::new(&["outbox"]), what);
         return None;
     }
-    worker(file, reading)
+    worker(file, loader)
 }
 
 /// Reads a relay's configuration file.
 pub(crate) fn load_relay(path: &Path) -> Result<Loaded<Relay>, Problems> {
-    Loader::load(path, |file: File, reading| {
+    Loader::load(path, |file: File, loader| {
         let missing = "this section is required for a relay\n\
             hint: give the relay a separate file that has an [outbox] section with `database`";
-        let outbox = reading.take(
+        let outbox = loader.take(
             &KeyPath::new(&["outbox"]),
             file.outbox.as_ref().ok_or(missing),
         )?;
-        relay::read(&file, outbox, reading)
+        relay::read(&file, outbox, loader)
     })
 }
 
 /// Reads a configuration file that may describe either a worker or a relay.
 pub(crate) fn load_either(path: &Path, offline: bool) -> Result<Loaded<Program>, Problems> {
-    Loader::load(path, |file: File, reading| {
-        reading.is_offline = offline;
-        Some(match &file.outbox {
-            Some(outbox) => Program::Relay(relay::read(&file, outbox, reading)?.into()),
-            None => {
-                admin::access(&file.admin, reading);
-                Program::Worker(worker(&file, reading)?.into())
-            }
-        })
+    Loader::load(path, |file: File, loader| {
+        loader.is_offline = offline;
+        if let Some(outbox) = &file.outbox {
+            return Some(Program::Relay(relay::read(&file, outbox, loader)?.into()));
+        }
+        // Read only to report its problems.
+        admin::access(&file.admin, loader);
+        Some(Program::Worker(worker(&file, loader)?.into()))
     })
 }
 
-fn worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
+fn worker(file: &File, loader: &mut Loader<'_>) -> Option<Worker<ConfiguredDestination>> {
     let (queue, at) = (&file.queue, KeyPath::new(&["queue"]));
     let limits = Limits {
         max_in_flight: queue.max_in_flight,
@@ -133,10 +132,10 @@ fn worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDest
         drain: queue.drain,
     };
     for (key, wrong) in bounds::limits(&limits) {
-        reading.refuse(at.then(key), wrong);
+        loader.refuse(at.then(key), wrong);
     }
     if queue.url.is_none() {
-        reading.error(
+        loader.error(
             at.then("url"),
             "this key is required\nhint: `hookgate queue keys new` prints the URL as QUEUE_URL",
         );
@@ -144,32 +143,32 @@ fn worker(file: &File, reading: &mut Loader<'_>) -> Option<Worker<ConfiguredDest
     let [events, dead_letters] =
         [("url", &queue.url), ("dead_letters", &queue.dead_letters)].map(|(key, url)| {
             let url = url.as_deref()?;
-            reading.refuse(at.then(key), bounds::queue_url(url));
+            loader.refuse(at.then(key), bounds::queue_url(url));
             Some(
                 QueueSettings::at(url, queue.visibility)
                     .with(queue.region.clone(), queue.endpoint.clone()),
             )
         });
     Some(Worker {
-        destinations: destinations(file, reading),
-        routes: routes(file, reading),
+        destinations: destinations(file, loader),
+        routes: routes(file, loader),
         key: access_key(
             &at,
             queue.access_key.as_deref(),
             queue.secret.as_ref(),
-            reading,
+            loader,
         ),
-        backoff: backoff(&file.retry, reading),
+        backoff: backoff(&file.retry, loader),
         admin: Some(file.admin.listen),
         limits,
         dead_letters,
-        parking: parking(file, reading)?,
+        parking: parking(file, loader)?,
         queue: events?,
     })
 }
 
-fn backoff(retry: &Retry, reading: &mut Loader<'_>) -> Backoff {
-    reading.refuse(
+fn backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
+    loader.refuse(
         KeyPath::new(&["retry", "attempts"]),
         bounds::not_zero(&retry.attempts),
     );
@@ -182,29 +181,29 @@ fn backoff(retry: &Retry, reading: &mut Loader<'_>) -> Backoff {
 
 /// Reads only the parking settings. No secrets are resolved except those of the parking database.
 pub(crate) fn load_parking(path: &Path) -> Result<ParkingSettings, Problems> {
-    let loaded = Loader::load(path, |file: File, reading| {
+    let loaded = Loader::load(path, |file: File, loader| {
         let what = "a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
-        reading.refuse(
+        loader.refuse(
             KeyPath::new(&["outbox"]),
             file.outbox.as_ref().map(|_| what),
         );
-        parking(&file, reading)
+        parking(&file, loader)
     });
     Ok(loaded?.settings)
 }
 
 /// Reads only the `[databases]` section. Returns each database with its name.
 pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
-    let loaded = Loader::load(path, |file: File, reading| {
+    let loaded = Loader::load(path, |file: File, loader| {
         if file.databases.is_empty() {
             let what = "no databases are configured\n\
                 hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
-            reading.error(KeyPath::new(&["databases"]), what);
+            loader.error(KeyPath::new(&["databases"]), what);
         }
         let databases = file.databases.iter().filter_map(|(name, written)| {
             Some((
                 name.clone(),
-                database::read(name, written, &file.horizon, reading)?,
+                database::read(name, written, &file.horizon, loader)?,
             ))
         });
         Some(databases.collect())
@@ -212,33 +211,33 @@ pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSetting
     Ok(loaded?.settings)
 }
 
-fn destinations(file: &File, reading: &mut Loader<'_>) -> Destinations<ConfiguredDestination> {
+fn destinations(file: &File, loader: &mut Loader<'_>) -> Destinations<ConfiguredDestination> {
     let destinations = file.destinations.iter().filter_map(|(name, written)| {
         let table = KeyPath::new(&["destinations", name]);
         let at = |key: &str| table.then(key);
-        destination::warn_of_endless_attempts(written, &file.retry, &table, reading);
+        destination::warn_of_endless_attempts(written, &file.retry, &table, loader);
         let what = "only a relay sends to a queue\n\
             hint: insert rows into the outbox for a relay to send, or set `url` instead";
         if written.queue.is_some() {
-            reading.error(at("queue"), what);
+            loader.error(at("queue"), what);
             return None;
         }
         let destination = match (&written.merge, &written.database) {
-            (Some(merge), _) => merge::read(file, (written, merge), &table, reading),
+            (Some(merge), _) => merge::read(file, (written, merge), &table, loader),
             (None, Some(named)) => {
-                let database = database::named(file, named, at("database"), reading);
-                destination::postgres((name, written), database, file.retry.attempts, at, reading)
+                let database = database::named(file, named, at("database"), loader);
+                destination::postgres((name, written), database, file.retry.attempts, at, loader)
             }
-            (None, None) => destination::http(written, at, reading),
+            (None, None) => destination::http(written, at, loader),
         };
         Some((name.clone(), destination?))
     });
     let destinations = destinations.collect();
-    refuse_unused(file, reading);
+    refuse_unused(file, loader);
     destinations
 }
 
-fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
+fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
     let users = file.destinations.values().map(|written| &written.database);
     let used: Vec<_> = users
         .chain([&file.parking.database])
@@ -250,38 +249,38 @@ fn refuse_unused(file: &File, reading: &mut Loader<'_>) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
             let what = "this database is not used\n\
                 hint: refer to it with `database` in a destination or in [parking], or remove it";
-            reading.error(KeyPath::new(&["databases", name]), what);
+            loader.error(KeyPath::new(&["databases", name]), what);
         }
     }
 }
 
-fn parking(file: &File, reading: &mut Loader<'_>) -> Option<ParkingSettings> {
+fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
     let (written, at) = (&file.parking, |key| KeyPath::new(&["parking", key]));
     if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
         let what = "this key cannot be combined with `parking.path` or `parking.table`\n\
             hint: set only one of the three keys";
-        reading.error(at("database"), what);
+        loader.error(at("database"), what);
     }
     let Some(table) = &written.table else {
         for (key, value) in [("region", &written.region), ("endpoint", &written.endpoint)] {
             if value.is_some() {
-                reading.error(at(key), "this key requires `parking.table`");
+                loader.error(at(key), "this key requires `parking.table`");
             }
         }
         if let Some(name) = &written.database {
-            return database::named(file, name, at("database"), reading)
+            return database::named(file, name, at("database"), loader)
                 .map(ParkingSettings::Database);
         }
         let path = written.path.as_deref().unwrap_or(Path::new(PARKING));
-        return Some(ParkingSettings::File(reading.directory.join(path)));
+        return Some(ParkingSettings::File(loader.directory.join(path)));
     };
     if written.path.is_some() {
         let what = "this key cannot be combined with `parking.path`\n\
             hint: keep `path` for a single worker, or `table` for a store that several workers share";
-        reading.error(at("table"), what);
+        loader.error(at("table"), what);
     }
     if table.is_empty() {
-        reading.error(at("table"), "the table name must not be empty");
+        loader.error(at("table"), "the table name must not be empty");
     }
     Some(ParkingSettings::Table(TableSettings {
         table: table.clone(),
@@ -290,7 +289,7 @@ fn parking(file: &File, reading: &mut Loader<'_>) -> Option<ParkingSettings> {
     }))
 }
 
-fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
+fn routes(file: &File, loader: &mut Loader<'_>) -> Vec<Route> {
     let (at, names) = (
         KeyPath::new(&["routes"]),
         file.destinations.keys().map(String::as_str),
@@ -298,13 +297,13 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
     if file.routes.is_empty() {
         let what = "no routes are configured, so every event would be parked\n\
             hint: add [[routes]] with to = [\"NAME\"]";
-        reading.error(at.clone(), what);
+        loader.error(at.clone(), what);
     }
     let mut routes = Vec::new();
     for (index, written) in file.routes.iter().enumerate() {
         let at = at.element(index).then("to");
         let Some(to) = written.to.clone() else {
-            reading.error(
+            loader.error(
                 at,
                 "this key is required\nhint: list the destinations, or write `to = []` to drop matching events",
             );
@@ -315,7 +314,7 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
             .filter(|name| !file.destinations.contains_key(*name))
         {
             let hint = nearest(name, "destinations", names.clone());
-            reading.error(
+            loader.error(
                 at.clone(),
                 format!(
                     "there is no destination `{}`\nhint: {hint}",
@@ -337,7 +336,7 @@ fn routes(file: &File, reading: &mut Loader<'_>) -> Vec<Route> {
         if is_whole && !routes.iter().any(|route| route.to.contains(name)) {
             let what =
                 "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
-            reading.error(KeyPath::new(&["destinations", name]), what);
+            loader.error(KeyPath::new(&["destinations", name]), what);
         }
     }
     routes
@@ -348,16 +347,16 @@ fn access_key(
     table: &KeyPath,
     id: Option<&str>,
     secret: Option<&SecretRef>,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<AccessKey> {
     let at = |key| table.then(key);
     let (missing, given) = match (id, secret) {
         (None, None) => return None,
-        (Some(id), Some(secret)) => return reading.access_key(&at("secret"), id, secret),
+        (Some(id), Some(secret)) => return loader.access_key(&at("secret"), id, secret),
         (Some(_), None) => ("secret", "access_key"),
         (None, Some(_)) => ("access_key", "secret"),
     };
-    reading.error(
+    loader.error(
         at(missing),
         format!("this key is required when `{given}` is set"),
     );

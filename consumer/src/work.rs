@@ -400,3 +400,11 @@ impl<D: Deliver, P: Parking> Work<D, P> {
 pub fn wall_ms() -> u64 {
     clock::wall_ms()
 }
+
+/// Former name of [`WorkError`].
+#[deprecated(note = "renamed to `WorkError`")]
+pub use WorkError as Left;
+
+/// Former name of [`WorkOutcome`].
+#[deprecated(note = "renamed to `WorkOutcome`")]
+pub use WorkOutcome as Ended;

@@ -87,7 +87,7 @@ impl AtomicAccept for Infallible {
 
 /// A claim store and a queue that are used together.
 ///
-/// The pipeline decides how to use them. It accepts events atomically if [`Backend::fused`] returns that capability.
+/// The pipeline decides how to use them. It accepts events atomically if [`Backend::atomic`] returns that capability.
 /// Otherwise it claims, sends and settles through the separate store and queue.
 pub trait Backend: Send + Sync + 'static {
     /// The type of the claim store.
@@ -95,7 +95,7 @@ pub trait Backend: Send + Sync + 'static {
     /// The type of the queue.
     type Queue: EventQueue;
     /// The type that accepts events atomically, or [`Infallible`] if the backend cannot do that.
-    type Fused: AtomicAccept;
+    type Atomic: AtomicAccept;
 
     /// Returns the claim store.
     fn store(&self) -> &Self::Store;
@@ -104,7 +104,7 @@ pub trait Backend: Send + Sync + 'static {
     fn queue(&self) -> &Self::Queue;
 
     /// Returns the atomic interface if the backend can write a claim and its message in one transaction.
-    fn fused(&self) -> Option<&Self::Fused> {
+    fn atomic(&self) -> Option<&Self::Atomic> {
         None
     }
 
@@ -133,7 +133,7 @@ impl MemoryPair {
 impl Backend for MemoryPair {
     type Store = MemoryStore;
     type Queue = MemoryQueue;
-    type Fused = Infallible;
+    type Atomic = Infallible;
 
     fn store(&self) -> &MemoryStore {
         &self.store

@@ -78,8 +78,8 @@ pub fn open(file: &Path) -> Result<LoadedConfig, Problems> {
 
 /// Reads a configuration and runs every check that needs no plugins or secrets. If a check finds an error, the
 /// configuration is unusable, and this function fails with all the problems that were found.
-pub fn load(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
-    match read(file, surroundings) {
+pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
+    match read(file, environment) {
         Ok(loaded) if loaded.problems.has_errors() => Err(loaded.problems),
         read => read,
     }
@@ -92,9 +92,9 @@ pub fn load(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig
 /// If `file` is `env:NAME`, the text is read from that environment variable, so a container needs no file. Relative
 /// paths in the text are then resolved against the working directory. To read a file that has such a name, write
 /// `./env:NAME`.
-pub fn read(file: &Path, surroundings: &impl Environment) -> Result<LoadedConfig, Problems> {
+pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
     let mut problems = Problems::of(file);
-    let Some((document, config)) = Document::read(file, surroundings, &mut problems) else {
+    let Some((document, config)) = Document::read(file, environment, &mut problems) else {
         return Err(problems);
     };
     let directory = directory_of(file);

@@ -59,6 +59,7 @@ fn start_log(format: LogFormat) {
         variables: ["RUST_LOG", "HOOKGATE_LOG"],
         default_filter: "info",
         show_target: true,
+        json_context: true,
         modules: target::MODULES,
     };
     if let Some(warning) = settings.init() {

@@ -95,7 +95,7 @@ pub struct Gateway<B> {
     /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
     /// Runs slow plugin calls on separate threads.
-    apart: OffloadPool,
+    offload: OffloadPool,
     running: SingleFlight,
     unsettled: PendingSettlements,
     /// True if the queue responded to the last send without throttling it.
@@ -191,7 +191,7 @@ impl<B: Backend> Gateway<B> {
             pressure,
             timing,
             queue_limits: ArcSwap::default(),
-            apart: OffloadPool::default(),
+            offload: OffloadPool::default(),
             running,
             unsettled: PendingSettlements::default(),
             telemetry,
@@ -297,8 +297,8 @@ impl<B: Backend> Gateway<B> {
             return self.send_single(&work, &place).await;
         }
         loop {
-            let other_event = match self.backend.fused() {
-                Some(fused) => match self.accept(fused, &work).await {
+            let other_event = match self.backend.atomic() {
+                Some(atomic) => match self.accept(atomic, &work).await {
                     StepResult::Ended(outcome) => {
                         self.watch_ids(&work, &outcome);
                         return place.publish(outcome);

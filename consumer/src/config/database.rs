@@ -13,7 +13,7 @@ pub(super) fn named(
     file: &File,
     name: &str,
     at: KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
     let Some(written) = file.databases.get(name) else {
         // Do not print the name, because the user may have written a URL with a password here.
@@ -21,10 +21,10 @@ pub(super) fn named(
             true => "set the URL as `url` in [databases.NAME], and write that NAME here".into(),
             false => nearest(name, "databases", file.databases.keys().map(String::as_str)),
         };
-        reading.error(at, format!("there is no such database\nhint: {hint}"));
+        loader.error(at, format!("there is no such database\nhint: {hint}"));
         return None;
     };
-    read(name, written, &file.horizon, reading)
+    read(name, written, &file.horizon, loader)
 }
 
 /// Reads `[databases.NAME]`.
@@ -32,7 +32,7 @@ pub(super) fn read(
     name: &str,
     written: &Database,
     horizon: &Horizon,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
     let at = |key| KeyPath::new(&["databases", name, key]);
     let horizon = processed::Horizon {
@@ -42,15 +42,15 @@ pub(super) fn read(
         retry_window: horizon.retry_window,
     };
     let too_short = horizon.objection(written.processed_ttl);
-    reading.refuse(at("processed_ttl"), too_short.as_deref());
-    reading.refuse(
+    loader.refuse(at("processed_ttl"), too_short.as_deref());
+    loader.refuse(
         at("max_connections"),
         bounds::connections(written.max_connections),
     );
-    let schema = reading.take(&at("schema"), schema_name(&written.schema));
+    let schema = loader.take(&at("schema"), schema_name(&written.schema));
     let password = written.password.as_ref();
-    let password = password.and_then(|place| reading.secret(&at("password"), place));
-    let mut settings = url(written, &at("url"), reading)?;
+    let password = password.and_then(|place| loader.secret(&at("password"), place));
+    let mut settings = url(written, &at("url"), loader)?;
     match password {
         Some(password) => settings.set_password(password.expose()),
         None => take_pgpassword(&mut settings),
@@ -61,26 +61,26 @@ pub(super) fn read(
     Some(settings)
 }
 
-fn url(written: &Database, at: &KeyPath, reading: &mut Loader<'_>) -> Option<DatabaseSettings> {
+fn url(written: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
     let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
-    let text = reading.take(at, written.url.as_deref().ok_or(missing))?;
+    let text = loader.take(at, written.url.as_deref().ok_or(missing))?;
     if let Some(place) = SecretRef::parse(text.trim()) {
-        let url = reading.read(at, &place)?;
+        let url = loader.read(at, &place)?;
         let settings =
-            DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), reading.directory);
+            DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), loader.directory);
         let cause = url
             .oddity()
             .map_or(String::new(), |odd| format!(" looks wrong ({odd})"));
-        return reading.take(
+        return loader.take(
             at,
             settings.map_err(|error| format!("{place}{cause}: {error}")),
         );
     }
-    let settings = reading.take(at, DatabaseSettings::below(text, reading.directory))?;
+    let settings = loader.take(at, DatabaseSettings::below(text, loader.directory))?;
     if settings.has_password() {
         let what = "the URL contains a password, which must not be stored in this file\n\
             hint: set `password = \"env:NAME\"`, or give the whole URL as \"env:NAME\"";
-        reading.error(at.clone(), what);
+        loader.error(at.clone(), what);
     }
     Some(settings)
 }

@@ -24,7 +24,7 @@ pub(super) const MERGE: &str = "destinations with `merge`";
 pub(super) fn limits(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> breaker::Limits {
     for (key, wrong) in [
         ("timeout", bounds::timeout(written.timeout)),
@@ -38,7 +38,7 @@ pub(super) fn limits(
             bounds::not_zero(&written.breaker_failures),
         ),
     ] {
-        reading.refuse(at(key), wrong);
+        loader.refuse(at(key), wrong);
     }
     breaker::Limits {
         failures: written.breaker_failures,
@@ -51,7 +51,7 @@ pub(super) fn refuse_others(
     kind: &str,
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) {
     let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
     for (key, is_given, of) in [
@@ -82,7 +82,7 @@ pub(super) fn refuse_others(
             } else {
                 kind
             };
-            reading.error(
+            loader.error(
                 at(key),
                 format!("this key applies only to {of}, not to {kind}\nhint: {hint}"),
             );
@@ -96,13 +96,13 @@ pub(super) fn queue(
     written: &Written,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
-    refuse_others("queue destinations", written, &at, reading);
+    refuse_others("queue destinations", written, &at, loader);
     let pace = Pace::new(written.max_concurrent, written.max_per_second);
     Destination {
         call: ConfiguredDestination::Queue(Box::new(Queue::new(url, written.timeout, pace))),
-        breaker: Breaker::new(limits(written, &at, reading).within(attempts)),
+        breaker: Breaker::new(limits(written, &at, loader).within(attempts)),
     }
 }
 
@@ -113,18 +113,18 @@ pub(super) fn postgres(
     database: Option<DatabaseSettings>,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let limits = limits(written, &at, reading);
-    refuse_others(DATABASE, written, &at, reading);
+    let limits = limits(written, &at, loader);
+    refuse_others(DATABASE, written, &at, loader);
     let inbox = written.inbox.unwrap_or(written.function.is_none());
     let function = match written.function.as_deref() {
-        Some(name) => Some(reading.take(&at("function"), postgres::function_name(name))?),
+        Some(name) => Some(loader.take(&at("function"), postgres::function_name(name))?),
         None if inbox => None,
         None => {
             let what = "events would be discarded, because the inbox is disabled and there is no function\n\
                  hint: set `function`";
-            reading.error(at("inbox"), what);
+            loader.error(at("inbox"), what);
             return None;
         }
     };
@@ -148,24 +148,24 @@ pub(super) fn postgres(
 pub(super) fn http(
     written: &Written,
     at: impl Fn(&str) -> KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let limits = limits(written, &at, reading);
-    refuse_others(HTTP, written, &at, reading);
+    let limits = limits(written, &at, loader);
+    refuse_others(HTTP, written, &at, loader);
     let secrets = written.secrets.iter().filter_map(|place| {
-        let value = reading.secret(&at("secrets"), place)?;
-        reading.take(&at("secrets"), Secret::new(value.expose()))
+        let value = loader.secret(&at("secrets"), place)?;
+        loader.take(&at("secrets"), Secret::new(value.expose()))
     });
     let secrets = secrets.collect();
     let url = written.url.as_deref().ok_or(
         "this key is required\nhint: set the URL to which events are posted, or set `database`",
     );
-    let url = reading.take(&at("url"), url.and_then(parse_url))?;
+    let url = loader.take(&at("url"), url.and_then(parse_url))?;
     if url
         .authority()
         .is_some_and(|authority| authority.as_str().contains('@'))
     {
-        reading.warn(
+        loader.warn(
             at("url"),
             "the user name and password in the URL are not sent\n\
             hint: make the destination verify the request signature instead",
@@ -180,9 +180,9 @@ pub(super) fn http(
         max_per_second: written.max_per_second,
         allow_private: written.allow_private,
     };
-    let call = reading.take(&at("url"), Http::new(settings, secrets))?;
+    let call = loader.take(&at("url"), Http::new(settings, secrets))?;
     if is_barred {
-        reading.warn(
+        loader.warn(
             at("url"),
             "the URL refers to the local host, so no events will be sent to it\nhint: set `allow_private = true`",
         );
@@ -221,7 +221,7 @@ pub(super) fn warn_of_endless_attempts(
     written: &Written,
     retry: &Retry,
     at: &KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) {
     let waits = retry.most.saturating_mul(retry.attempts.saturating_sub(1));
     let longest = written
@@ -232,6 +232,6 @@ pub(super) fn warn_of_endless_attempts(
         let what = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
             attempt count restarts\n\
             hint: lower `timeout`, `retry.attempts` or `retry.most`";
-        reading.warn(at.then("timeout"), what);
+        loader.warn(at.then("timeout"), what);
     }
 }

@@ -11,7 +11,7 @@ use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
 use hookgate_net::address::connectable;
-use hookgate_net::aws::AwsSettings;
+use hookgate_net::aws::{AwsSettings, queue_region};
 use serde::Deserialize;
 
 use super::file::Destination;
@@ -166,10 +166,17 @@ pub(crate) fn load_with(
     to: &DestinationFlags<'_>,
     offline: bool,
 ) -> Result<Loaded, Problems> {
-    Loader::load(path, |GatewayFile { queue, aws }, reading| {
-        reading.is_offline = offline;
-        reading.aws = AwsSettings {
-            region: aws.region.clone(),
+    Loader::load(path, |GatewayFile { queue, aws }, loader| {
+        loader.is_offline = offline;
+        // The gateway looks for its secrets in the same region.
+        let url = queue
+            .sqs
+            .url
+            .as_deref()
+            .filter(|_| matches!(queue.kind, QueueKind::Sqs));
+        let region = aws.region.as_deref().or(url.and_then(queue_region));
+        loader.aws = AwsSettings {
+            region: region.map(str::to_owned),
             endpoint: aws.endpoint.clone(),
         };
         let flag = |key: &str| {
@@ -179,36 +186,36 @@ pub(crate) fn load_with(
                 _ => "--to",
             }])
         };
-        let (written, backoff) = (written(to, &flag("secrets"), reading), Backoff::default());
+        let (written, backoff) = (written(to, &flag("secrets"), loader), Backoff::default());
         let destination = if postgres::is_url(to.url) {
-            let database = reading.take(&flag("url"), database::of_flag(to.url));
-            destination::postgres((NAME, &written), database, backoff.attempts, flag, reading)
+            let database = loader.take(&flag("url"), database::of_flag(to.url));
+            destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
         } else {
-            destination::http(&written, flag, reading)
+            destination::http(&written, flag, loader)
         };
         let limits = Limits::default();
         let at = |url: &str| QueueSettings::at(url, limits.visibility);
         let (queue, dead_letters, key) = match queue.kind {
             QueueKind::Embedded => {
-                let ([events, dead], key) = listener(queue.listen, reading)?;
+                let ([events, dead], key) = listener(queue.listen, loader)?;
                 (at(&events), Some(at(&dead)), Some(key))
             }
             QueueKind::Sqs => {
                 let key = KeyPath::new(&["queue", "sqs", "url"]);
-                let url = reading.take(
+                let url = loader.take(
                     &key,
                     queue
                         .sqs
                         .url
                         .ok_or("this key is required\nhint: set it to the queue's URL"),
                 )?;
-                reading.refuse(key, bounds::queue_url(&url));
+                loader.refuse(key, bounds::queue_url(&url));
                 let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
                 (at(&url).with(region, aws.endpoint), None, None)
             }
             QueueKind::Memory => {
                 let what = "an in-memory queue cannot be consumed\nhint: remove this key to use the embedded queue";
-                reading.error(KeyPath::new(&["queue", "kind"]), what);
+                loader.error(KeyPath::new(&["queue", "kind"]), what);
                 return None;
             }
         };
@@ -218,7 +225,7 @@ pub(crate) fn load_with(
             key,
             limits,
             backoff,
-            parking: ParkingSettings::File(reading.directory.join(PARKING)),
+            parking: ParkingSettings::File(loader.directory.join(PARKING)),
             admin: Some(ADMIN),
             routes: vec![Route::all_to(NAME)],
             destinations: [(NAME.to_owned(), destination?)].into(),
@@ -230,7 +237,7 @@ pub(crate) fn load_with(
 fn written(
     to: &DestinationFlags<'_>,
     secret_flag: &KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Destination {
     let here = std::env::current_dir().unwrap_or_default();
     let secrets = to.secrets.iter().filter_map(|text| {
@@ -238,7 +245,7 @@ fn written(
             "the value must be a secret reference: `env:NAME`, `file:PATH`, \
             `secretsmanager:NAME` or `ssm:NAME`",
         );
-        Some(reading.take(secret_flag, place)?.below(&here))
+        Some(loader.take(secret_flag, place)?.below(&here))
     });
     Destination {
         url: (!postgres::is_url(to.url)).then(|| to.url.to_owned()),
@@ -254,18 +261,18 @@ fn written(
     }
 }
 
-/// Returns the URLs of the embedded queue and its dead-letter queue, and the first access key whose secret is readable.
+/// Returns the URLs of the embedded queue and its dead-letter queue, and an access key whose secret is readable.
 fn listener(
     listen: Option<GatewayListener>,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<([String; 2], AccessKey)> {
     let at = KeyPath::new(&["queue", "listen"]);
     let missing = format!(
         "the section [queue.listen] is missing, so the queue cannot be consumed\nhint: {ADD_LISTENER}"
     );
-    let listen = reading.take(&at, listen.ok_or(missing))?;
+    let listen = loader.take(&at, listen.ok_or(missing))?;
     if listen.address().port() == 0 {
-        reading.error(
+        loader.error(
             at.then("address"),
             "the worker cannot find a gateway that listens on port 0\nhint: set a fixed port, such as 9324",
         );
@@ -273,16 +280,17 @@ fn listener(
     let (at, keys) = (at.then("access_keys"), &listen.access_keys);
     let readable = keys.iter().find(|(_, place)| {
         place
-            .below(reading.directory)
+            .below(loader.directory)
             .read(&ProcessEnvironment)
             .is_ok()
     });
-    // A key in AWS costs a request, so it is the last choice.
-    let readable = readable.or_else(|| keys.iter().find(|(_, place)| place.at_aws().is_some()));
+    // A key in AWS costs a request, so only one is tried: the one named `worker`, or else the first.
+    let in_aws = keys.iter().filter(|(_, place)| place.at_aws().is_some());
+    let readable = readable.or_else(|| in_aws.min_by_key(|(id, _)| *id != "worker"));
     let none = "no access key has a readable secret\n\
         hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
-    let (id, place) = reading.take(&at, readable.ok_or(none))?;
-    let key = reading.access_key(&at.then(id), id, place)?;
+    let (id, place) = loader.take(&at, readable.ok_or(none))?;
+    let key = loader.access_key(&at.then(id), id, place)?;
     Some((listen.urls(), key))
 }
 

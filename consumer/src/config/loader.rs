@@ -37,15 +37,15 @@ impl Loader<'_> {
         else {
             return Err(problems);
         };
-        let mut reading = Loader {
+        let mut loader = Loader {
             directory: path.parent().unwrap_or(Path::new("")),
             aws: AwsSettings::default(),
             is_offline: false,
             aws_secrets: SecretCache::default(),
             problems: problems.none(),
         };
-        let settings = make(file, &mut reading);
-        problems.extend_new(reading.problems);
+        let settings = make(file, &mut loader);
+        problems.extend_new(loader.problems);
         document.locate(&mut problems);
         match settings {
             Some(settings) if !problems.has_errors() => Ok(Loaded {

@@ -19,56 +19,56 @@ pub(super) fn read(
     file: &File,
     (written, merge): (&Written, &Table),
     destination: &KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
     let at = &destination.then("merge");
-    let limits = destination::limits(written, |key| destination.then(key), reading);
+    let limits = destination::limits(written, |key| destination.then(key), loader);
     destination::refuse_others(
         destination::MERGE,
         written,
         |key| destination.then(key),
-        reading,
+        loader,
     );
-    refuse_misplaced(merge, at, reading);
+    refuse_misplaced(merge, at, loader);
     let is_within = (1..=100_000).contains(&merge.max_events);
-    reading.refuse(
+    loader.refuse(
         at.then("max_events"),
         (!is_within).then_some("the value must be between 1 and 100000"),
     );
     let long = "the value must not exceed 1 minute, because each waiting event blocks its key";
-    reading.refuse(
+    loader.refuse(
         at.then("linger"),
         (merge.linger.as_millis() > 60_000).then_some(long),
     );
-    let table = reading.take(&at.then("table"), table_name(&merge.table))?;
+    let table = loader.take(&at.then("table"), table_name(&merge.table))?;
     let (target, statements) = match (&written.database, &merge.duckdb, &merge.stage) {
         (Some(name), None, None) => {
-            let settings = database::named(file, name, destination.then("database"), reading)?;
+            let settings = database::named(file, name, destination.then("database"), loader)?;
             (
                 MergeTarget::Postgres(Database::new(settings)),
                 Statements::new(Dialect::Postgres, table),
             )
         }
         (None, Some(path), None) => {
-            let file = reading.take(
+            let file = loader.take(
                 &at.then("duckdb"),
-                std::path::absolute(reading.directory.join(path)),
+                std::path::absolute(loader.directory.join(path)),
             )?;
             let program = merge.program.as_deref().unwrap_or(Path::new("duckdb"));
             let program = match program.components().count() {
                 1 => program.to_owned(),
-                _ => reading.directory.join(program),
+                _ => loader.directory.join(program),
             };
             (
                 MergeTarget::DuckDb(DuckDb { program, file }),
                 Statements::new(Dialect::DuckDb, table),
             )
         }
-        (None, None, Some(url)) => stage(url, merge, table, at, reading)?,
+        (None, None, Some(url)) => stage(url, merge, table, at, loader)?,
         _ => {
             let what = "exactly one merge target is required\n\
                 hint: set one of the destination's `database`, `merge.duckdb` or `merge.stage`";
-            reading.error(at.clone(), what);
+            loader.error(at.clone(), what);
             return None;
         }
     };
@@ -86,7 +86,7 @@ pub(super) fn read(
     })
 }
 
-fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Loader<'_>) {
+fn refuse_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
     let (duckdb, stage) = (
         ("duckdb", merge.duckdb.is_some()),
         ("stage", merge.stage.is_some()),
@@ -100,7 +100,7 @@ fn refuse_misplaced(merge: &Table, at: &KeyPath, reading: &mut Loader<'_>) {
         ("secret", merge.secret.is_some(), stage),
     ] {
         if is_given && !is_there {
-            reading.error(
+            loader.error(
                 at.then(key),
                 format!("this key requires `merge.{needed}`\nhint: remove this key"),
             );
@@ -113,22 +113,22 @@ fn stage(
     merge: &Table,
     table: &str,
     at: &KeyPath,
-    reading: &mut Loader<'_>,
+    loader: &mut Loader<'_>,
 ) -> Option<(MergeTarget, Statements)> {
     let key = access_key(
         at,
         merge.access_key.as_deref(),
         merge.secret.as_ref(),
-        reading,
+        loader,
     );
     let endpoint = merge.endpoint.as_deref();
     let endpoint =
-        endpoint.and_then(|url| reading.take(&at.then("endpoint"), destination::parse_url(url)));
-    let location = reading.take(&at.then("stage"), Location::read(url))?;
+        endpoint.and_then(|url| loader.take(&at.then("endpoint"), destination::parse_url(url)));
+    let location = loader.take(&at.then("stage"), Location::read(url))?;
     // The credentials in the environment are for AWS and must not be sent to Google.
     let keyless = "this key is required for gs://\n\
         hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
-    reading.refuse(
+    loader.refuse(
         at.then("access_key"),
         (location.is_google && merge.access_key.is_none()).then_some(keyless),
     );
@@ -145,7 +145,7 @@ fn stage(
         _ => Err("the value must be \"snowflake\" or \"bigquery\"\n\
              hint: choose the warehouse that loads the staged files"),
     };
-    let statements = Statements::new(reading.take(&at.then("warehouse"), dialect)?, table);
+    let statements = Statements::new(loader.take(&at.then("warehouse"), dialect)?, table);
     let stage = Stage::new(StageSettings {
         location,
         region: merge.region.clone(),

@@ -14,7 +14,7 @@ use crate::telemetry::Telemetry;
 /// The maximum number of outbox rows held in memory per destination. Each row can be up to 1 MiB.
 const MAX_AT_ONCE: usize = 1_000;
 
-pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Option<Relay> {
+pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Option<Relay> {
     let at = |key| KeyPath::new(&["outbox", key]);
     let parking = &file.parking;
     for (table, is_given) in [
@@ -27,16 +27,16 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
     ] {
         let what = "this section is only for workers, but a file with [outbox] configures a relay\n\
              hint: use separate files for the worker and the relay";
-        reading.refuse(KeyPath::new(&[table]), is_given.then_some(what));
+        loader.refuse(KeyPath::new(&[table]), is_given.then_some(what));
     }
     let none = "no destinations are configured\n\
         hint: add [destinations.NAME] for each value in the outbox's `destination` column";
-    reading.refuse(
+    loader.refuse(
         KeyPath::new(&["destinations"]),
         file.destinations.is_empty().then_some(none),
     );
     let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
-    reading.refuse(
+    loader.refuse(
         at("poll"),
         (!is_within).then_some("the value must be between 1 ms and 1 minute"),
     );
@@ -45,27 +45,27 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
     for (name, written) in &file.destinations {
         let at = |key: &str| KeyPath::new(&["destinations", name, key]);
         let many = "the value must not exceed 1000\nhint: lower the value and run more relays";
-        reading.refuse(
+        loader.refuse(
             at("max_concurrent"),
             (written.max_concurrent > MAX_AT_ONCE).then_some(many),
         );
         let made = match (&written.database, &written.queue) {
             (Some(_), _) => {
                 let what = "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
-                reading.error(at("database"), what);
+                loader.error(at("database"), what);
                 None
             }
             (None, Some(url)) => {
-                reading.refuse(at("queue"), bounds::queue_url(url.trim()));
+                loader.refuse(at("queue"), bounds::queue_url(url.trim()));
                 Some(destination::queue(
                     url.trim(),
                     written,
                     file.retry.attempts,
                     at,
-                    reading,
+                    loader,
                 ))
             }
-            (None, None) => destination::http(written, at, reading),
+            (None, None) => destination::http(written, at, loader),
         };
         destinations.extend(made.map(|made| (name.clone(), made)));
         lanes.push(DestinationLimits {
@@ -74,14 +74,14 @@ pub(super) fn read(file: &File, outbox: &Outbox, reading: &mut Loader<'_>) -> Op
             timeout: written.timeout,
         });
     }
-    let access = super::admin::access(&file.admin, reading);
-    let backoff = backoff(&file.retry, reading);
+    let access = super::admin::access(&file.admin, loader);
+    let backoff = backoff(&file.retry, loader);
     let missing = "this key is required\n\
         hint: set it to the name of the database in [databases] that contains the outbox";
-    let named = reading.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
-    refuse_unused(file, reading);
+    let named = loader.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
+    refuse_unused(file, loader);
     Some(Relay {
-        outbox: relay::Outbox::new(database::named(file, named, at("database"), reading)?),
+        outbox: relay::Outbox::new(database::named(file, named, at("database"), loader)?),
         poll: outbox.poll,
         backoff,
         admin: file.admin.listen,

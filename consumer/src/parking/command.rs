@@ -197,7 +197,7 @@ impl Command {
             match self.what {
                 CommandKind::List | CommandKind::Show => {}
                 CommandKind::Retry | CommandKind::Replay => {
-                    change.add(&row.key, vec![], KeyState::Retry)
+                    change.add(&row.key, vec![], KeyState::Retry);
                 }
                 CommandKind::Stop => change.add(&row.key, vec![], KeyState::Parked),
                 CommandKind::Skip => change.add(

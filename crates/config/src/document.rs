@@ -46,13 +46,13 @@ impl Document {
     /// be read or is not TOML.
     pub fn read<T: Shape>(
         file: &Path,
-        surroundings: &impl Environment,
+        environment: &impl Environment,
         problems: &mut Problems,
     ) -> Option<(Self, T)> {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
-            Some(name) => problem::set(name, surroundings.variable(name), problems),
-            None if in_s3(file).is_some() => problem::fetched(surroundings.object(), problems),
-            None => problem::readable(surroundings.file(file), T::WRITTEN_BY, problems),
+            Some(name) => problem::set(name, environment.variable(name), problems),
+            None if in_s3(file).is_some() => problem::fetched(environment.object(), problems),
+            None => problem::readable(environment.file(file), T::WRITTEN_BY, problems),
         }?;
         match text.contains('\n') {
             true => Self::parse(&text, problems),

@@ -60,3 +60,9 @@ pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConf
     }
     loader.load().await
 }
+
+/// Returns the region in the URL of an SQS queue, or `None` if the URL does not point to AWS.
+pub fn queue_region(url: &str) -> Option<&str> {
+    let host = url.strip_prefix("https://sqs.")?.split('/').next()?;
+    host.split_once(".amazonaws.com").map(|(region, _)| region)
+}

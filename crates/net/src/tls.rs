@@ -22,7 +22,18 @@ pub fn roots(certificates: impl IntoIterator<Item = CertificateDer<'static>>) ->
 
 /// Returns the certificate authorities that the system trusts. The store is empty if it has none.
 pub fn system_roots() -> RootCertStore {
-    roots(rustls_native_certs::load_native_certs().certs)
+    try_system_roots().unwrap_or_else(|_| RootCertStore::empty())
+}
+
+/// Returns the certificate authorities that the system trusts, or the reason why there are none.
+pub(crate) fn try_system_roots() -> Result<RootCertStore, String> {
+    let found = rustls_native_certs::load_native_certs();
+    let roots = roots(found.certs);
+    match (roots.is_empty(), found.errors.first()) {
+        (false, _) => Ok(roots),
+        (true, Some(error)) => Err(error.to_string()),
+        (true, None) => Err("the system's certificate store is empty".into()),
+    }
 }
 
 /// Starts a client configuration, for callers that verify the server's certificate themselves.

@@ -33,6 +33,9 @@ pub struct LogSettings<'a> {
     pub default_filter: &'a str,
     /// Whether lines in the text format include their target.
     pub show_target: bool,
+    /// If true, JSON lines use [`JsonFormat`], which adds the [`LogContext`]. Otherwise they use the standard format of
+    /// `tracing-subscriber`.
+    pub json_context: bool,
     /// The modules that a filter can name instead of a target.
     pub modules: FilterModules,
 }
@@ -57,6 +60,7 @@ impl LogSettings<'_> {
             LogFormat::Text => registry
                 .with(layer.event_format(TextFormat { show_target }))
                 .init(),
+            LogFormat::Json if !self.json_context => registry.with(layer.json()).init(),
             LogFormat::Json => registry.with(layer.json().event_format(JsonFormat)).init(),
         }
         warning

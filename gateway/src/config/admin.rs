@@ -9,15 +9,15 @@ use super::secret::{Environment, SecretRef};
 impl LoadedConfig {
     /// Reads the admin listener's token. Returns `None` if no token is configured, or `None` and an error if it is
     /// unusable.
-    pub fn admin_token(&self, surroundings: &impl Environment) -> (Option<AdminToken>, Problems) {
+    pub fn admin_token(&self, environment: &impl Environment) -> (Option<AdminToken>, Problems) {
         let mut problems = self.problems.none();
         let path = KeyPath::new(&["admin", "token"]);
         let key = self.settings.admin_token.as_ref().and_then(|at| {
-            if let Some(oddity) = at.read(surroundings).ok().and_then(|value| value.oddity()) {
+            if let Some(oddity) = at.read(environment).ok().and_then(|value| value.oddity()) {
                 let what = format!("{at} looks wrong: {oddity}");
                 problems.add(Problem::warning(path.clone(), what));
             }
-            let key = token(at, surroundings);
+            let key = token(at, environment);
             key.map_err(|what| problems.add(Problem::error(path.clone(), what)))
                 .ok()
         });
@@ -27,7 +27,7 @@ impl LoadedConfig {
 }
 
 /// Reads a token and checks that it is long enough and valid in an HTTP header.
-pub fn token(at: &SecretRef, surroundings: &impl Environment) -> Result<AdminToken, String> {
-    let value = at.read(surroundings)?;
+pub fn token(at: &SecretRef, environment: &impl Environment) -> Result<AdminToken, String> {
+    let value = at.read(environment)?;
     AdminToken::new(value.expose()).map_err(|error| format!("{at}: {error}"))
 }

@@ -149,7 +149,7 @@ impl LoadedConfig {
     /// loaded.
     pub fn consumers(
         &self,
-        surroundings: &impl Environment,
+        environment: &impl Environment,
     ) -> (AccessKeys, Option<TlsAcceptor>, Problems) {
         let mut problems = self.problems.none();
         let mut keys = AccessKeys::new();
@@ -158,7 +158,7 @@ impl LoadedConfig {
         };
         for (id, place) in &settings.access_keys {
             let path = at("access_keys").then(id);
-            let secret = place.read(surroundings).and_then(|value| {
+            let secret = place.read(environment).and_then(|value| {
                 if let Some(oddity) = value.oddity() {
                     let what = format!("{place} looks wrong: {oddity}");
                     problems.add(Problem::warning(path.clone(), what));

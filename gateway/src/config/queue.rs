@@ -333,19 +333,13 @@ fn sqs(queue: &Queue, aws: &Aws, problems: &mut Problems) -> SqsSettings {
         problems.add_new(problem.hint("remove this key"));
     }
     SqsSettings {
-        aws: aws.settings(region_of(&url), problems),
+        aws: aws.settings(hookgate_net::aws::queue_region(&url), problems),
         url,
         timeout: Timing::default().enqueue_timeout,
         linger: sqs.linger.0,
         batches: sqs.batches,
         max_bytes: queue.max_message.0.min(MAX_MESSAGE),
     }
-}
-
-/// Extracts the region from an SQS queue URL. Returns `None` if the URL is not a standard AWS URL.
-pub(super) fn region_of(url: &str) -> Option<&str> {
-    let host = url.strip_prefix("https://sqs.")?.split('/').next()?;
-    host.split_once(".amazonaws.com").map(|(region, _)| region)
 }
 
 fn sqs_too_deep() -> Problem {

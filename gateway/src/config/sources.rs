@@ -32,7 +32,7 @@ impl LoadedConfig {
     pub fn tenants(
         &self,
         plugins: &impl PluginCatalog,
-        surroundings: &impl Environment,
+        environment: &impl Environment,
         telemetry: &Telemetry,
         keys: Option<&Arc<KeyCache>>,
     ) -> (Tenants, Problems) {
@@ -40,7 +40,7 @@ impl LoadedConfig {
         let about = SourceContext { keys, telemetry };
         let mut build = |settings: &SourceSettings| {
             let (state, policy, found) =
-                prepare(settings, &self.settings, plugins, surroundings, &about);
+                prepare(settings, &self.settings, plugins, environment, &about);
             problems.add_all(found);
             let metrics = telemetry.source(&settings.tenant, &settings.name);
             let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
@@ -74,13 +74,13 @@ fn prepare(
     source: &SourceSettings,
     settings: &Settings,
     plugins: &impl PluginCatalog,
-    surroundings: &impl Environment,
+    environment: &impl Environment,
     about: &SourceContext<'_>,
 ) -> PreparedSource {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {
         let mut problems = vec![plugins.lacks(&source.plugin, path.then("plugin"))];
-        problems.extend(secrets::unreadable(source, surroundings, &path));
+        problems.extend(secrets::unreadable(source, environment, &path));
         let policy = policy::policy(source, &ProviderFacts::default(), &settings.timing);
         return (Err(unavailable(&problems)), policy, problems);
     };
@@ -88,7 +88,7 @@ fn prepare(
     let provider = ProviderFacts::of(manifest);
     let policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &policy, &path);
-    let secrets = secrets::read(source, manifest, surroundings, &path, &mut problems);
+    let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let errors: Vec<_> = problems
         .iter()
@@ -98,7 +98,7 @@ fn prepare(
         return (Err(unavailable(errors)), policy, problems);
     }
     let mut options = with_defaults(manifest, source);
-    options.extend(key_names(source, manifest, &options, surroundings));
+    options.extend(key_names(source, manifest, &options, environment));
     let ready = ready(source, Arc::clone(&plugin), secrets, options, about);
     let found =
         options::try_out(source, &ready, &path).map(|found| options::merged(found, &mut problems));
@@ -189,7 +189,7 @@ fn key_names(
     source: &SourceSettings,
     manifest: &Manifest,
     given: &BTreeMap<String, String>,
-    surroundings: &impl Environment,
+    environment: &impl Environment,
 ) -> BTreeMap<String, String> {
     let names = |secret: &str| {
         let form = manifest
@@ -198,7 +198,7 @@ fn key_names(
             .unwrap_or_default();
         let form = source.key_forms.get(secret).copied().unwrap_or(form);
         let values = source.secrets.get(secret).into_iter().flatten();
-        let values = values.filter_map(|at| at.read(surroundings).ok());
+        let values = values.filter_map(|at| at.read(environment).ok());
         let names = values.filter_map(|value| form.name_of(value.expose()).map(str::to_owned));
         names.collect::<Vec<_>>().join(" ")
     };

@@ -17,7 +17,7 @@ use hookgate_plugin_host::SandboxLimits;
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::{FetchSettings, PluginDirectory, Settings};
 use super::units::Ttl;
-use super::{Config, listen, queue, sizes};
+use super::{Config, listen, sizes};
 use crate::http;
 use crate::providers::registry::PinnedDigests;
 
@@ -25,7 +25,12 @@ use crate::providers::registry::PinnedDigests;
 /// `problems`.
 pub(super) fn validate(config: &Config, directory: &Path, problems: &mut Problems) -> Settings {
     positive(config, problems);
-    let queue_region = config.queue.sqs.url.as_deref().and_then(queue::region_of);
+    let queue_region = config
+        .queue
+        .sqs
+        .url
+        .as_deref()
+        .and_then(hookgate_net::aws::queue_region);
     let settings = Settings {
         listen: address(&config.server.listen, "server", problems),
         admin_listen: address(&config.admin.listen, "admin", problems),

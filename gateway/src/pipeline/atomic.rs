@@ -17,21 +17,21 @@ use crate::telemetry::Step;
 
 impl<B: Backend> Gateway<B> {
     /// Accepts an event, unless it is a duplicate or is rejected under backpressure.
-    pub(super) async fn accept(&self, fused: &B::Fused, work: &PendingEvent) -> StepResult {
-        let look = || fused.look(work.key.claim_key());
+    pub(super) async fn accept(&self, atomic: &B::Atomic, work: &PendingEvent) -> StepResult {
+        let look = || atomic.look(work.key.claim_key());
         match self.admit(look, work).await {
             StepResult::Goes => {}
             ended => return ended,
         }
         let started = Instant::now();
-        let flow = self.transact(fused, work).await;
+        let flow = self.transact(atomic, work).await;
         self.telemetry
             .step(&work.source.metrics, Step::Accept, started.elapsed());
         flow
     }
 
-    async fn transact(&self, fused: &B::Fused, work: &PendingEvent) -> StepResult {
-        let mut grant = work.first_grant(fused.queue_name(), self.clock.wall_ms());
+    async fn transact(&self, atomic: &B::Atomic, work: &PendingEvent) -> StepResult {
+        let mut grant = work.first_grant(atomic.queue_name(), self.clock.wall_ms());
         let mut closes = None;
         loop {
             let late = self.is_late(&grant, Duration::ZERO);
@@ -42,7 +42,7 @@ impl<B: Backend> Gateway<B> {
             let claim = self.accepted_claim(work, &grant, ClaimToken::new());
             let key = work.key.claim_key().to_owned();
             failpoint::here(failpoint::BEFORE_CLAIM);
-            let accepted = fused
+            let accepted = atomic
                 .accept(AcceptRequest {
                     key,
                     claim,
@@ -77,9 +77,9 @@ impl<B: Backend> Gateway<B> {
             }
             let asked = ReopenRequest {
                 generation: found.generation,
-                queue: Some(fused.queue_name().to_owned()),
+                queue: Some(atomic.queue_name().to_owned()),
             };
-            match fused.forget(work.key.claim_key(), &asked).await {
+            match atomic.forget(work.key.claim_key(), &asked).await {
                 Ok(true) => self.tell_redelivered(work),
                 Ok(false) => {}
                 Err(error) => return StepResult::Ended(super::store_failed(&error)),

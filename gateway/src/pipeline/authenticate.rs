@@ -95,7 +95,7 @@ impl<B: Backend> Gateway<B> {
         loop {
             let now = || self.clock.monotonic();
             let asked = self
-                .apart
+                .offload
                 .ask(&source.tenant, ready, delivery, deadline, now);
             let handled = asked.await.map_err(|_| {
                 let reason = "the tenant's other large or expensive deliveries kept its plugin threads busy \

@@ -197,17 +197,17 @@ mod tests {
     }
 
     async fn ask(
-        apart: &OffloadPool,
+        offload: &OffloadPool,
         tenant: &str,
         ready: &ReadySource,
         body: usize,
         at: u64,
     ) -> bool {
-        asked(apart, tenant, ready, (body, HeaderMap::new()), at).await
+        asked(offload, tenant, ready, (body, HeaderMap::new()), at).await
     }
 
     async fn asked(
-        apart: &OffloadPool,
+        offload: &OffloadPool,
         tenant: &str,
         ready: &ReadySource,
         (body, headers): (usize, HeaderMap),
@@ -225,38 +225,38 @@ mod tests {
         let tenant = Name::new(tenant).unwrap();
         let deadline = Instant::now() + Duration::from_millis(500);
         let now = || Duration::from_secs(at);
-        let asked = apart.ask(&tenant, ready, &delivery, deadline, now).await;
+        let asked = offload.ask(&tenant, ready, &delivery, deadline, now).await;
         matches!(asked, Ok(Ok(_)))
     }
 
     /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
     #[tokio::test]
     async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
-        let apart = OffloadPool {
+        let offload = OffloadPool {
             each: 1,
             ..OffloadPool::default()
         };
         let ((busy, _, end), (other, _, other_ends)) = (ready(0), ready(0));
-        let first = ask(&apart, "busy", &busy, LARGE, 0);
+        let first = ask(&offload, "busy", &busy, LARGE, 0);
         let others = async {
-            assert!(ask(&apart, "busy", &busy, LARGE - 1, 0).await, "small");
-            assert!(!ask(&apart, "busy", &busy, LARGE, 0).await, "no place");
+            assert!(ask(&offload, "busy", &busy, LARGE - 1, 0).await, "small");
+            assert!(!ask(&offload, "busy", &busy, LARGE, 0).await, "no place");
             other_ends.send(()).unwrap();
-            assert!(ask(&apart, "other", &other, LARGE, 0).await);
+            assert!(ask(&offload, "other", &other, LARGE, 0).await);
             end.send(()).unwrap();
         };
         let (first, ()) = tokio::join!(first, others);
         assert!(first);
         end.send(()).unwrap();
-        assert!(ask(&apart, "busy", &busy, LARGE, 0).await, "it is free");
+        assert!(ask(&offload, "busy", &busy, LARGE, 0).await, "it is free");
     }
 
     #[tokio::test]
     async fn after_a_long_call_a_source_is_asked_elsewhere_for_a_minute() {
         for (fuel, elsewhere) in [(LONG, [false, true, true]), (LONG - 1, [false; 3])] {
-            let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(fuel));
+            let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(fuel));
             for at in [100, 101, 159] {
-                assert!(ask(&apart, "t", &ready, 1, at).await);
+                assert!(ask(&offload, "t", &ready, 1, at).await);
             }
             let here = current().id();
             let ran = plugin.ran_on.lock().unwrap().clone();
@@ -265,17 +265,19 @@ mod tests {
                 elsewhere
             );
         }
-        let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
-        assert!(ask(&apart, "t", &ready, 1, 100).await && ask(&apart, "t", &ready, 1, 160).await);
+        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        assert!(
+            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 160).await
+        );
         assert_eq!(*plugin.ran_on.lock().unwrap(), [current().id(); 2]);
         let coded = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
-        assert!(asked(&apart, "t", &ready, (1, coded), 300).await);
+        assert!(asked(&offload, "t", &ready, (1, coded), 300).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[2], current().id());
     }
 
     #[tokio::test]
     async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
-        let (apart, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
+        let (offload, (ready, plugin, _end)) = (OffloadPool::default(), ready(LONG));
         let about = LogContext {
             tenant: Name::new("t").unwrap(),
             source: Name::new("s").unwrap(),
@@ -283,7 +285,7 @@ mod tests {
         };
         let expected = Some(about.to_string());
         let both = async {
-            ask(&apart, "t", &ready, 1, 100).await && ask(&apart, "t", &ready, 1, 101).await
+            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 101).await
         };
         assert!(about.during(both).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[1], current().id());

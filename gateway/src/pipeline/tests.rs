@@ -128,15 +128,15 @@ fn memory() -> TestGateway<MemoryPair> {
 }
 
 /// A backend that uses the embedded database as both claim store and queue, with atomic acceptance.
-struct Fused {
+struct EmbeddedBackend {
     embedded: Embedded,
     _directory: tempfile::TempDir,
 }
 
-impl Backend for Fused {
+impl Backend for EmbeddedBackend {
     type Store = Embedded;
     type Queue = Embedded;
-    type Fused = Embedded;
+    type Atomic = Embedded;
 
     fn store(&self) -> &Embedded {
         &self.embedded
@@ -146,7 +146,7 @@ impl Backend for Fused {
         &self.embedded
     }
 
-    fn fused(&self) -> Option<&Embedded> {
+    fn atomic(&self) -> Option<&Embedded> {
         Some(&self.embedded)
     }
 
@@ -155,12 +155,12 @@ impl Backend for Fused {
     }
 }
 
-fn embedded() -> TestGateway<Fused> {
+fn embedded() -> TestGateway<EmbeddedBackend> {
     TestGateway::new(|clock| {
         let directory = tempfile::tempdir().unwrap();
         let window = Duration::from_secs(300);
         let embedded = Embedded::open(directory.path(), Arc::clone(clock), window).unwrap();
-        Fused {
+        EmbeddedBackend {
             embedded,
             _directory: directory,
         }
@@ -490,7 +490,7 @@ impl EventQueue for Scripted {
 impl Backend for Scripted {
     type Store = MemoryStore;
     type Queue = Self;
-    type Fused = std::convert::Infallible;
+    type Atomic = std::convert::Infallible;
 
     fn store(&self) -> &MemoryStore {
         &self.pair.store

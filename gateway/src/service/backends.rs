@@ -64,7 +64,7 @@ pub(crate) enum AnyQueue {
 pub(crate) struct Backends {
     store: AnyStore,
     queue: AnyQueue,
-    fused: Option<Arc<Embedded>>,
+    atomic: Option<Arc<Embedded>>,
     /// The measured clock skew of each remote backend.
     pub(crate) skews: Vec<Arc<ClockSkew>>,
 }
@@ -139,11 +139,11 @@ impl Backends {
                 AnyStore::Redis(Box::new(store))
             }
         };
-        let mut fused = None;
+        let mut atomic = None;
         let queue = match &settings.queue {
             QueueSettings::Store => {
                 let database = store.database().ok_or(BackendOpenError::NoQueue)?;
-                fused = Some(Arc::clone(database));
+                atomic = Some(Arc::clone(database));
                 AnyQueue::Embedded(Arc::clone(database))
             }
             QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
@@ -159,7 +159,7 @@ impl Backends {
         Ok(Self {
             store,
             queue,
-            fused,
+            atomic,
             skews,
         })
     }
@@ -265,7 +265,7 @@ impl Backends {
 impl Backend for Backends {
     type Store = AnyStore;
     type Queue = AnyQueue;
-    type Fused = Embedded;
+    type Atomic = Embedded;
 
     fn store(&self) -> &AnyStore {
         &self.store
@@ -275,8 +275,8 @@ impl Backend for Backends {
         &self.queue
     }
 
-    fn fused(&self) -> Option<&Embedded> {
-        self.fused.as_deref()
+    fn atomic(&self) -> Option<&Embedded> {
+        self.atomic.as_deref()
     }
 
     fn browse(&self) -> Option<&dyn Browse> {

@@ -133,12 +133,7 @@ async fn every_kind_of_refusal_is_kept_with_the_status_that_its_sender_got() {
             "unknown-source",
             "no such",
         ),
-        (
-            empty("DELETE", ORDERS),
-            405,
-            "method",
-            "do not accept the method DELETE",
-        ),
+        (empty("DELETE", ORDERS), 405, "method", "the method DELETE"),
         (head(10).into(), 408, "too-slow", "only 3 bytes"),
         (
             head(300_000).into(),

@@ -29,7 +29,7 @@ pub(super) enum ParkingAccess {
     File(FileParking),
     Table(DynamoParking),
     Database(PostgresParking),
-    Worker(AdminEndpoint),
+    Worker(Box<AdminEndpoint>),
 }
 
 impl ParkingAccess {
@@ -51,7 +51,7 @@ impl ParkingAccess {
             }
         };
         match opened {
-            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.endpoint(true)?)),
+            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.endpoint(true)?.into())),
             opened => opened.map(Self::File).map_err(failed),
         }
     }

@@ -83,10 +83,10 @@ impl AwsHttpClient {
     }
 
     pub(super) fn new(timeout: Duration, compared: Option<SkewMonitor>) -> Self {
-        let roots = tls::system_roots();
-        if roots.is_empty() {
-            tracing::warn!(target: LOG_TARGET, "no root certificates were found: TLS connections to AWS will fail");
-        }
+        let roots = tls::try_system_roots().unwrap_or_else(|error| {
+            tracing::warn!(target: LOG_TARGET, %error, "no root certificates were found: TLS connections to AWS will fail");
+            rustls::RootCertStore::empty()
+});
         let tls = tls::client_config(roots);
         Self {
             timeout,

@@ -96,6 +96,10 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
 
 /// Compares two values without revealing through timing where they differ. It does so by comparing their HMACs under a
 /// random per-process key.
+///
+/// # Panics
+///
+/// Panics if the system's random number generator fails.
 pub fn equal(a: &[u8], b: &[u8]) -> bool {
     static KEY: OnceLock<hmac::Key> = OnceLock::new();
     let key = KEY.get_or_init(|| {

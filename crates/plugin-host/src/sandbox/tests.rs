@@ -13,6 +13,7 @@ use hookgate_test_guests::{
 };
 
 use super::*;
+use crate::Plugin as _;
 use crate::crypto::{Key, KeyForm, PublicKey};
 use crate::delivery::{RejectKind, Verdict};
 

@@ -120,7 +120,7 @@ fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
             };
             writeln!(
                 out,
-                "{} over {:?}, in {} as {}{prefix}; the key is the secret as {}",
+                "{} over {:?}, in {} as {}{prefix}; key form: {}",
                 scheme.algorithm, scheme.signed, scheme.header, written.encoding, scheme.form
             )?;
             match &scheme.time {

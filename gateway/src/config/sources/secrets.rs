@@ -18,7 +18,7 @@ pub(super) struct SourceSecrets {
 /// Returns an error for each secret that cannot be read. The values are not decoded, because that requires a plugin.
 pub(super) fn unreadable(
     source: &SourceSettings,
-    surroundings: &impl Environment,
+    environment: &impl Environment,
     path: &KeyPath,
 ) -> impl Iterator<Item = Problem> {
     let all = source
@@ -26,7 +26,7 @@ pub(super) fn unreadable(
         .iter()
         .flat_map(|(name, refs)| refs.iter().map(move |at| (name, at)));
     all.filter_map(move |(name, at)| {
-        let what = at.read(surroundings).err()?;
+        let what = at.read(environment).err()?;
         Some(Problem::error(path.then("secrets").then(name), what))
     })
 }
@@ -35,7 +35,7 @@ pub(super) fn unreadable(
 pub(super) fn read(
     source: &SourceSettings,
     manifest: &Manifest,
-    surroundings: &impl Environment,
+    environment: &impl Environment,
     path: &KeyPath,
     problems: &mut Vec<Problem>,
 ) -> SourceSecrets {
@@ -51,7 +51,7 @@ pub(super) fn read(
         let mut values = Vec::new();
         for at in refs {
             let path = path.then("secrets").then(name);
-            let value = match at.read(surroundings) {
+            let value = match at.read(environment) {
                 Ok(value) => value,
                 Err(what) => {
                     problems.push(Problem::error(path, what));

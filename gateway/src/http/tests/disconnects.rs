@@ -85,7 +85,7 @@ impl EventQueue for Gated {
 impl Backend for Gated {
     type Store = Self;
     type Queue = Self;
-    type Fused = Infallible;
+    type Atomic = Infallible;
 
     fn store(&self) -> &Self {
         self

@@ -101,7 +101,7 @@ impl EventQueue for Weak {
 impl Backend for Weak {
     type Store = Self;
     type Queue = Self;
-    type Fused = std::convert::Infallible;
+    type Atomic = std::convert::Infallible;
 
     fn store(&self) -> &Self {
         self

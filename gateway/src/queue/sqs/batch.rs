@@ -169,7 +169,7 @@ impl BatchSender {
             }
             CallFailure::Busy(text) => answer_all(batch, || QueueError::Busy(text.clone())),
             CallFailure::Ambiguous(text) => {
-                answer_all(batch, || QueueError::Ambiguous(text.clone()))
+                answer_all(batch, || QueueError::Ambiguous(text.clone()));
             }
         }
         None

@@ -181,7 +181,7 @@ impl Cluster {
                             CallErrorKind::Busy,
                             node.name(),
                             "the server reported no hash slots",
-                        ))
+                        ));
                     }
                 },
                 // The query is read-only, so an ambiguous failure is safe to report as busy.

@@ -310,7 +310,7 @@ impl EventQueue for Faulty {
 impl Backend for Faulty {
     type Store = Self;
     type Queue = Self;
-    type Fused = Infallible;
+    type Atomic = Infallible;
 
     fn store(&self) -> &Self {
         self

@@ -49,12 +49,12 @@ async fn a_taker_that_sends_inside_the_window_adds_nothing(bench: impl StoreBenc
 
 /// A backend under test that can claim and enqueue an event in one transaction.
 trait FusedBench: StoreBench + QueueBench {
-    type Fused: AtomicAccept;
+    type Atomic: AtomicAccept;
 
-    fn fused(&self) -> &Self::Fused;
+    fn atomic(&self) -> &Self::Atomic;
 
     async fn accept(&self, acceptance: &AcceptRequest) -> AcceptResult {
-        self.fused().accept(acceptance.clone()).await.unwrap()
+        self.atomic().accept(acceptance.clone()).await.unwrap()
     }
 
     fn acceptance(&self, key: &str, answer: &str) -> AcceptRequest {
@@ -71,9 +71,9 @@ trait FusedBench: StoreBench + QueueBench {
 }
 
 impl FusedBench for super::bench::Bench<hookgate::embedded::Embedded> {
-    type Fused = hookgate::embedded::Embedded;
+    type Atomic = hookgate::embedded::Embedded;
 
-    fn fused(&self) -> &Self::Fused {
+    fn atomic(&self) -> &Self::Atomic {
         &self.backend
     }
 }
@@ -203,10 +203,10 @@ macro_rules! pair {
 
 pair!(memory, embedded, aws);
 
-mod fused {
+mod atomic {
     use super::super::bench::embedded;
 
-    macro_rules! fused {
+    macro_rules! atomic {
         ($($case:ident),* $(,)?) => {$(
             #[tokio::test]
             async fn $case() {
@@ -215,7 +215,7 @@ mod fused {
         )*};
     }
 
-    fused!(
+    atomic!(
         an_acceptance_is_a_claim_and_a_message_at_once,
         an_acceptance_looks_for_duplicates_inside_its_transaction,
         an_open_record_is_closed_by_its_token_with_its_generation,

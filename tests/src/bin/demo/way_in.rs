@@ -151,7 +151,7 @@ async fn deliver_copies(book: &mut Book, ingress: SocketAddr) -> Result<(), Fail
     say(&format!(
         "  {:<58} {:<22} {}",
         "generic hmac, 32 concurrent copies",
-        "accepted once",
+        if fits { "accepted once" } else { "unexpected" },
         statuses.join(", ")
     ));
     Ok(())

@@ -91,3 +91,24 @@ async fn the_worker_reads_its_secrets_from_aws_and_names_those_that_it_cannot_re
         "{outage}"
     );
 }
+
+#[tokio::test]
+async fn a_database_url_and_the_gateways_access_key_can_be_in_aws_too() {
+    let account = Account::new().await;
+    let write = |file, text| std::fs::write(account.directory.path().join(file), text).unwrap();
+
+    write(
+        "worker.toml",
+        "[databases.main]\nurl = 'ssm:/worker/database'\n",
+    );
+    let url = "postgres://worker:hush@127.0.0.1:1/shop";
+    account.put_parameter("/worker/database", url).await;
+    let unreachable = output(&account, "migrate", 1).await;
+    assert!(unreachable.contains("127.0.0.1:1"), "{unreachable}");
+
+    let listen = "[queue.listen]\naddress = '127.0.0.1:1'\naccess_keys = { a = 'ssm:/missing', worker = 'ssm:/worker/queue' }\n";
+    write("hookgate.toml", listen);
+    account.put_parameter("/worker/queue", OLD).await;
+    let run = command(&account, "run --to http://localhost:1/");
+    Worker::spawn(run, account.directory.path()).await.unwrap();
+}
