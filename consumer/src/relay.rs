@@ -238,7 +238,8 @@ impl Relay {
         }
     }
 
-    /// Prunes the counters in `processed_events` that give each outbox row of an event a distinct idempotency key.
+    /// Periodically deletes expired counters from `processed_events`. Each counter numbers an event's outbox rows, so
+    /// that every row gets its own idempotency key.
     async fn prune(self: Arc<Self>) {
         let counts: Vec<_> = self
             .destinations

@@ -18,14 +18,13 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::backoff::{Backoff, CONFLICTS};
-use crate::clock;
 use crate::destination::{Deliver, Destination, Destinations, report};
 use crate::event::Event;
-use crate::failpoint;
 use crate::outcome::Failure;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError, is_finished};
 use crate::route::{self, Route};
 use crate::telemetry::Telemetry;
+use crate::{clock, failpoint};
 
 /// The delay before retrying a failed call to the parking store.
 const PARKING_REST: Duration = Duration::from_secs(10);

@@ -34,8 +34,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
-use hookgate_process::clock::millis;
-use hookgate_process::clock::{Deadline, SharedClock};
+use hookgate_process::clock::{Deadline, SharedClock, millis};
 use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 

@@ -37,8 +37,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hookgate_net::circuit_breaker::CircuitBreaker;
-use hookgate_process::clock::SharedClock;
-use hookgate_process::clock::millis;
+use hookgate_process::clock::{SharedClock, millis};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 

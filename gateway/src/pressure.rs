@@ -107,7 +107,7 @@ impl LocalLoad {
         self.running.load(Ordering::Relaxed)
     }
 
-    /// Returns how many bytes deliveries hold.
+    /// Returns the memory, in bytes, used by requests that are still being processed.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }

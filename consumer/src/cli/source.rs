@@ -11,8 +11,7 @@ use crate::config::admin::AdminEndpoint;
 use crate::config::gateway::{self, DestinationFlags};
 use crate::config::{self, Loaded, Program};
 use crate::destination::ConfiguredDestination;
-use crate::worker::Worker;
-use crate::worker::{PARKING, ParkingSettings};
+use crate::worker::{PARKING, ParkingSettings, Worker};
 
 pub(super) const WORKER: &str = "worker.toml";
 pub(super) const GATEWAY: &str = "hookgate.toml";

@@ -19,13 +19,12 @@ use super::loader::Loader;
 use super::{Loaded, database, destination};
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
-use crate::bounds;
 use crate::broker::sqs::QueueSettings;
 use crate::destination::address::is_local;
 use crate::engine::Limits;
-use crate::postgres;
 use crate::route::Route;
 use crate::worker::{PARKING, ParkingSettings, Worker};
+use crate::{bounds, postgres};
 
 /// The name of the only destination.
 const NAME: &str = "app";

@@ -3,10 +3,8 @@
 use std::path::Path;
 
 use hookgate_config::document::{Document, Shape};
-use hookgate_config::problem::Severity;
-use hookgate_config::problem::{KeyPath, Problem, Problems};
-use hookgate_config::secret::AwsSecret;
-use hookgate_config::secret::{ProcessEnvironment, SecretRef, SecretValue};
+use hookgate_config::problem::{KeyPath, Problem, Problems, Severity};
+use hookgate_config::secret::{AwsSecret, ProcessEnvironment, SecretRef, SecretValue};
 use hookgate_net::aws::AwsSettings;
 use hookgate_net::aws::secret_cache::SecretCache;
 

@@ -5,8 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::task::{Context, Poll};
 
-use hookgate_net::address::FilteringResolver;
-use hookgate_net::address::is_local_host;
+use hookgate_net::address::{FilteringResolver, is_local_host};
 use hyper_util::client::legacy::connect::dns::Name;
 use tower_service::Service;
 

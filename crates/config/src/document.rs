@@ -4,6 +4,8 @@
 //! rest is deserialized again, so that all problems are reported together. The messages built here never quote a value,
 //! because the value may be a secret.
 
+mod text;
+
 use std::collections::HashMap;
 use std::path::Path;
 
@@ -11,7 +13,7 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
-use crate::problem::{self, KeyPath, Problem, Problems, nearest};
+use crate::problem::{KeyPath, Problem, Problems, nearest};
 use crate::secret::Environment;
 
 /// Maximum number of deserialization errors reported for one file. Each error costs another pass over the file.
@@ -50,9 +52,9 @@ impl Document {
         problems: &mut Problems,
     ) -> Option<(Self, T)> {
         let text = match file.to_str().and_then(|path| path.strip_prefix("env:")) {
-            Some(name) => problem::set(name, environment.variable(name), problems),
-            None if in_s3(file).is_some() => problem::fetched(environment.object(), problems),
-            None => problem::readable(environment.file(file), T::WRITTEN_BY, problems),
+            Some(name) => text::from_variable(name, environment.variable(name), problems),
+            None if in_s3(file).is_some() => text::from_s3(environment.object(), problems),
+            None => text::from_file(environment.file(file), T::WRITTEN_BY, problems),
         }?;
         match text.contains('\n') {
             true => Self::parse(&text, problems),

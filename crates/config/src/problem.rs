@@ -307,64 +307,6 @@ impl fmt::Display for Problems {
     }
 }
 
-/// Returns the configuration text from the environment variable `name`, or adds a problem and returns `None`.
-pub(crate) fn set(name: &str, value: Option<Vec<u8>>, problems: &mut Problems) -> Option<String> {
-    // An empty variable is treated as a deployment mistake, not as a request for all the defaults.
-    if let Some(value) = value.filter(|value| !value.is_empty()) {
-        return readable(Ok(value), None, problems);
-    }
-    let problem = if name.is_empty() {
-        Problem::error(
-            KeyPath::default(),
-            "the name of the environment variable is missing",
-        )
-        .hint("write it as env:NAME")
-    } else {
-        let what = format!("the environment variable {name} is not set or is empty");
-        Problem::error(KeyPath::default(), what)
-            .hint("set the variable to the configuration's text, or specify a file")
-    };
-    problems.add(problem);
-    None
-}
-
-/// Returns the configuration text fetched from S3, or adds a problem and returns `None`.
-pub(crate) fn fetched(read: Result<Vec<u8>, String>, problems: &mut Problems) -> Option<String> {
-    let read = read.map_err(|why| problems.add(Problem::error(KeyPath::default(), why)));
-    readable(Ok(read.ok()?), None, problems)
-}
-
-/// Returns the file's contents as text, or adds a problem and returns `None`.
-pub(crate) fn readable(
-    read: io::Result<Vec<u8>>,
-    written_by: Option<&str>,
-    problems: &mut Problems,
-) -> Option<String> {
-    let whole = KeyPath::default();
-    let problem = match read.map(String::from_utf8) {
-        Ok(Ok(text)) => return Some(text),
-        Ok(Err(error)) => {
-            let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            Problem::error(whole, "the file is not UTF-8, which TOML requires")
-                .at(before.split(|b| *b == b'\n').count())
-        }
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            let path = "check the path; relative paths are resolved against the working directory";
-            let first =
-                written_by.map(|command| format!("\n`{command}` creates an initial configuration"));
-            let hint = format!("{path}{}", first.unwrap_or_default());
-            Problem::error(whole, "the file does not exist").hint(hint)
-        }
-        Err(error) => Problem::error(
-            whole,
-            format!("cannot read the file: {}", io_reason(&error)),
-        )
-        .hint(file_hint(&error)),
-    };
-    problems.add(problem);
-    None
-}
-
 /// Returns a hint for an I/O error on a file that the configuration refers to.
 pub fn file_hint(error: &io::Error) -> &'static str {
     match error.kind() {

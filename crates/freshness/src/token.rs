@@ -40,7 +40,7 @@ pub enum Doubt {
     OtherCluster,
     /// The token's position is ahead of the primary, which means that the write was lost in a failover or a restore.
     Future,
-    /// The user's last token could not be read from Redis.
+    /// The freshness token of the user's last write could not be read from Redis.
     Unrecalled,
 }
 

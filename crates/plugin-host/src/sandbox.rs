@@ -15,10 +15,9 @@ use wasmtime::{
 };
 
 use super::host::{self, CallState, DecodeError, VerifyRequest, bindings};
-use super::limits;
 use super::limits::SandboxLimits;
 use super::manifest::ManifestError;
-use super::{CallResult, Manifest, PluginFault, SourceSetup};
+use super::{CallResult, Manifest, PluginFault, SourceSetup, limits};
 use crate::delivery::Delivery;
 
 /// The interval at which the wall-clock timeouts of running plugins are checked.

@@ -17,8 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use data_encoding::HEXLOWER;
-use hookgate_plugin_host::Plugin;
-use hookgate_plugin_host::crypto;
+use hookgate_plugin_host::{Plugin, crypto};
 
 use super::{ConfigFile, help};
 use crate::plugin_tools::scaffold::{self};
@@ -95,7 +94,8 @@ pub enum PluginCommand {
         /// The configuration that defines the sources of recorded deliveries
         #[command(flatten)]
         config: ConfigFile,
-        /// A file with the options for a generic plugin, keyed by "scheme/provider" or "scheme"
+        /// A JSON file with options for a generic plugin. Each vector uses the entry "SCHEME/PROVIDER" that matches its
+        /// `scheme` and `provider` fields, or else the entry "SCHEME"
         #[arg(long, value_name = "FILE")]
         options: Option<PathBuf>,
         /// If a signature does not match, try other key forms, hashes, encodings and bodies, and report which one
@@ -114,7 +114,8 @@ pub enum PluginCommand {
         /// A file of test vectors; the first valid one is measured [default: the plugin's sample, signed]
         #[arg(long, value_name = "FILE")]
         vectors: Option<PathBuf>,
-        /// A file with the options for a generic plugin, keyed by "scheme/provider" or "scheme"
+        /// A JSON file with options for a generic plugin. Each vector uses the entry "SCHEME/PROVIDER" that matches its
+        /// `scheme` and `provider` fields, or else the entry "SCHEME"
         #[arg(long, value_name = "FILE")]
         options: Option<PathBuf>,
         /// The sandbox limits

@@ -154,7 +154,8 @@ impl RecordingWriter {
     fn write(&mut self, exchange: &Exchange) -> Result<String, String> {
         let source = route(&exchange.target).map(|(source, _)| source);
         let found = source.and_then(|source| self.providers.get_key_value(source));
-        let (source, provider) = found.ok_or("the request is not for a recorded source")?;
+        let (source, provider) =
+            found.ok_or("the path matches no source that is being recorded")?;
         let left = self.left.checked_sub(1).ok_or("`--limit` was reached")?;
         let written = self.files.write(source, provider, exchange);
         let path =

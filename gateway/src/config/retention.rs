@@ -63,7 +63,7 @@ impl LoadedConfig {
         problems.add(match policy.is_consumed {
             true => Problem::note(at, what),
             false => Problem::warning(at, what)
-                .hint("no consumer can connect: add `[queue.listen]`, or remove `queue.embedded.limits_from`"),
+                .hint("no consumer can connect, so messages would expire unread: add `[queue.listen]`, or remove `queue.embedded.limits_from`"),
         });
         problems.extend(self.outlives(retention).0);
         self.located(problems)

@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use hookgate_net::aws::AwsSettings;
 use hookgate_net::tls::server::TlsFiles;
-use hookgate_plugin_host::SandboxLimits;
-use hookgate_plugin_host::SignedBody;
 use hookgate_plugin_host::crypto::KeyForm;
 use hookgate_plugin_host::keys::HostPattern;
+use hookgate_plugin_host::{SandboxLimits, SignedBody};
 
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;

@@ -252,8 +252,8 @@ fn check_manifest(
     let has_id = options.get("id").is_some_and(|at| !at.is_empty());
     if manifest.is_generic() && !has_id && source.repeat.is_none() {
         let what = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
-        let hint = "set \"duplicate\", or \"deliver\" if every delivery is a separate event (such as a heartbeat); \
-            or set `options.id`";
+        let hint = "set `repeat` to \"duplicate\" to keep this behaviour, or to \"deliver\" if every delivery is a \
+            separate event (such as a heartbeat); or set `options.id`";
         problems.push(Problem::warning(path.then("repeat"), what).hint(hint));
     }
     problems.extend(
@@ -361,8 +361,8 @@ fn missing_secrets(
     missing_ones.chain(no_secret(source, manifest, path))
 }
 
-/// Checks that at least one secret is configured if all of the plugin's secrets are optional. Without a secret or
-/// fetched keys, no delivery could be authenticated.
+/// Checks that at least one secret is configured if all of the plugin's secrets are optional. No secret is needed if
+/// the plugin fetches keys, or if the source sets an option that replaces secrets.
 fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Option<Problem> {
     let specs = &manifest.secrets;
     let is_served = |spec: &SecretSpec| spec.required || source.secrets.contains_key(&spec.name);

@@ -12,13 +12,11 @@ use super::secret::Environment;
 use super::settings::{BackendSettings, QueueSettings, StoreSettings};
 use super::sources::PluginCatalog;
 use super::*;
-use crate::delivery::Ordering;
-use crate::delivery::{RejectKind, Rejection, Verdict};
+use crate::delivery::{Ordering, RejectKind, Rejection, Verdict};
 use crate::inspect::Retention;
 use crate::queue::consume::QueuePolicy;
 use crate::telemetry::Telemetry;
-use crate::tenants::Tenants;
-use crate::tenants::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
+use crate::tenants::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Tenants};
 use crate::testing::FakePlugin;
 
 const FILE: &str = "hookgate.toml";

@@ -18,9 +18,9 @@ use super::index::{MessageIndex, MessageState, ReceiveSelection};
 use super::record::{self, EncodedMessage, RecordError};
 use super::{Embedded, WriteOperation, WriteResult, ended};
 use crate::queue::consume::{
-    Consume, HandleError, MoveTask, QueueId, QueuePolicy, ReceiptHandle, ReceiveRequest,
+    Consume, HandleError, LimitsFrom, MoveTask, QueueId, QueuePolicy, QueueState, ReceiptHandle,
+    ReceiveRequest, ReceivedMessage,
 };
-use crate::queue::consume::{LimitsFrom, QueueState, ReceivedMessage};
 use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage};
 use crate::store::StoreError;
 

@@ -13,8 +13,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use hookgate_process::clock::millis;
-use hookgate_process::clock::{Deadline, SharedClock};
+use hookgate_process::clock::{Deadline, SharedClock, millis};
 use redb::{Database, Durability, WriteTransaction};
 use tokio::sync::mpsc;
 

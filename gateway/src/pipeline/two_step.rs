@@ -8,8 +8,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hookgate_process::clock::Deadline;
-use hookgate_process::clock::millis;
+use hookgate_process::clock::{Deadline, millis};
 use tokio::time::{Instant, timeout};
 
 use super::identify::Recurrence;

@@ -11,10 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
-use hookgate_plugin_host::crypto;
 use hookgate_plugin_host::file::{is_component, is_preset, read};
 use hookgate_plugin_host::preset::Preset;
-use hookgate_plugin_host::{Manifest, Plugin, Sandbox, SandboxError, WasmPlugin};
+use hookgate_plugin_host::{Manifest, Plugin, Sandbox, SandboxError, WasmPlugin, crypto};
 
 use super::shipped::{self, ShippedProvider};
 

@@ -8,8 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hookgate_process::clock::millis;
-use hookgate_process::clock::{Deadline, SharedClock};
+use hookgate_process::clock::{Deadline, SharedClock, millis};
 
 use super::{Browse, EventQueue, QueueError, SendResult, StoredMessage};
 use crate::delivery::Message;

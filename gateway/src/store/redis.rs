@@ -27,9 +27,8 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_process::clock::millis;
 use hookgate_process::clock::skew::ClockSkew;
-use hookgate_process::clock::{Clock as _, SystemClock};
+use hookgate_process::clock::{Clock as _, SystemClock, millis};
 use redis::{Cmd, Value};
 
 use super::{

@@ -8,12 +8,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::Telemetry;
-use super::consumers;
 use super::labels::{Step, StepLabels};
-use super::log_limit::LogLimiter;
-use super::log_limit::{LogBudget, RejectionLimiters};
+use super::log_limit::{LogBudget, LogLimiter, RejectionLimiters};
 use super::source::SourceSteps;
+use super::{Telemetry, consumers};
 
 impl Default for Telemetry {
     fn default() -> Self {

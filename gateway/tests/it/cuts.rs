@@ -6,8 +6,7 @@
 //! every separator that providers use. The body contains all of those separators, as well as timestamps.
 
 use hookgate::delivery::{Delivery, Verdict};
-use hookgate_plugin_host::WasmPlugin;
-use hookgate_plugin_host::sample;
+use hookgate_plugin_host::{WasmPlugin, sample};
 use http::{HeaderName, HeaderValue};
 
 use crate::authentic::{Signed, of_vectors, under_own_key};

@@ -10,8 +10,7 @@ use std::sync::Arc;
 
 use hookgate::delivery::{Delivery, Event, EventPart, Verdict};
 use hookgate_plugin_host::crypto::Key;
-use hookgate_plugin_host::sample;
-use hookgate_plugin_host::{Plugin as _, SourceSetup};
+use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;
 use serde_json::Value;
 

@@ -71,7 +71,7 @@ fn notification() -> Result<Verdict, Rejection> {
     if !check_topic()? {
         source::log(
             source::Level::Warn,
-            "the option topics is not set: messages from any AWS account's topics are accepted",
+            "the option topics is not set: messages from the topics of any AWS account are accepted",
         );
     }
     let occurred_at = Json::Body.label("/Timestamp");
@@ -123,7 +123,7 @@ fn check_topic() -> Result<bool, Rejection> {
     if !topics::names_account(known) {
         source::log(
             source::Level::Warn,
-            "the option topics has a * before the end of the account id, so other accounts' topics are accepted: \
+            "the option topics has a * before the end of the account id, so topics of other accounts are accepted: \
              write arn:aws:sns:REGION:ACCOUNT:*",
         );
     }

@@ -71,7 +71,7 @@ fn verify() -> Result<(), Rejection> {
     ) {
         return Ok(());
     }
-    let reason = "the signature matches no value of public_key; the delivery's key id is ";
+    let reason = "the signature matches no value of public_key; the key id in the delivery is ";
     Err(Rejection::bad_signature(
         [reason, &key_id.unwrap_or_default()].concat(),
     ))

@@ -69,7 +69,7 @@ impl Options {
         if !timestamp.locator.as_ref().is_none_or(is_claim) {
             return Err(wrong(
                 "timestamp",
-                "must be a claim: locator, because only the token's claims are signed",
+                "must be a claim: locator, because only the claims of the token are signed",
             ));
         }
         check_dependent_options()?;
@@ -278,7 +278,7 @@ fn warn_of_strangers() {
     if text("jwks").is_some() && names_customer.iter().all(Option::is_none) {
         source::log(
             source::Level::Warn,
-            "none of the options audience, email and claims is set: tokens of all of the issuer's customers are \
+            "none of the options audience, email and claims is set: tokens of all customers of the issuer are \
              accepted",
         );
     }

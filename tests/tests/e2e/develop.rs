@@ -451,12 +451,12 @@ async fn what_is_not_recorded_is_told_and_goes_on_all_the_same() {
         (
             charge("evt_1", 0),
             202,
-            "not saved: the request is not for a recorded source",
+            "not saved: the path matches no source that is being recorded",
         ),
         (
             Signed::post("../../etc", &[], ""),
             404,
-            "not saved: the request is not for a recorded source",
+            "not saved: the path matches no source that is being recorded",
         ),
         (
             large,

@@ -8,9 +8,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use hookgate_tests::gateway;
 use hookgate_tests::provider::Signed;
-use hookgate_tests::sign;
+use hookgate_tests::{gateway, sign};
 use tempfile::TempDir;
 
 /// The timeout for waits. It is generous, so that it expires only if the condition never becomes true.

@@ -38,7 +38,7 @@ impl Report {
 pub struct Row {
     /// The key's name.
     pub key: String,
-    /// The key's state.
+    /// Whether the parked key waits for an operator or is marked for retry.
     pub state: KeyState,
     /// The time at which the key was parked, in milliseconds since the Unix epoch.
     pub since: u64,

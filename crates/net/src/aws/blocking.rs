@@ -19,6 +19,7 @@ pub struct BlockingReader {
 
 impl BlockingReader {
     /// Runs `work` and blocks until it finishes. `patience` limits each request, and defaults to 5 seconds.
+    /// It takes effect on the first call, and again when `settings` change.
     ///
     /// # Panics
     ///

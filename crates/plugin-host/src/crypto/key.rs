@@ -138,7 +138,7 @@ pub enum KeyError {
     NotJwk,
     /// The key is so short that it could be guessed.
     #[error(
-        "the key has {length} bytes; keys shorter than {MIN_KEY} bytes need `allow_weak_key = true`"
+        "the key has {length} bytes; keys of fewer than {MIN_KEY} bytes need `allow_weak_key = true`"
     )]
     TooShort {
         /// The decoded key's length in bytes.

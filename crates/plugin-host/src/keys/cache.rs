@@ -9,10 +9,9 @@ use hookgate_process::clock::SharedClock;
 use rustls::RootCertStore;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-use super::FetchObserver;
 use super::fetch::{DocumentFetcher, FetchError};
 use super::host::HostPattern;
-use super::{DocumentKey, DocumentKind, KeyDocument, KeyLookupError};
+use super::{DocumentKey, DocumentKind, FetchObserver, KeyDocument, KeyLookupError};
 use crate::crypto::certificate::Certificate;
 use crate::crypto::jwk::KeySet;
 

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use super::cache::{KEEP_FAILED, KEEP_SET, KeyCache, SourceCache};
 use super::fetch::FetchError;
-use super::host;
 use super::host::HostPattern;
-use super::{CertificateSpec, DocumentKey, DocumentKind, KeyDocument, KeyLookupError, KeyRef};
+use super::{
+    CertificateSpec, DocumentKey, DocumentKind, KeyDocument, KeyLookupError, KeyRef, host,
+};
 use crate::crypto::certificate::Certificate;
 
 /// One source's access to keys that are fetched by URL.

@@ -8,11 +8,10 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use super::variants::{BODIES, MacRequest, pieces};
-use crate::Explanation;
 use crate::crypto::{self, Key, KeyForm, Mac};
 use crate::delivery::Delivery;
 use crate::delivery::url::Url;
-use crate::{SignedBody, SignedSegment, SourceSetup, VerifyRequest, host};
+use crate::{Explanation, SignedBody, SignedSegment, SourceSetup, VerifyRequest, host};
 
 /// Fuel budget for one diagnosis. Hashing or copying a byte costs one unit.
 const FUEL: u64 = 300_000;

@@ -119,7 +119,7 @@ fn subject(
     };
     let request = sample::sign(plugin, &setup, &draft).map_err(|error| {
         PluginCommandError::Bench(format!(
-            "{error}\nhint: use `--vectors FILE` to measure one of the provider's deliveries instead"
+            "{error}\nhint: use `--vectors FILE` to benchmark one of the provider's deliveries instead of a generated sample"
         ))
     })?;
     Ok(("its sample, signed", request.delivery(&draft), setup))

@@ -4,9 +4,8 @@ use std::io::{self, Write};
 
 use hookgate_plugin_host::{Plugin, WasmPlugin};
 
-use super::CommandOutcome;
 use super::error::PluginCommandError;
-use super::recorded;
+use super::{CommandOutcome, recorded};
 use crate::plugin_tools::vectors::{self, OptionsFile, VectorReport};
 
 /// A plugin and the test vectors to run through it.

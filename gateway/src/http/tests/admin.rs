@@ -1,8 +1,7 @@
 //! Tests that the admin listener rejects requests from web pages, including by DNS rebinding, and requests without the
 //! token.
 
-use hookgate_process::admin::AdminAccess;
-use hookgate_process::admin::AdminToken;
+use hookgate_process::admin::{AdminAccess, AdminToken};
 
 use super::*;
 use crate::http::admin::{AdminHandler, FORGET_HEADER};

@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use hookgate_plugin_host::crypto;
-use hookgate_plugin_host::file;
+use hookgate_plugin_host::{crypto, file};
 
 use crate::config::Settings;
 use crate::config::secret::SecretRef;

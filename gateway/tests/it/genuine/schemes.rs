@@ -107,7 +107,7 @@ fn a_signature_that_ebay_or_truelayer_never_write_is_refused_with_its_fault() {
         ),
         (
             ebay(r#"{"signature":"AAAA","kid":"k\n7"}"#),
-            r"the delivery's key id is k\n7",
+            r"the key id in the delivery is k\n7",
         ),
         (truelayer(1, ""), "no signature of version 2"),
         (truelayer(2, "X-Gone"), "X-Gone: absent"),

@@ -93,7 +93,7 @@ async fn the_consumer_in_rust_does_what_the_page_says() {
 #[tokio::test]
 async fn the_consumer_on_the_library_handles_each_order_once() {
     for said in consumed_by(&built("examples/consume"), &[]).await {
-        assert_eq!(said.matches("\"an order\"").count(), 3, "{said}");
+        assert_eq!(said.matches("\"received an order\"").count(), 3, "{said}");
     }
 }
 

@@ -235,7 +235,7 @@ const COPIES: usize = 3;
 
 async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
     let mut connection = Connection::to(to);
-    let started = Instant::now();
+    let (started, mut pause) = (Instant::now(), Duration::from_millis(100));
     loop {
         let answer = connection
             .deliver(&site.letter(id, id))
@@ -248,7 +248,10 @@ async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
             answer.retry_after.is_some() && started.elapsed() < world::DEADLINE,
             "{answer:?}"
         );
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        // Back off, as providers do. Hundreds of clients that retry at a fixed 100 ms can overload the emulator until
+        // every claim times out.
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(Duration::from_secs(2));
     }
 }
 

@@ -1,0 +1,114 @@
+//! Resolves the segments that a plugin names as the signed message into bytes.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::keys;
+use crate::crypto::{Hash, Key, MessagePart};
+use crate::delivery::Delivery;
+use crate::encoding::Encoding;
+use crate::host::{CallContext, ITEM, charge, external_url, refused, wit};
+use crate::{PluginFault, SourceSetup};
+
+/// The data that message segments are resolved from. It is held through shared handles, so that the store can be
+/// borrowed mutably to charge fuel.
+pub(crate) struct SegmentInputs {
+    pub(super) delivery: Arc<Delivery>,
+    body: Bytes,
+    pub(super) setup: Arc<SourceSetup>,
+    url: Option<String>,
+}
+
+impl SegmentInputs {
+    /// Collects the inputs for `message`. The external URL is built only if the message uses it.
+    pub(in crate::host) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
+        let call = context.data();
+        let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
+        let url = message.iter().any(is_url).then(|| external_url(call));
+        Self {
+            delivery: Arc::clone(&call.delivery),
+            body: call.signed_body().clone(),
+            setup: Arc::clone(&call.setup),
+            url: url.flatten(),
+        }
+    }
+
+    /// Resolves the segments of `message`. Fuel for the segments and for any digests of the body is charged first.
+    pub(in crate::host) fn parts<'a>(
+        &'a self,
+        context: &mut CallContext<'_>,
+        message: &'a [wit::Segment],
+        secret: Option<&str>,
+    ) -> wasmtime::Result<Vec<ResolvedSegment<'a>>> {
+        let digested = message
+            .iter()
+            .filter(|s| matches!(s, wit::Segment::BodyDigest(_)))
+            .count();
+        let bytes = digested.saturating_mul(self.body.len());
+        charge(context, bytes.saturating_add(message.len() * ITEM))?;
+        let parts = message.iter().map(|segment| self.part(segment, secret));
+        Ok(parts.collect::<Result<_, PluginFault>>()?)
+    }
+
+    fn part<'a>(
+        &'a self,
+        segment: &'a wit::Segment,
+        secret: Option<&str>,
+    ) -> Result<ResolvedSegment<'a>, PluginFault> {
+        let bytes = |bytes: &'a [u8]| Ok(ResolvedSegment::Bytes(bytes.into()));
+        match segment {
+            wit::Segment::Literal(literal) => bytes(literal),
+            wit::Segment::Body => bytes(&self.body),
+            wit::Segment::BodyDigest(digest) => {
+                let encoding = Encoding::from(digest.encoding);
+                let digest = Hash::from(digest.algorithm).of_pieces([&*self.body]);
+                Ok(ResolvedSegment::Bytes(encoding.encode(&digest).into()))
+            }
+            wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
+            wit::Segment::Target => bytes(self.delivery.target.as_bytes()),
+            wit::Segment::ExternalUrl => {
+                let none =
+                    "the message includes the external URL, but the source has no `public_url`";
+                bytes(
+                    self.url
+                        .as_deref()
+                        .ok_or_else(|| refused(none.into()))?
+                        .as_bytes(),
+                )
+            }
+            wit::Segment::Secret(name) if Some(name.as_str()) == secret => {
+                Ok(ResolvedSegment::ThisKey)
+            }
+            wit::Segment::Secret(name) => keys(&self.setup, name)?
+                .first()
+                .map(ResolvedSegment::Key)
+                .ok_or_else(|| refused(format!("the secret {name:?} has no value"))),
+        }
+    }
+}
+
+/// A message segment that has been resolved to bytes or to a key.
+pub(crate) enum ResolvedSegment<'a> {
+    Bytes(Cow<'a, [u8]>),
+    ThisKey,
+    Key(&'a Key),
+}
+
+impl ResolvedSegment<'_> {
+    pub(in crate::host) fn length(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::ThisKey | Self::Key(_) => 0,
+        }
+    }
+
+    pub(super) fn piece(&self) -> MessagePart<'_> {
+        match self {
+            Self::Bytes(bytes) => MessagePart::Bytes(bytes),
+            Self::ThisKey => MessagePart::ThisKey,
+            Self::Key(key) => MessagePart::Key(key),
+        }
+    }
+}
