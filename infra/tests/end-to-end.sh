@@ -149,7 +149,7 @@ at_stand_in parameter /hookgate/sources/globex "$secret"
 export TF_VAR_more_tenants='["globex"]'
 (cd "$root" && tf apply -auto-approve -state="$work/state" -target=module.fetched) >applied 2>&1 || wrong "apply" applied
 begun=$EPOCHREALTIME
-until_true "the new tenant is loaded" grep -q 'were taken' log
+until_true "the new tenant is loaded" grep -q 'were reloaded' log
 took=$(since "$begun")
 "$hookgate" send globex/github "${from_s3[@]}" >sent 2>&1 || wrong "a delivery for the new tenant was rejected" sent
 [ "$(output sections_digest) $(output task_policy)" = "$of_task" ] || wrong "adding a tenant changed the task or its role" applied
