@@ -37,8 +37,8 @@ pub const CONFIG: u8 = 78;
 
 const EXAMPLES: &str = "\
 Examples:
-  hookgate-worker run --to http://localhost:3000/hooks    deliver the queue in ./hookgate.toml to your application
-  hookgate-worker run --to postgres://localhost/shop      deliver the same queue to a PostgreSQL table
+  hookgate-worker run --to http://localhost:3000/hooks    deliver the queue of ./hookgate.toml
+  hookgate-worker run --to postgres://localhost/shop      deliver it to a PostgreSQL table
   hookgate-worker init                                    write ./worker.toml
   hookgate-worker check && hookgate-worker run            check ./worker.toml, then run with it
 

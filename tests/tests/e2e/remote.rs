@@ -9,3 +9,7 @@ mod outage;
 pub mod site;
 mod stale;
 mod story;
+
+/// Held by each test that saturates the CPU, so that they run one at a time. Together they slow the AWS emulator until it
+/// cannot answer a burst of claims within the gateway's timeout, and the retries then keep it overloaded.
+static HEAVY_LOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

@@ -76,6 +76,7 @@ fn chosen(variable: &str, default: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() {
+    let _exclusive = super::HEAVY_LOAD.lock().await;
     let from = chosen("CHAOS_REMOTE_FROM", 0);
     let seeds = chosen("CHAOS_REMOTE_SEEDS", SEEDS);
     let started = Instant::now();

@@ -147,6 +147,7 @@ async fn pressure(gateway: &Gateway) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_than_the_queue_takes_is_told_to_come_later_and_nothing_acknowledged_is_lost() {
+    let _exclusive = super::HEAVY_LOAD.lock().await;
     let seconds = std::env::var("HERD_SECONDS").map_or(3, |text| text.parse().expect("a number"));
     let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
     let site = Arc::new(Site::at(Kind::Redis, &aws).await);
@@ -248,8 +249,7 @@ async fn until_promised(site: &Site, to: SocketAddr, id: &str) -> bool {
             answer.retry_after.is_some() && started.elapsed() < world::DEADLINE,
             "{answer:?}"
         );
-        // Back off, as providers do. Hundreds of clients that retry at a fixed 100 ms can overload the emulator until
-        // every claim times out.
+        // Back off, as providers do.
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(Duration::from_secs(2));
     }
@@ -322,6 +322,7 @@ async fn herd_after_an_outage(kind: Kind) {
 
 #[tokio::test]
 async fn a_herd_after_an_outage_of_duplicates_and_lapsed_claims_is_queued_once() {
+    let _exclusive = super::HEAVY_LOAD.lock().await;
     for kind in Kind::PROXIED {
         herd_after_an_outage(kind).await;
     }
