@@ -6,10 +6,11 @@
 //! UTF-8 in authentic deliveries. The parser is not recursive, so deep documents and pointers cannot overflow the
 //! stack.
 
-use std::borrow::Cow;
+mod cursor;
+
 use std::ops::Range;
 
-use memchr::memchr2;
+use cursor::JsonCursor;
 
 /// The value that a pointer refers to. Strings are unescaped. Numbers, objects and arrays keep their source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -375,157 +376,6 @@ impl<'p> OpenContainer<'p> {
             }
         }
         leading
-    }
-}
-
-/// The document and the current read position.
-struct JsonCursor<'d> {
-    bytes: &'d [u8],
-    at: usize,
-}
-
-impl<'d> JsonCursor<'d> {
-    fn is_at_end(&self) -> bool {
-        self.at == self.bytes.len()
-    }
-
-    fn peek(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
-    }
-
-    fn take(&mut self, byte: u8) -> Option<()> {
-        (self.peek()? == byte).then(|| self.at += 1)
-    }
-
-    fn space(&mut self) {
-        while matches!(self.peek(), Some(b' ' | b'\n' | b'\r' | b'\t')) {
-            self.at += 1;
-        }
-    }
-
-    /// Consumes a key and its colon, and returns the unescaped key. A key with invalid escapes is returned as written.
-    fn key(&mut self) -> Option<Cow<'d, [u8]>> {
-        let start = self.at;
-        self.string()?;
-        let raw = &self.bytes[start..self.at];
-        let inner = &raw[1..raw.len() - 1];
-        self.space();
-        self.take(b':')?;
-        if !inner.contains(&b'\\') {
-            return Some(inner.into());
-        }
-        let resolved = serde_json::from_slice::<String>(raw);
-        Some(resolved.map_or(inner.into(), |key| key.into_bytes().into()))
-    }
-
-    /// Skips a string without validating its contents.
-    fn string(&mut self) -> Option<()> {
-        self.take(b'"')?;
-        loop {
-            let rest = self.bytes.get(self.at..)?;
-            let found = memchr2(b'"', b'\\', rest)?;
-            self.at += found + 1;
-            if rest[found] == b'"' {
-                return Some(());
-            }
-            // Skip the escaped byte, which may be a quote.
-            self.peek()?;
-            self.at += 1;
-        }
-    }
-
-    /// Skips a value of any nesting depth.
-    fn skip_value(&mut self) -> Option<()> {
-        // The closing bracket of each open container.
-        let mut open: Vec<u8> = Vec::new();
-        loop {
-            self.space();
-            match self.peek()? {
-                b'{' => {
-                    self.at += 1;
-                    self.space();
-                    if self.peek()? != b'}' {
-                        open.push(b'}');
-                        self.skip_key()?;
-                        continue;
-                    }
-                    self.at += 1;
-                }
-                b'[' => {
-                    self.at += 1;
-                    self.space();
-                    if self.peek()? != b']' {
-                        open.push(b']');
-                        continue;
-                    }
-                    self.at += 1;
-                }
-                b'"' => self.string()?,
-                b't' => self.literal(b"true")?,
-                b'f' => self.literal(b"false")?,
-                b'n' => self.literal(b"null")?,
-                _ => self.number()?,
-            }
-            // After a value, close any containers that end here, then move on to the next value.
-            loop {
-                let Some(close) = open.last() else {
-                    return Some(());
-                };
-                self.space();
-                match self.peek()? {
-                    b',' => {
-                        self.at += 1;
-                        if *close == b'}' {
-                            self.space();
-                            self.skip_key()?;
-                        }
-                        break;
-                    }
-                    byte if byte == *close => {
-                        self.at += 1;
-                        open.pop();
-                    }
-                    _ => return None,
-                }
-            }
-        }
-    }
-
-    fn skip_key(&mut self) -> Option<()> {
-        self.string()?;
-        self.space();
-        self.take(b':')
-    }
-
-    fn literal(&mut self, literal: &[u8]) -> Option<()> {
-        let is_it = self.bytes[self.at..].starts_with(literal);
-        is_it.then(|| self.at += literal.len())
-    }
-
-    fn number(&mut self) -> Option<()> {
-        let _ = self.take(b'-');
-        if self.take(b'0').is_none() {
-            self.digits()?;
-        }
-        if self.take(b'.').is_some() {
-            self.digits()?;
-        }
-        if matches!(self.peek(), Some(b'e' | b'E')) {
-            self.at += 1;
-            if matches!(self.peek(), Some(b'+' | b'-')) {
-                self.at += 1;
-            }
-            self.digits()?;
-        }
-        Some(())
-    }
-
-    fn digits(&mut self) -> Option<()> {
-        let start = self.at;
-        while matches!(self.peek(), Some(b'0'..=b'9')) {
-            self.at += 1;
-        }
-        (self.at > start).then_some(())
     }
 }
 
