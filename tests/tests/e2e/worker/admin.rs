@@ -146,3 +146,20 @@ async fn both_programs_read_both_log_variables_and_prefer_their_released_one() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_relay_requires_its_token_too() {
+    let directory = world::directory();
+    let config = "[outbox]\ndatabase = 'main'\n[databases.main]\nurl = 'postgres://relay@127.0.0.1:1/shop'\n\
+        [destinations.app]\nurl = 'http://127.0.0.1:1/'\nallow_private = true\n\
+        [admin]\nlisten = '127.0.0.1:0'\ntoken = 'env:TOKEN'\n";
+    std::fs::write(directory.path().join("relay.toml"), config).expect("a file");
+    let mut command = worker::command(directory.path());
+    command.arg("relay").env("TOKEN", TOKEN);
+    let relay = Worker::spawn(command, directory.path())
+        .await
+        .expect("it starts");
+    assert_eq!(status(&relay, "GET /destinations", "").await, 401);
+    let header = format!("Authorization: Bearer {TOKEN}\r\n");
+    assert_eq!(status(&relay, "GET /destinations", &header).await, 200);
+}
