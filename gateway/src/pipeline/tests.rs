@@ -1,3 +1,5 @@
+//! Tests the steps of the delivery protocol, with a fake plugin and in-process backends.
+
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
