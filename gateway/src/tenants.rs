@@ -166,7 +166,7 @@ pub struct SourcePolicy {
     pub lease: Duration,
     /// The time after its arrival at which a delivery gets a response even if it has no outcome yet.
     pub answer_deadline: Duration,
-    /// What a delivery does if another owner still holds the claim after the delivery has waited for it.
+    /// The action to take if another owner still holds the claim after a delivery has waited for it.
     pub in_flight: InFlightPolicy,
     /// How to handle events while the claim store is unreachable.
     pub claim_outage: ClaimOutage,
@@ -224,7 +224,7 @@ pub enum RepeatPolicy {
     Deliver,
 }
 
-/// What a delivery does if another owner still holds the claim after the delivery has waited for it.
+/// The action to take if another owner still holds the claim after a delivery has waited for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InFlightPolicy {

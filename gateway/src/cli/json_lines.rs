@@ -98,7 +98,7 @@ mod tests {
     fn a_message_of_several_lines_is_one_line_of_json() {
         let mut out = Vec::new();
         let mut lines = JsonLines::new(&mut out);
-        writeln!(lines, "error: it is \"wrong\"\nhint: mend it").unwrap();
+        writeln!(lines, "error: it is \"wrong\"\nhint: fix it").unwrap();
         lines.flush().unwrap();
         lines.flush().unwrap();
         writeln!(lines, "a.toml:3: error: unknown key\n1 problem in a.toml").unwrap();
@@ -112,7 +112,7 @@ mod tests {
             .collect();
         assert_eq!(lines.len(), 3);
         assert_eq!(lines[0]["level"], "ERROR");
-        let message = "it is \"wrong\"\nhint: mend it";
+        let message = "it is \"wrong\"\nhint: fix it";
         assert_eq!(lines[0]["fields"]["message"], message);
         assert_eq!(lines[1]["level"], "ERROR");
         assert_eq!(lines[2]["level"], "INFO");

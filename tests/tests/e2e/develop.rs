@@ -266,12 +266,12 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     assert!(ended.success(), "it ends once nobody reads");
 }
 
-/// Restarts the gateway with an empty data directory, and delivers one event with the id `anew`.
+/// Restarts the gateway with an empty data directory, and delivers one event with the id `restarted`.
 async fn wiped(gateway: Gateway, directory: &Path) -> Gateway {
     gateway.terminate().await.unwrap();
     fs::remove_dir_all(directory.join("data")).unwrap();
     let gateway = serve(directory).await;
-    assert_eq!(status(gateway.ingress, &charge("anew", 0)).await, 202);
+    assert_eq!(status(gateway.ingress, &charge("restarted", 0)).await, 202);
     gateway
 }
 
@@ -289,7 +289,10 @@ async fn listen_shows_new_data_that_came_while_it_waited_for_the_application() {
     drop(unanswered);
     assert!(listen.line().await.starts_with("  -> no response"));
     let line = listen.line().await;
-    assert!(line.starts_with("1  ") && line.contains("anew"), "{line}");
+    assert!(
+        line.starts_with("1  ") && line.contains("restarted"),
+        "{line}"
+    );
 }
 
 #[tokio::test]
@@ -309,7 +312,7 @@ async fn tail_shows_new_data_that_came_while_it_waited_for_its_reader() {
     for _ in 1..EVENTS {
         assert!(tail.line().await.contains("/acme/github"));
     }
-    assert!(tail.line().await.contains(r#""ce-id":"anew""#));
+    assert!(tail.line().await.contains(r#""ce-id":"restarted""#));
 }
 
 #[tokio::test]

@@ -229,7 +229,7 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: &Signed| -> Answer { to.deliver(signed).await.unwrap() };
 
-    // When the certificate host returns an error, the sender is told to retry.
+    // When the certificate host returns an error, the sender is asked to retry.
     sns.has(GOOD, 503, "");
     assert_eq!(send(&notification("n-0", &at(GOOD))).await.status, 503);
     sns.has(OTHER, 200, CERTIFICATE);

@@ -254,9 +254,9 @@ async fn with_room() -> (TempDir, Room) {
     (directory, room.unwrap_or(Room::Limit))
 }
 
-/// Fills the disk, adds space while the gateway runs (if `mends`) or after killing it, and checks that every accepted
+/// Fills the disk, adds space while the gateway runs (if `adds_space`) or after killing it, and checks that every accepted
 /// event is in the queue exactly once.
-async fn fills_up(directory: &Path, room: &Room, mends: bool) {
+async fn fills_up(directory: &Path, room: &Room, adds_space: bool) {
     let gateway = room.serve(directory).await;
     let (mut accepted, refusal) = fill(&mut Connection::to(gateway.ingress)).await;
     assert!(accepted.len() > 10, "{accepted:?}");
@@ -265,7 +265,7 @@ async fn fills_up(directory: &Path, room: &Room, mends: bool) {
         (503, Some(5)),
         "{refusal:?}"
     );
-    if mends && room.grow().await {
+    if adds_space && room.grow().await {
         world::until("a delivery is accepted again", async || {
             status(&gateway, "with-room").await != 503
         })
@@ -273,7 +273,7 @@ async fn fills_up(directory: &Path, room: &Room, mends: bool) {
         accepted.push("with-room".into());
     }
     gateway.kill().await.expect("it is killed");
-    if !mends {
+    if !adds_space {
         start_again(room, directory, &accepted).await;
         room.grow().await;
     }

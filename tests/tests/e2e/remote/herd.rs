@@ -1,5 +1,5 @@
 //! Tests overload, where providers send more than the queue can take. Acknowledged events must be queued, duplicates
-//! must get their usual response, and all other deliveries must be told to retry later. Memory must stay bounded, and
+//! must get their usual response, and all other deliveries must be asked to retry later. Memory must stay bounded, and
 //! the gateway must recover afterwards.
 //!
 //! Set `HERD_SECONDS=60` for a longer run than the default.

@@ -1,5 +1,5 @@
 //! The test source `letters`, which uses Standard Webhooks. Its provider retries after 5 s, so its leases are short,
-//! and a copy of an in-flight event is told to retry.
+//! and a copy of an in-flight event is asked to retry.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;

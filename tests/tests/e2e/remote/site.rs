@@ -384,7 +384,7 @@ impl Member {
     }
 
     /// Retries a delivery like a provider until it gets a 2xx. That response may mark a duplicate, because an attempt
-    /// that was told to retry may have completed in the background.
+    /// that was asked to retry may have completed in the background.
     pub async fn deliver_until_promised(&self, signed: &Signed) -> Answer {
         let (mut last, started) = (self.deliver(signed).await, tokio::time::Instant::now());
         while !last.is_promise() {
