@@ -93,6 +93,15 @@ impl FailedAttempt {
         }
     }
 
+    /// Creates the failure to connect to a database. No event can cause it, so it never counts as an attempt, even if
+    /// another event's success has closed the circuit in the meantime.
+    pub(crate) fn unreachable(failure: Failure) -> Self {
+        Self {
+            counting: Counting::Never,
+            ..failure.into()
+        }
+    }
+
     /// Creates the failure of an event that was rejected before the destination was contacted.
     pub(crate) fn unsent(failure: Failure) -> Self {
         Self {

@@ -140,7 +140,8 @@ impl Deliver for Postgres {
             (&event.body, Type::BYTEA),
             (&sequence, Type::INT8),
         ];
-        let connection = self.processed.database.connection().await?;
+        let connection = self.processed.database.connection().await;
+        let connection = connection.map_err(FailedAttempt::unreachable)?;
         let effect = connection.execute_typed(&self.statement, &parameters);
         let ended = within(self.timeout, effect).await;
         Ok(connection.end(ended).map(drop)?)

@@ -19,7 +19,7 @@ use super::handler::Webhook;
 use super::pace::Pace;
 use super::postgres::guarded;
 use crate::guard;
-use crate::outcome::Failure;
+use crate::outcome::{FailedAttempt, Failure};
 use crate::postgres::processed::Processed;
 use crate::postgres::{DatabaseSettings, within};
 
@@ -132,9 +132,16 @@ where
     H: for<'a> Fn(Webhook, &'a Transaction<'a>) -> Handling<'a> + Send + Sync + 'static,
 {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
-        let mut connection = self.processed.database.connection().await?;
+        self.try_deliver(event)
+            .await
+            .map_err(|failed| failed.failure)
+    }
+
+    async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        let connection = self.processed.database.connection().await;
+        let mut connection = connection.map_err(FailedAttempt::unreachable)?;
         let ended = within(self.within, self.transact(&mut connection, event)).await;
-        connection.end(ended)?
+        Ok(connection.end(ended)??)
     }
 
     fn pace(&self) -> Option<&Pace> {

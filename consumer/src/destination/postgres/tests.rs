@@ -2,9 +2,13 @@ use futures_util::future::join_all;
 use hookgate_backends::postgres::{Postgres as Server, Sql};
 
 use super::*;
+use crate::backoff::Backoff;
+use crate::breaker::{self, Breaker};
+use crate::destination::Destination;
 use crate::event::{Event, sample};
 use crate::postgres::function_name;
 use crate::postgres::tests::{migrated, migrated_at, until};
+use crate::retries::{NextStep, Retries};
 
 const ROWS: &str = "SELECT (SELECT count(*) FROM hookgate.processed_events), count(*) FROM hookgate.webhook_events";
 
@@ -188,5 +192,27 @@ async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
     one.ask("ROLLBACK").await;
     for id in ["a1", "a2", ""] {
         assert_eq!(other.ask(&format!("{take} COMMIT")).await, id);
+    }
+}
+
+/// During a failover, late successes of other events can keep the circuit closed while one event cannot connect.
+#[tokio::test]
+async fn a_failure_to_connect_uses_up_no_attempts_while_the_circuit_is_closed() {
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("postgres://{}/shop", closed.local_addr().unwrap());
+    let destination = Destination {
+        call: Postgres::new(inbox(DatabaseSettings::from_url(&url).unwrap())),
+        breaker: Breaker::new(breaker::Limits::default()),
+    };
+    let (message, backoff) = (sample("ann", "e1", 1).whole(), Backoff::default());
+    let (event, mut retries) = (
+        Event::read(&message).unwrap(),
+        Retries::new(&destination.breaker, false),
+    );
+    for _ in 0..=backoff.attempts {
+        let failed = destination.call.try_deliver(&event).await.unwrap_err();
+        let next = retries.record(&failed, &destination, &backoff);
+        assert!(matches!(next, NextStep::Retry(_)), "{next:?}");
     }
 }

@@ -95,7 +95,10 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
 async fn events_wait_while_the_primary_is_read_only() {
     let server = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&server, Consumed::start("").await).await;
+    shop.sql.ask("INSERT INTO hookgate.processed_events VALUES ('old', 'wallets', now() - interval '1 year')").await;
     let worker = shop.worker("").await;
+    // The pruning at startup closes the pool's connections, and this test needs one that stays open.
+    shop.logs("processed events were pruned").await;
     shop.pay(&["b0"]).await;
     shop.emptied().await;
     let read_only = async |value: &str| {
