@@ -32,6 +32,9 @@ run CHAOS_SEEDS="${CHAOS_ALIKE_SEEDS:-2000}" CHAOS_FROM="${CHAOS_FROM:-1000}" \
 # Kill the worker while it parks events and while it retries them.
 run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --nocapture
 
+# Kill one of two workers at each fail point of the backlog, with each kind of parking store.
+run CHAOS_BACKLOG_SEEDS="${CHAOS_BACKLOG_SEEDS:-10}" $e2e worker::backlog::no_kill -- --nocapture
+
 # Kill the single process, which runs gateway and worker, at the fail points of both.
 run CHAOS_SINGLE_SEEDS="${CHAOS_SINGLE_SEEDS:-30}" $e2e single::kills -- --nocapture
 

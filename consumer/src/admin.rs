@@ -27,6 +27,8 @@ use crate::parking::command::Command;
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
 use crate::telemetry::Telemetry;
+use crate::work::backlog::BacklogRuntime;
+use crate::work::backlog::pause::StoredPause;
 use crate::work::{Processor, Work};
 
 /// The header that every command request must carry. It prevents cross-site requests, because a browser sends a custom
@@ -56,6 +58,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
                     telemetry: &work.telemetry,
                     destinations: listed(&work.destinations),
                     parking: Some(&*work.parking),
+                    backlog: None,
                     source: QUEUE,
                 };
                 routes.answer(&AdminAccess::default(), request).await
@@ -107,6 +110,8 @@ const QUEUE: &str = "the queue";
 pub(crate) struct ListedDestination<'a> {
     name: &'a str,
     breaker: &'a Breaker,
+    /// `None` if the destination's pauses are not stored.
+    stored_pause: Option<&'a StoredPause>,
     has_metrics: bool,
 }
 
@@ -116,6 +121,7 @@ pub(crate) fn listed<D>(destinations: &Destinations<D>) -> Vec<ListedDestination
     all.map(|(name, to)| ListedDestination {
         name,
         breaker: &to.breaker,
+        stored_pause: None,
         has_metrics: true,
     })
     .collect()
@@ -137,6 +143,7 @@ pub(crate) struct AdminRoutes<'a, P> {
     pub destinations: Vec<ListedDestination<'a>>,
     /// A relay has no parking store.
     pub parking: Option<&'a P>,
+    pub backlog: Option<&'a BacklogRuntime>,
     /// The name of the event source in readiness messages, such as "the queue".
     pub source: &'static str,
 }
@@ -147,6 +154,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         let destinations = routing.iter().map(|(name, active)| ListedDestination {
             name,
             breaker: &active.destination.breaker,
+            stored_pause: Some(&active.stored_pause),
             has_metrics: active.has_metrics(),
         });
         Self {
@@ -154,6 +162,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             telemetry: &work.telemetry,
             destinations: destinations.collect(),
             parking: Some(&work.parking),
+            backlog: work.backlog.as_deref(),
             source: QUEUE,
         }
     }
@@ -176,6 +185,9 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     pub fn metrics(&self) -> String {
         for listed in self.destinations.iter().filter(|listed| listed.has_metrics) {
             self.telemetry.circuit(listed.name, listed.breaker);
+            if self.backlog.is_some() {
+                self.telemetry.include_backlog(listed.name);
+            }
         }
         self.telemetry.encode()
     }
@@ -184,7 +196,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let path = head.uri.path();
         if head.method == Method::GET && path == "/destinations" {
-            return self.destinations();
+            return self.destinations().await;
         }
         if head.method != Method::POST || !head.headers.contains_key(COMMAND_HEADER) {
             return not_found();
@@ -197,7 +209,10 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
             );
         };
         match (path, self.parking) {
-            ("/destinations/resume", _) => self.resume(&String::from_utf8_lossy(&body.to_bytes())),
+            ("/destinations/pause" | "/destinations/resume", _) => {
+                let name = String::from_utf8_lossy(&body.to_bytes()).into_owned();
+                self.set_paused(&name, path == "/destinations/pause").await
+            }
             (_, Some(parking)) => {
                 let answer = parked(parking, path, &body.to_bytes()).await;
                 answer.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
@@ -216,38 +231,56 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         text(StatusCode::SERVICE_UNAVAILABLE, reason)
     }
 
-    fn destinations(&self) -> AdminResponse {
+    async fn destinations(&self) -> AdminResponse {
+        let snapshot = match self.backlog {
+            Some(backlog) => backlog.current().await,
+            None => Arc::default(),
+        };
         let mut all: Vec<_> = self.destinations.iter().collect();
         all.sort_unstable_by_key(|listed| listed.name);
         let lines = all.iter().map(|listed| {
-            [
-                listed.name,
-                "  ",
-                state_name(listed.breaker),
-                "
-",
-            ]
-            .concat()
+            let backlog = snapshot
+                .sizes
+                .get(listed.name)
+                .map_or(String::new(), |size| {
+                    let age = humantime::format_duration(Duration::from_secs(
+                        size.age_seconds(wall_ms()),
+                    ));
+                    format!("  {} in the backlog, the oldest for {age}", size.events)
+                });
+            format!("{}  {}{backlog}\n", listed.name, state_name(listed.breaker))
         });
         text(StatusCode::OK, lines.collect::<String>())
     }
 
-    fn resume(&self, name: &str) -> AdminResponse {
+    async fn set_paused(&self, name: &str, is_paused: bool) -> AdminResponse {
         let all = &self.destinations;
         let Some(destination) = all.iter().find(|listed| listed.name == name) else {
             let hint = nearest(name, "destinations", all.iter().map(|listed| listed.name));
             return text(
                 StatusCode::NOT_FOUND,
-                format!(
-                    "there is no destination {name:?}
-hint: {hint}
-"
-                ),
+                format!("there is no destination {name:?}\nhint: {hint}\n"),
             );
         };
-        destination.breaker.resume();
-        tracing::info!(destination = name, "a destination is resumed");
-        text(StatusCode::OK, format!("{name}  active\n"))
+        let breaker = destination.breaker;
+        match (self.backlog.zip(destination.stored_pause), is_paused) {
+            (Some((backlog, stored)), _) => {
+                if let Err(error) = backlog.set_paused(name, is_paused, (stored, breaker)).await {
+                    return text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"));
+                }
+            }
+            (None, true) => breaker.pause(),
+            (None, false) => breaker.resume(),
+        }
+        if is_paused {
+            tracing::info!(destination = name, "an operator has paused a destination");
+        } else {
+            tracing::info!(destination = name, "a destination is resumed");
+        }
+        text(
+            StatusCode::OK,
+            format!("{name}  {}\n", if is_paused { "paused" } else { "active" }),
+        )
     }
 }
 
@@ -272,6 +305,14 @@ async fn parked(
     Ok(match path {
         "/parked" => json(command()?.run(parking, wall_ms()).await),
         "/parked/page" => json(command()?.page(parking, wall_ms()).await),
+        "/parked/destination-page" => {
+            let (destination, command): (String, Command) = serde_json::from_slice(body)?;
+            json(
+                command
+                    .page_at(parking, Some(&destination), wall_ms())
+                    .await,
+            )
+        }
         "/parked/audit" => json(parking.audit(serde_json::from_slice(body)?).await),
         _ => not_found(),
     })

@@ -57,6 +57,8 @@ pub struct Breaker {
     changed: Notify,
     waiting: ProbeQueue,
     is_growing: bool,
+    /// A random number that identifies the series of `deliveries`.
+    id: u64,
     /// The number of events that the destination has accepted.
     deliveries: AtomicU64,
     /// The number of events whose first attempt has failed since the latest delivery.
@@ -92,6 +94,7 @@ impl Breaker {
             changed: Notify::new(),
             waiting: ProbeQueue::default(),
             is_growing: false,
+            id: fastrand::u64(..),
             deliveries: AtomicU64::new(0),
             newly_failed: AtomicU64::new(0),
             interruptions: Mutex::default(),
@@ -111,6 +114,10 @@ impl Breaker {
     /// Returns the number of events that the destination has accepted.
     pub(crate) fn deliveries(&self) -> u64 {
         self.deliveries.load(Relaxed)
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        self.id
     }
 
     /// Returns the total time for which the destination has been paused.
@@ -144,6 +151,17 @@ impl Breaker {
     /// Returns whether attempts wait for [`Self::resume`].
     pub fn is_paused(&self) -> bool {
         self.circuit.is_paused()
+    }
+
+    /// Makes attempts wait for [`Self::resume`].
+    pub(crate) fn pause(&self) {
+        let mut times = self.interruptions();
+        times.paused_at.get_or_insert_with(Instant::now);
+        if !self.is_open() {
+            times.opened_at = Some(Instant::now());
+        }
+        self.circuit.pause();
+        self.changed.notify_waiters();
     }
 
     /// Closes the circuit, whether it was open or paused.
@@ -226,12 +244,8 @@ impl AttemptPermit<'_> {
 
     /// Pauses the destination.
     pub fn pause(mut self) {
-        let mut times = self.breaker.interruptions();
-        times.paused_at.get_or_insert_with(Instant::now);
-        if !self.breaker.is_open() {
-            times.opened_at = Some(Instant::now());
-        }
-        self.report(CircuitBreaker::pause);
+        self.is_reported = true;
+        self.breaker.pause();
     }
 
     /// Reports that the destination failed.

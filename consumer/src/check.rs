@@ -4,80 +4,106 @@ use std::time::Duration;
 
 use hookgate_config::problem::{KeyPath, Problem};
 
-use crate::broker::sqs::Redrive;
+use crate::backlog::settings::BacklogSettings;
+use crate::broker::sqs::{QueueSettings, Redrive};
 use crate::destination::{ConfiguredDestination, Deliver as _};
-use crate::parking::any::ParkingSettings;
-use crate::parking::dynamodb::DynamoParking;
-use crate::parking::postgres::PostgresParking;
+use crate::parking::ParkingError;
+use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::postgres::processed::Horizon;
-use crate::prune;
 use crate::queue_limits::{too_few_receives, too_short_retention};
 use crate::worker::plan::{RemoteQueues, WorkerPlan};
+use crate::{program, prune};
 
 impl WorkerPlan {
     /// Checks the worker's backends with queues that are reached over the network. `limits` names the table that has
     /// the key `dead_letters`.
     pub async fn check_remote(&self, queues: &RemoteQueues, limits: &str) -> Vec<Problem> {
-        let (at, mut problems) = (KeyPath::new(&["queue"]), Vec::new());
-        let (events, dead_letters) = queues.clients().await;
-        let dead = queues.dead_letters.as_ref().zip(dead_letters.as_ref());
-        for (settings, queue) in std::iter::once((&queues.events, &events)).chain(dead) {
+        let (clients, mut problems) = (queues.clients().await, Vec::new());
+        let (has_backlog, parking) = Box::pin(self.check_parking()).await;
+        let at = KeyPath::new(&["queue"]);
+        let unreachable = |settings: &QueueSettings, error| {
+            Problem::error(at.clone(), format!("{}: {error}", settings.url))
+                .hint("check the URL and the access key; an embedded queue needs `hookgate serve`")
+        };
+        for ((settings, dead_settings), (queue, dead)) in queues.all().into_iter().zip(&clients) {
             match queue.check().await {
-                Ok(redrive) if *settings == queues.events => {
-                    problems.extend(
-                        self.check_queue_limits(
+                Ok(redrive) => {
+                    if !has_backlog {
+                        problems.extend(self.check_queue_limits(
                             redrive,
                             queue.retention().await.unwrap_or_default(),
-                        ),
-                    );
+                        ));
+                    }
                     if redrive.is_some() && dead.is_none() {
-                        let what =
-                            "this queue's dead letters will not be moved to the parking store";
-                        let hint =
-                            format!("set `{limits}.dead_letters` to the dead-letter queue's URL");
-                        problems.push(Problem::warning(at.clone(), what).hint(hint));
+                        let (what, key) = match *settings == queues.events {
+                            true => (
+                                "this queue's dead letters".to_owned(),
+                                format!("`{limits}.dead_letters`"),
+                            ),
+                            false => (
+                                format!("the dead letters of {}", settings.url),
+                                "its `dead_letters`".to_owned(),
+                            ),
+                        };
+                        let problem = Problem::warning(
+                            at.clone(),
+                            format!("{what} will not be moved to the parking store"),
+                        );
+                        problems.push(
+                            problem.hint(format!("set {key} to the dead-letter queue's URL")),
+                        );
                     }
                 }
-                Ok(_) => {}
-                Err(error) => {
-                    let problem = Problem::error(at.clone(), format!("{}: {error}", settings.url));
-                    problems.push(problem.hint("check the URL and the access key; an embedded queue needs `hookgate serve`"));
-                }
+                Err(error) => problems.push(unreachable(settings, error)),
+            }
+            if let Some((settings, dead)) = dead_settings.zip(dead.as_ref()) {
+                problems.extend(
+                    dead.check()
+                        .await
+                        .err()
+                        .map(|error| unreachable(settings, error)),
+                );
             }
         }
+        let clients: Vec<_> = clients
+            .iter()
+            .map(|(queue, dead)| (queue, dead.as_ref()))
+            .collect();
         // An unreachable queue has already been reported.
         let retentions = match self
             .routing
             .iter()
             .any(|(_, to)| to.destination.call.processed().is_some())
         {
-            true => prune::retentions(&events, dead_letters.as_ref()).await.ok(),
+            true => prune::retentions(&clients).await.ok(),
             false => None,
         };
-        problems.extend(self.check_stores(retentions).await);
+        problems.extend(parking);
+        problems.extend(self.check_destinations(retentions).await);
         problems
     }
 
-    /// Checks the worker's backends with a queue in the same process, which has these retention periods.
+    /// Checks the worker's backends with a queue in the same process, which has these limits.
     pub async fn check_local(
         &self,
-        queue_retention: Duration,
+        queue: Redrive,
         dead_letter_retention: Duration,
     ) -> Vec<Problem> {
-        self.check_stores(Some(Horizon {
-            queue_retention,
+        let (has_backlog, mut problems) = Box::pin(self.check_parking()).await;
+        if !has_backlog {
+            problems.extend(self.check_queue_limits(Some(queue), queue.retention));
+        }
+        let retentions = Horizon {
+            queue_retention: queue.retention,
             dead_letter_retention,
             ..Horizon::ZERO
-        }))
-        .await
+        };
+        problems.extend(self.check_destinations(Some(retentions)).await);
+        problems
     }
 
-    /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`.
-    pub fn check_queue_limits(
-        &self,
-        redrive: Option<Redrive>,
-        retention: Duration,
-    ) -> Vec<Problem> {
+    /// Warns if the queue's limits do not allow an event to wait for `retry.max_age`. With a backlog, events do not wait in the queue.
+    fn check_queue_limits(&self, redrive: Option<Redrive>, retention: Duration) -> Vec<Problem> {
         let max_age = self.routing.max_age();
         let short = max_age.and_then(|max_age| too_short_retention(retention, max_age));
         let short = short.map(|what| Problem::warning(KeyPath::new(&["retry", "max_age"]), what));
@@ -88,29 +114,43 @@ impl WorkerPlan {
             .collect()
     }
 
-    async fn check_stores(&self, retentions: Option<Horizon>) -> Vec<Problem> {
-        let parking = match &self.parking {
-            ParkingSettings::File(_) => None,
-            ParkingSettings::Table(table) => {
-                let store = Box::pin(DynamoParking::through(
-                    table.clone(),
-                    self.aws_proxy.clone(),
-                ))
-                .await;
-                Some(("table", Box::pin(store.check()).await))
-            }
-            ParkingSettings::Database(database) => Some((
-                "database",
-                PostgresParking::new(database.clone()).check().await,
-            )),
+    /// Returns whether the backlog is on, and the parking store's problem if it has one.
+    async fn check_parking(&self) -> (bool, Vec<Problem>) {
+        let at = match &self.parking {
+            ParkingSettings::File(_) => return (true, Vec::new()),
+            ParkingSettings::Table(_) => KeyPath::new(&["parking", "table"]),
+            ParkingSettings::Database(_) => KeyPath::new(&["parking", "database"]),
         };
-        let mut problems = Vec::new();
-        if let Some((key, Err(error))) = parking {
-            problems.push(Problem::error(
-                KeyPath::new(&["parking", key]),
-                error.to_string(),
-            ));
+        let problem = match self.is_backlog_enabled().await {
+            Ok(true) => return (true, Vec::new()),
+            Ok(false) => Problem::warning(
+                at,
+                "the backlog is off, so one destination can delay the others",
+            )
+            .hint(format!(
+                "run `{} migrate` after the last worker of an earlier release has stopped",
+                program::name()
+            )),
+            Err(error) => Problem::error(at, error.to_string()),
+        };
+        (false, vec![problem])
+    }
+
+    /// Checks a remote parking store, and returns whether its backlog is on.
+    async fn is_backlog_enabled(&self) -> Result<bool, ParkingError> {
+        let parking = AnyParking::open(&self.parking, self.aws_proxy.clone()).await?;
+        match &parking {
+            AnyParking::File(_) => {}
+            AnyParking::Table(table) => table.check().await?,
+            AnyParking::Database(database) => database.check().await?,
         }
+        Ok(BacklogSettings::read(&*parking.backlog_store())
+            .await?
+            .is_enabled)
+    }
+
+    async fn check_destinations(&self, retentions: Option<Horizon>) -> Vec<Problem> {
+        let mut problems = Vec::new();
         for (_, active) in self.routing.sorted() {
             problems.extend(
                 Box::pin(destination(

@@ -79,6 +79,7 @@ enum Command {
         offline: bool,
     },
     /// Create Hookgate's tables in each database, or upgrade them to this release's schema version
+    #[command(after_help = migrate::MIGRATE_HELP)]
     Migrate(MigrateCommand),
     /// Print the CREATE TABLE and MERGE statements of a destination that has `merge`
     Statements {
@@ -100,7 +101,7 @@ enum Command {
     /// Check that the running worker is alive, for health checks in images without a shell. The queue is not checked,
     /// because a restart would not fix a queue outage
     Health(ConfigFile),
-    /// List the running worker's destinations, resume a paused destination, or test one
+    /// List the running worker's destinations, or pause, resume or test one
     #[command(subcommand)]
     Destinations(DestinationsCommand),
     /// Inspect, retry or drop parked events (events that failed permanently, and later events with the same ordering
@@ -119,7 +120,14 @@ enum Command {
 enum DestinationsCommand {
     /// List the destinations and their states: active, circuit-open or paused
     List(ConfigFile),
-    /// Resume deliveries to a destination that responded with 410 or whose circuit breaker is open
+    /// Pause deliveries to a destination, for all workers and across restarts. Its events wait in its backlog
+    Pause {
+        /// The destination's name
+        name: String,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+    /// Resume deliveries to a destination that is paused or whose circuit breaker is open
     Resume {
         /// The destination's name
         name: String,
@@ -174,8 +182,11 @@ impl Cli {
                 forward(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
             }
             Command::Destinations(DestinationsCommand::List(file)) => destinations::list(file, out),
+            Command::Destinations(DestinationsCommand::Pause { name, file }) => {
+                destinations::set_paused(file, name, true, out)
+            }
             Command::Destinations(DestinationsCommand::Resume { name, file }) => {
-                destinations::resume(file, name, out)
+                destinations::set_paused(file, name, false, out)
             }
             Command::Destinations(DestinationsCommand::Test { name, config }) => {
                 test_destination::run(name, config, out, err)
@@ -225,6 +236,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
     let runtime = runtime()?;
     let hangup = hangup(&runtime)?;
     let (loaded, file) = source.load()?;
+    hookgate_process::limits::raise_open_files();
     let (worker, stop) = (loaded.settings, CancellationToken::new());
     warn_of(&loaded.problems);
     if source.to.is_some() {

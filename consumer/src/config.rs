@@ -36,6 +36,7 @@ use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
+use crate::cli::migrate::MigrationTargets;
 use crate::destination::ConfiguredDestination;
 use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
@@ -75,7 +76,7 @@ pub(crate) enum Program {
 /// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
 /// fetched from AWS.
 ///
-/// [`Worker`] has no fields for `admin.token`, `admin.hosts` and `aws.proxy`. A file that sets them is rejected, so
+/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy` and `queue.separate`. A file that sets them is rejected, so
 /// that they are never ignored by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     load_file(path, |file, loader| {
@@ -86,6 +87,10 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
         loader.refuse(
             KeyPath::new(&["aws", "proxy"]),
             file.aws.proxy.as_ref().map(|_| what),
+        );
+        loader.refuse(
+            KeyPath::new(&["queue", "separate"]),
+            (!file.queue.separate.is_empty()).then_some(what),
         );
         Some(only_worker(&file, loader)?.0)
     })
@@ -119,7 +124,44 @@ fn standalone(
         access,
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
+        separate_queues: separate_queues(&file.queue, loader),
     }))
+}
+
+/// Reads the keys `url` and `dead_letters` of the table `at`.
+fn queue_pair(
+    queue: &Queue,
+    at: &KeyPath,
+    [url, dead_letters]: [&Option<String>; 2],
+    loader: &mut Loader<'_>,
+) -> [Option<QueueSettings>; 2] {
+    [("url", url), ("dead_letters", dead_letters)].map(|(key, url)| {
+        let url = url.as_deref()?;
+        loader.refuse(at.then(key), bounds::queue_url(url));
+        Some(
+            QueueSettings::at(url, queue.visibility)
+                .with(queue.region.clone(), queue.endpoint.clone()),
+        )
+    })
+}
+
+fn separate_queues(
+    queue: &Queue,
+    loader: &mut Loader<'_>,
+) -> Vec<(QueueSettings, Option<QueueSettings>)> {
+    let mut urls = HashSet::from([&queue.url]);
+    let all = queue.separate.iter().filter_map(|(name, written)| {
+        let at = KeyPath::new(&["queue", "separate", name]);
+        let wrong = match written.url {
+            Some(_) => (!urls.insert(&written.url)).then_some("this queue is already configured"),
+            None => Some("this key is required"),
+        };
+        loader.refuse(at.then("url"), wrong);
+        let [events, dead_letters] =
+            queue_pair(queue, &at, [&written.url, &written.dead_letters], loader);
+        Some((events?, dead_letters))
+    });
+    all.collect()
 }
 
 /// Adds a note for each kind of request that ignores a proxy in the environment.
@@ -194,15 +236,7 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
             "this key is required\nhint: `hookgate queue keys new` prints the URL as QUEUE_URL",
         );
     }
-    let [events, dead_letters] =
-        [("url", &queue.url), ("dead_letters", &queue.dead_letters)].map(|(key, url)| {
-            let url = url.as_deref()?;
-            loader.refuse(at.then(key), bounds::queue_url(url));
-            Some(
-                QueueSettings::at(url, queue.visibility)
-                    .with(queue.region.clone(), queue.endpoint.clone()),
-            )
-        });
+    let [events, dead_letters] = queue_pair(queue, &at, [&queue.url, &queue.dead_letters], loader);
     let (destinations, declarations) = destinations::read(file, loader);
     let routes =
         match file.routes.is_empty() && file.tenants.values().all(|of| of.routes.is_empty()) {
@@ -276,17 +310,45 @@ pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy
     Ok(loaded?.settings)
 }
 
-/// Reads only the `[databases]` section. Returns each database with its name.
-pub(crate) fn load_databases(path: &Path) -> Result<Vec<(String, DatabaseSettings)>, Problems> {
-    Ok(load_file(path, |file, loader| Some(databases(&file, loader)))?.settings)
+/// Reads only the names of the destinations.
+pub(crate) fn load_destination_names(path: &Path) -> Result<Vec<String>, Problems> {
+    Ok(load_file(path, |file, _| Some(file.destination_names()))?.settings)
 }
 
-fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSettings)> {
-    if file.databases.is_empty() {
+/// Reads only the `[databases]` and `[parking]` sections.
+pub(crate) fn load_migration_targets(
+    path: &Path,
+    is_revert: bool,
+) -> Result<MigrationTargets, Problems> {
+    Ok(load_file(path, |file, loader| {
+        migration_targets(&file, is_revert, loader)
+    })?
+    .settings)
+}
+
+fn migration_targets(
+    file: &File,
+    is_revert: bool,
+    loader: &mut Loader<'_>,
+) -> Option<MigrationTargets> {
+    if file.databases.is_empty() && file.parking.table.is_none() && !is_revert {
         let what = "no databases are configured\n\
                 hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
         loader.error(KeyPath::new(&["databases"]), what);
     }
+    let databases = databases(file, loader);
+    let parking = match file.outbox.is_none() && databases.len() == file.databases.len() {
+        true => Some(parking(file, loader)?),
+        false => None,
+    };
+    Some(MigrationTargets {
+        databases,
+        parking,
+        proxy: loader.aws.proxy.clone(),
+    })
+}
+
+fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSettings)> {
     let databases = file.databases.iter().filter_map(|(name, written)| {
         Some((
             name.clone(),

@@ -1,5 +1,5 @@
 //! Schedules events. The engine receives messages up to the in-flight limits and processes the messages of each
-//! ordering key one at a time. It acknowledges a message after the event has been durably delivered or parked.
+//! ordering key one at a time. It acknowledges a message after the event has been durably delivered or stored.
 //!
 //! The messages of one key that arrive in the same pull share a lease, which heartbeats extend. If the lease is lost,
 //! another worker may receive the messages, so this worker neither starts nor acknowledges any of them. They are
@@ -8,12 +8,13 @@
 mod budget;
 mod dead_letters;
 mod lease;
-mod retry;
+pub(crate) mod retry;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, join_all};
 use hookgate_process::signals::StopSignals;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,6 +26,8 @@ use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::Parking;
 use crate::prune::Pruner;
+use crate::work::backlog::AbortTasks;
+use crate::work::backlog::patience::PendingMessages;
 use crate::work::{Processor, Work, WorkLease as _};
 use budget::{InFlightBudget, InFlightEvent};
 use lease::Lease;
@@ -83,7 +86,12 @@ pub struct Engine<B, D, P> {
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Creates an engine. If `dead` is given, the messages of that dead-letter queue are moved to the parking store.
     pub fn new(broker: B, dead: Option<B>, work: Work<D, P>, limits: Limits) -> Arc<Self> {
-        Self::with_processor(broker, dead, Arc::new(work.into()), limits)
+        Self::with_processor(
+            broker,
+            dead,
+            Arc::new(Processor::new(work, &limits)),
+            limits,
+        )
     }
 
     pub(crate) fn with_processor(
@@ -96,18 +104,35 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             broker: Arc::new(broker),
             dead,
             room: InFlightBudget::new(&limits, Arc::clone(&work.telemetry)),
+            cut: work
+                .backlog
+                .as_ref()
+                .map_or_else(CancellationToken::new, |runtime| runtime.cut.clone()),
             work,
             limits,
-            cut: CancellationToken::new(),
+        })
+    }
+
+    /// Creates an engine for another queue of the same worker. It has in-flight limits of its own.
+    pub(crate) fn for_queue(&self, broker: B, dead: Option<B>) -> Arc<Self> {
+        Arc::new(Self {
+            broker: Arc::new(broker),
+            dead,
+            room: InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry)),
+            work: Arc::clone(&self.work),
+            limits: self.limits.clone(),
+            cut: self.cut.clone(),
         })
     }
 
     /// Prunes `processed_events` periodically. Never returns.
-    pub(crate) async fn prune(self: Arc<Self>) {
+    pub(crate) async fn prune(self: Arc<Self>, others: Vec<Arc<Self>>) {
+        let engines = std::iter::once(&self).chain(&others);
         let pruner = Pruner {
             work: &self.work,
-            queue: &*self.broker,
-            dead_letters: self.dead.as_ref(),
+            queues: engines
+                .map(|engine| (&*engine.broker, engine.dead.as_ref()))
+                .collect(),
         };
         pruner.run().await;
     }
@@ -115,10 +140,56 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Processes events until the `stop` token of [`Work`] is cancelled. In-flight events then finish or are released
     /// to the queue.
     pub async fn run(self: &Arc<Self>) {
+        self.run_with(&[]).await;
+    }
+
+    /// Like [`Self::run`], and also consumes the queues of `others`, which [`Self::for_queue`] has created.
+    ///
+    /// The future's type is erased. Otherwise a program that spawns it exceeds the compiler's recursion limit.
+    pub(crate) fn run_with<'a>(self: &'a Arc<Self>, others: &'a [Arc<Self>]) -> BoxFuture<'a, ()> {
+        Box::pin(self.run_and_drain(others))
+    }
+
+    async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
         let stop = &self.work.stop;
+        let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
+        let retries = self.cut.run_until_cancelled(self.retries());
+        let backlog = self.work.backlog_worker();
+        let monitor = async {
+            if let Some(backlog) = &backlog {
+                stop.run_until_cancelled(backlog.monitor()).await;
+            }
+        };
+        let mut all = Box::pin(async {
+            tokio::join!(queues, retries, monitor);
+            if let Some(backlog) = &backlog {
+                backlog.runtime.join().await;
+            }
+        });
+        let _abort = self.work.backlog.as_deref().map(AbortTasks);
+        let too_late = async {
+            stop.cancelled().await;
+            sleep(self.limits.drain).await;
+        };
+        tokio::select! {
+            () = &mut all => return,
+            () = too_late => self.cut.cancel(),
+        }
+        tracing::warn!(
+            "the shutdown grace period expired: unfinished messages will be redelivered"
+        );
+        // Releasing messages must not delay shutdown if the queue is unresponsive.
+        let _ = timeout(REST, all).await;
+    }
+
+    /// Processes the messages of the queue and its dead-letter queue until the worker stops.
+    async fn consume(self: &Arc<Self>) {
         let queue = async {
             let mut keys = KeyTasks::default();
-            stop.run_until_cancelled(self.pull_on(&mut keys)).await;
+            self.work
+                .stop
+                .run_until_cancelled(self.pull_on(&mut keys))
+                .await;
             if self.broker.interrupt_pulls() {
                 // A lease that starts after the stop only releases its messages.
                 while let Some(Ok((_, (pulled, since)))) = keys.pulls.join_next().await {
@@ -128,22 +199,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             keys.pulls.abort_all();
             while keys.tasks.join_next().await.is_some() {}
         };
-        let retries = self.cut.run_until_cancelled(self.retries());
-        let letters = self.cut.run_until_cancelled(self.dead_letters());
-        let mut all = Box::pin(async { tokio::join!(queue, retries, letters) });
-        let too_late = async {
-            stop.cancelled().await;
-            sleep(self.limits.drain).await;
-        };
-        tokio::select! {
-            _ = &mut all => return,
-            () = too_late => self.cut.cancel(),
-        }
-        tracing::warn!(
-            "the shutdown grace period expired: unfinished messages will be redelivered"
-        );
-        // Releasing messages must not delay shutdown if the queue is unresponsive.
-        let _ = timeout(REST, all).await;
+        tokio::join!(queue, self.cut.run_until_cancelled(self.dead_letters()));
     }
 
     async fn pull_on(self: &Arc<Self>, keys: &mut KeyTasks) {
@@ -195,10 +251,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
         let mut by_key: HashMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = HashMap::new();
-        for Pulled { mut event, receipt } in pulled {
-            if let Some(place) = self.work.guarded_place(&event) {
-                event.sequence = place;
-            }
+        for Pulled { event, receipt } in pulled {
             let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
             events.push(self.room.hold(event));
             receipts.push(receipt);
@@ -231,17 +284,23 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
-    async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Lease<B>) {
+    async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
+        let mut pending = PendingMessages {
+            count: events.len(),
+            waited: Duration::ZERO,
+        };
         for held in events {
-            let (work, event) = (&self.work, &held.event);
-            let effect = async {
-                work.event(event, self.last_receive(event).await, lease)
+            let (work, event, started) = (&self.work, &held.event, Instant::now());
+            let effect = async move {
+                work.event(event, self.last_receive(event).await, pending, lease)
                     .await
             };
             let ended = match lease.lasts().await {
                 true => self.cut.run_until_cancelled(effect).await,
                 false => None,
             };
+            (pending.count, pending.waited) =
+                (pending.count - 1, pending.waited + started.elapsed());
             if let Some(Ok(ended)) = ended {
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
                 let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));

@@ -23,7 +23,33 @@ pub const AFTER_FINISH: &str = "after-finish";
 /// After a parked event has failed again, before the failure is recorded.
 pub const BEFORE_FAIL_AGAIN: &str = "before-fail-again";
 
-/// The names of all fail points.
+/// Before an event is added to a backlog.
+pub const BEFORE_BACKLOG: &str = "before-backlog";
+/// After an event is added to a backlog, before its message is deleted.
+pub const AFTER_BACKLOG: &str = "after-backlog";
+/// After a key of a backlog is leased, before its first entry is attempted.
+pub const AFTER_LEASE: &str = "after-lease";
+/// After an entry is delivered, before it is removed from the backlog.
+pub const AFTER_DRAIN: &str = "after-drain";
+/// After an entry is removed from the backlog, before the next one is attempted.
+pub const AFTER_REMOVE: &str = "after-remove";
+/// After an attempt of an entry has failed, before the failure is recorded.
+pub const BEFORE_RELEASE: &str = "before-release";
+/// After an entry is added to the backlogs of its new destinations, before it is removed from the old one.
+pub const AFTER_REROUTE: &str = "after-reroute";
+
+/// The names of the backlog's fail points.
+pub const BACKLOG: &[&str] = &[
+    BEFORE_BACKLOG,
+    AFTER_BACKLOG,
+    AFTER_LEASE,
+    AFTER_DRAIN,
+    AFTER_REMOVE,
+    BEFORE_RELEASE,
+    AFTER_REROUTE,
+];
+
+/// The names of all fail points that are not in [`BACKLOG`].
 pub const ALL: [&str; 11] = [
     AFTER_RECEIVE,
     BEFORE_EFFECT,

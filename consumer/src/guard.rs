@@ -53,10 +53,13 @@ pub(crate) fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     )))
 }
 
+/// The first character of a [`place`]. It sorts before all digits.
+pub(crate) const PLACE_PREFIX: char = '-';
+
 /// Returns the sort position of a parked event that has a provider's sequence number. Such events sort by that number,
 /// and before all events that are positioned by the queue's sequence number.
 pub(crate) fn place(sequence: i64) -> String {
-    format!("-{sequence:020}")
+    format!("{PLACE_PREFIX}{sequence:020}")
 }
 
 #[cfg(test)]

@@ -2,15 +2,19 @@
 //!
 //! This module is not part of the stable API.
 
+mod backlog_counts;
+
 use hookgate_process::admin::AdminResponse;
 use http::request::Parts;
 use hyper::body::Incoming;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{AdminRoutes, state_name};
+use crate::clock::wall_ms;
 use crate::parking::ParkingError;
 use crate::parking::any::AnyParking;
 use crate::routing::ActiveDestination;
+use crate::work::backlog::BacklogRuntime;
 
 pub use crate::config::admin::AdminEndpoint;
 pub use crate::config::coverage::RoutedSource;
@@ -18,6 +22,7 @@ pub use crate::config::sections::{ParsedSections, WorkerSections};
 pub use crate::program::set_program_name;
 pub use crate::worker::instance::WorkerInstance;
 pub use crate::worker::plan::{RemoteQueues, WorkerPlan};
+pub use backlog_counts::BacklogCounts;
 
 /// The tables of the worker's sections.
 pub mod tables {
@@ -28,6 +33,10 @@ pub mod tables {
 
 /// The files and tables of a file-based parking store, for backups.
 pub mod parking_file {
+    pub use crate::parking::file::backlog_tables::{
+        BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED,
+        BACKLOG_SETTINGS, BACKLOG_TOTALS,
+    };
     pub use crate::parking::file::database::FILE;
     pub use crate::parking::file::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
     pub use crate::worker::instance::ADMIN_FILE;
@@ -36,8 +45,8 @@ pub mod parking_file {
 /// The commands that both programs have.
 pub mod commands {
     pub use crate::cli::CommandError;
-    pub use crate::cli::destinations::{list, resume, statements};
-    pub use crate::cli::migrate::{database_of_flag, migrate};
+    pub use crate::cli::destinations::{list, set_paused, statements};
+    pub use crate::cli::migrate::{MigrateOptions, MigrationTargets};
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand};
     pub use crate::cli::source::WorkerLocator;
     pub use crate::cli::test_destination::test_destination;
@@ -63,6 +72,18 @@ pub struct DestinationStatus {
     pub delivered: u64,
     /// The latest error, unless an event has been delivered since.
     pub error: Option<String>,
+    /// The destination's backlog, which all workers share.
+    #[serde(default)]
+    pub backlog: BacklogStatus,
+}
+
+/// The size and age of a destination's backlog, without its parked keys.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct BacklogStatus {
+    /// The number of events.
+    pub events: u64,
+    /// How long the oldest event has been in the backlog, in seconds.
+    pub oldest_seconds: u64,
 }
 
 /// The totals of the parking store.
@@ -77,7 +98,10 @@ pub struct ParkedStatus {
 }
 
 impl DestinationStatus {
-    fn of<D>(name: &str, active: &ActiveDestination<D>) -> Self {
+    fn of<D>(name: &str, active: &ActiveDestination<D>, backlog: Option<&BacklogRuntime>) -> Self {
+        let size = backlog
+            .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
+            .unwrap_or_default();
         let (breaker, unusable) = (&active.destination.breaker, &active.declaration.error);
         let error = unusable.clone().or_else(|| active.current_error());
         let state = match (unusable, &error) {
@@ -90,6 +114,10 @@ impl DestinationStatus {
             state: state.into(),
             delivered: breaker.deliveries(),
             error,
+            backlog: BacklogStatus {
+                events: size.events,
+                oldest_seconds: size.age_seconds(wall_ms()),
+            },
         }
     }
 }
@@ -119,8 +147,15 @@ impl WorkerInstance {
         let all = routing
             .iter()
             .filter(|(_, active)| active.declaration.error.is_some());
-        all.map(|(name, active)| DestinationStatus::of(name, active))
+        all.map(|(name, active)| DestinationStatus::of(name, active, self.work.backlog.as_deref()))
             .collect()
+    }
+
+    /// Reads the sizes of the backlogs now, for [`Self::status`].
+    pub async fn refresh_status(&self) {
+        if let Some(backlog) = &self.work.backlog {
+            backlog.current().await;
+        }
     }
 
     /// Returns the states of the destinations and the totals of the parking store.
@@ -131,7 +166,9 @@ impl WorkerInstance {
             destinations: routing
                 .sorted()
                 .into_iter()
-                .map(|(name, active)| DestinationStatus::of(name, active))
+                .map(|(name, active)| {
+                    DestinationStatus::of(name, active, self.work.backlog.as_deref())
+                })
                 .collect(),
             parked: ParkedStatus {
                 keys,

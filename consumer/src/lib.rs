@@ -4,19 +4,20 @@
 //! start with [`Consumer`].
 //!
 //! Events with the same ordering key are delivered one at a time, in order, and different keys are processed
-//! concurrently. If an event fails permanently, its key is *parked*: that event and all later events of the key are
-//! stored until an operator retries or drops them.
+//! concurrently. Events that a destination cannot take soon move to its *backlog*, which drains by itself. If an event
+//! fails permanently, its key is *parked* for that destination: that event and all later events of the key are stored
+//! until an operator retries or drops them.
 //!
 //! ```text
 //!  queue ── SQS ──> broker      receives messages, extends their visibility timeout and deletes them
 //!                     │
 //!                   engine      limits in-flight events; runs one task per key, which handles its events in order
 //!                     │
-//!                   work        stores the event if its key is parked; otherwise routes, attempts and retries it
+//!                   work        routes the event, and attempts it or adds it to the backlog at each destination
 //!                     │
 //!                destination    an HTTP request, a PostgreSQL transaction, a warehouse batch or a Rust handler
 //!                     │
-//!                   parking     stores events that failed permanently, and later events of the same key
+//!                   parking     stores the backlogs and the parked keys
 //! ```
 //!
 //! | Module | Responsibility |
@@ -31,6 +32,7 @@
 //! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
+//! | `backlog` | The records and state transitions of the backlogs in that store |
 //! | [`aws`] | AWS client configuration |
 //! | [`postgres`], `prune` | Connection pools, migrations and the retention of `processed_events` |
 //! | `relay` | Publishes a PostgreSQL outbox table to HTTP endpoints and SQS queues |
@@ -46,12 +48,14 @@
 //!
 //! # Guarantees
 //!
-//! - A message is acknowledged only after its event has been durably delivered or parked, or dropped by a route.
-//! - An event is started only after the previous event of its key has been delivered, parked or dropped.
+//! - A message is acknowledged only after its event has been delivered or durably stored for each of its destinations,
+//!   or dropped by a route.
+//! - A destination gets an event only after the previous event of its key has been delivered there or dropped.
 //! - Memory use is bounded by the configuration.
 
 pub mod admin;
 pub mod aws;
+mod backlog;
 pub mod backoff;
 mod bounds;
 pub mod breaker;

@@ -7,22 +7,28 @@
 //!
 //! If an event is removed before the deletion of its message is confirmed, the event is recorded as finished, because
 //! the queue may redeliver the message.
+//!
+//! The built-in stores also hold each destination's backlog, in which a key can be parked for that destination alone.
+//! [`Parking::key`], [`Parking::keys`], [`Parking::events`] and [`Parking::change`] include such keys. The other methods
+//! concern only keys that are parked for all destinations.
 
 pub(crate) mod any;
 pub mod command;
 pub mod dynamodb;
+mod error;
 pub mod file;
 pub mod postgres;
+pub(crate) mod view;
 
 use std::future::Future;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::backlog::store::BacklogHandle;
 use crate::event::Event;
-use crate::outcome::Failure;
 use command::{Audit, Change};
+pub use error::ParkingError;
 
 /// A marker in the list of completed destinations. It means that the event needs no further delivery, regardless of the
 /// routes.
@@ -30,7 +36,7 @@ pub const FINISHED: &str = "*";
 
 /// Appended to an event's sequence number for as long as a different event occupies that position. A queue that was
 /// recreated reuses sequence numbers.
-const NEXT_PLACE: char = '+';
+pub(crate) const NEXT_PLACE: char = '+';
 
 /// The number of events per page when reading a key. Each event can be up to 1 MiB.
 pub(crate) const EVENTS_PAGE: usize = 50;
@@ -38,63 +44,15 @@ pub(crate) const EVENTS_PAGE: usize = 50;
 /// The number of keys per page when scanning the store.
 pub(crate) const KEYS_PAGE: usize = 1_000;
 
-/// The delay between pages of keys. In DynamoDB, the scan shares a partition's capacity with the key lookup that every
-/// event needs.
-const PAGE_REST: Duration = Duration::from_millis(100);
-
-/// The error returned when an operation on the parking store fails.
-#[derive(Debug, thiserror::Error)]
-pub enum ParkingError {
-    /// Another process has the database file open.
-    #[error(
-        "{} is open in another process\nhint: stop the other worker, or give this one its own `parking.path`",
-        _0.display()
-    )]
-    InUse(PathBuf),
-    /// The directory cannot be created, or the file is not writable.
-    #[error("cannot use {}: {reason}\nhint: check `parking.path`, and that this user may write there", path.display())]
-    Unusable {
-        /// The path of the directory or the file.
-        path: PathBuf,
-        /// The underlying I/O error.
-        reason: std::io::Error,
-    },
-    /// Reading or writing the database file failed.
-    #[error(
-        "the parking database failed: {0}\nhint: nothing is acknowledged until it works again; check the disk of \
-         `parking.path` and its free space"
-    )]
-    Database(String),
-    /// The database file is corrupt.
-    #[error(
-        "the parking database is damaged: {0}\nhint: keep a copy of `parking.path`, and restore it from a backup"
-    )]
-    Damaged(String),
-    /// The database file was removed or replaced while the worker had it open.
-    #[error(
-        "{} is no longer the file that this worker opened\n\
-         hint: put the original file back; a worker that restarts without that file has no record of the parked \
-         events",
-        _0.display()
-    )]
-    Gone(PathBuf),
-    /// The DynamoDB table is unreachable or rejected a request.
-    #[error(
-        "the parking table {table} failed: {reason}\nhint: nothing is acknowledged until it works again; check \
-         `parking.table`, the region, and that this worker may use it"
-    )]
-    Table {
-        /// The table's name.
-        table: String,
-        /// A description of the failure.
-        reason: String,
-    },
-    /// The PostgreSQL database is unreachable or rejected a statement.
-    #[error("the parking store in PostgreSQL failed: {0}")]
-    Postgres(#[from] Failure),
-    /// A stored record cannot be deserialized.
-    #[error("a record in the parking store is damaged: {0}")]
-    Record(#[from] serde_json::Error),
+/// Splits a stored event into its JSON and its body, which follows the first newline.
+pub(crate) fn split_body(stored: &[u8]) -> Result<(&[u8], &str), ParkingError> {
+    let end = stored.iter().position(|byte| *byte == b'\n');
+    let end = end.ok_or_else(|| ParkingError::damaged("the newline before the body is missing"))?;
+    let body = str::from_utf8(&stored[end + 1..]);
+    Ok((
+        &stored[..end],
+        body.map_err(|_| ParkingError::damaged("the body is not valid UTF-8"))?,
+    ))
 }
 
 /// The details of an event's failure.
@@ -110,6 +68,20 @@ pub struct FailureRecord {
     pub first_at: u64,
     /// The time of the last attempt, in milliseconds since the Unix epoch.
     pub last_at: u64,
+}
+
+impl FailureRecord {
+    /// Combines the failure of a retry with the earlier failure of the same event.
+    pub(crate) fn after(self, earlier: Option<&Self>) -> Self {
+        Self {
+            attempts: self.attempts + earlier.map_or(0, |earlier| earlier.attempts),
+            first_at: earlier
+                .map(|earlier| earlier.first_at)
+                .filter(|at| *at != 0)
+                .unwrap_or(self.first_at),
+            ..self
+        }
+    }
 }
 
 /// An event in the parking store.
@@ -288,31 +260,18 @@ pub trait Parking: Send + Sync + 'static {
 
     /// Returns up to `limit` audit records, newest first.
     fn audit(&self, limit: usize) -> impl Future<Output = Result<Vec<Audit>, ParkingError>> + Send;
+
+    /// Returns the store's backlog, which only the built-in stores have. Without one, events wait for their destinations
+    /// in memory, and a failure parks the key for all destinations. Implement this method only to forward it to another
+    /// store.
+    fn backlog(&self) -> Option<BacklogHandle> {
+        None
+    }
 }
 
 /// Returns whether a progress record contains [`FINISHED`].
 pub(crate) fn is_finished(done: &[String]) -> bool {
     done.iter().any(|done| done == FINISHED)
-}
-
-/// Calls `see` for every parked key and returns the totals.
-pub(crate) async fn survey<F: Future<Output = ()>>(
-    parking: &impl Parking,
-    see: impl Fn(String, Key) -> F,
-) -> Result<ParkedTotals, ParkingError> {
-    let (mut amount, mut after) = (ParkedTotals::default(), None::<String>);
-    loop {
-        let page = parking.keys(after.as_deref(), KEYS_PAGE).await?;
-        after = page.get(KEYS_PAGE - 1).map(|(group, _)| group.clone());
-        for (group, key) in page {
-            amount = amount.with(&key);
-            see(group, key).await;
-        }
-        if after.is_none() {
-            return Ok(amount);
-        }
-        tokio::time::sleep(PAGE_REST).await;
-    }
 }
 
 /// Returns a key's first parked event, if there is one.
@@ -321,26 +280,6 @@ pub async fn first(
     group: &str,
 ) -> Result<Option<ParkedEvent>, ParkingError> {
     Ok(parking.events(group, None, 1).await?.pop())
-}
-
-/// Returns the first event of a key after the sequence number `after` for which `is_wanted` returns true. The predicate
-/// is called on the events in order.
-pub(crate) async fn find(
-    parking: &impl Parking,
-    group: &str,
-    mut after: Option<String>,
-    mut is_wanted: impl FnMut(&Event) -> bool,
-) -> Result<Option<ParkedEvent>, ParkingError> {
-    loop {
-        let page = parking.events(group, after.as_deref(), EVENTS_PAGE).await?;
-        after = page
-            .get(EVENTS_PAGE - 1)
-            .map(|last| last.event.sequence.clone());
-        let found = page.into_iter().find(|parked| is_wanted(&parked.event));
-        if found.is_some() || after.is_none() {
-            return Ok(found);
-        }
-    }
 }
 
 /// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.

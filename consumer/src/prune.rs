@@ -1,17 +1,20 @@
 //! Deletes old rows from `processed_events` at startup and every hour.
 //!
 //! The configured `[horizon]` is only an assumption about how long events can be redelivered. Each round therefore
-//! queries the queues' actual retention periods and the age of the oldest parked key, and keeps every row that may
+//! queries the queues' actual retention periods and the age of the oldest stored event, and keeps every row that may
 //! still be needed. If those queries fail, the round deletes nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::backlog::parked::ParkedScope;
 use crate::broker::{Broker, BrokerError};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
-use crate::parking::{self, Parking, ParkingError};
+use crate::parking::view::ParkedView;
+use crate::parking::{Parking, ParkingError};
 use crate::postgres::processed::{Horizon, Processed};
 use crate::work::Processor;
 
@@ -23,8 +26,8 @@ const REST: Duration = Duration::from_mins(1);
 /// The destinations whose tables are pruned, and the queues and parking store that determine how long rows must be kept.
 pub(crate) struct Pruner<'a, B, D, P> {
     pub work: &'a Processor<D, P>,
-    pub queue: &'a B,
-    pub dead_letters: Option<&'a B>,
+    /// Each queue with its dead-letter queue.
+    pub queues: Vec<(&'a B, Option<&'a B>)>,
 }
 
 impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
@@ -57,7 +60,7 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
     }
 
     async fn seen(&self) -> Result<Horizon, String> {
-        let queues = retentions(self.queue, self.dead_letters).await;
+        let queues = retentions(&self.queues).await;
         Ok(Horizon {
             parking_age: self
                 .parking_age()
@@ -68,10 +71,29 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
     }
 
     async fn parking_age(&self) -> Result<Duration, ParkingError> {
-        let amount = parking::survey(&*self.work.parking, |_, _| async {}).await?;
-        let age = amount
-            .oldest
-            .map_or(0, |since| wall_ms().saturating_sub(since));
+        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let mut oldest = parked.survey(|_, _| async {}).await?.oldest;
+        if let Some(runtime) = &self.work.backlog {
+            let store = &runtime.backlog.store;
+            let waiting: BTreeSet<_> = store
+                .overview()
+                .await?
+                .totals
+                .into_keys()
+                .map(|(name, _)| name)
+                .collect();
+            for table in self
+                .processed()
+                .iter()
+                .filter(|table| waiting.contains(&table.destination))
+            {
+                oldest = oldest
+                    .into_iter()
+                    .chain(store.oldest(&table.destination).await?)
+                    .min();
+            }
+        }
+        let age = oldest.map_or(0, |since| wall_ms().saturating_sub(since));
         Ok(Duration::from_secs(age / 1_000))
     }
 }
@@ -107,17 +129,18 @@ pub(crate) async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
     is_well
 }
 
-/// Queries the retention periods of the queue and the dead-letter queue.
+/// Returns the longest retention periods among the queues, and among their dead-letter queues.
 pub(crate) async fn retentions<B: Broker>(
-    queue: &B,
-    dead_letters: Option<&B>,
+    queues: &[(&B, Option<&B>)],
 ) -> Result<Horizon, BrokerError> {
-    Ok(Horizon {
-        queue_retention: queue.query_retention().await?,
-        dead_letter_retention: match dead_letters {
-            Some(queue) => queue.query_retention().await?,
-            None => Duration::ZERO,
-        },
-        ..Horizon::ZERO
-    })
+    let mut longest = Horizon::ZERO;
+    for (queue, dead_letters) in queues {
+        longest.queue_retention = longest.queue_retention.max(queue.query_retention().await?);
+        if let Some(queue) = dead_letters {
+            longest.dead_letter_retention = longest
+                .dead_letter_retention
+                .max(queue.query_retention().await?);
+        }
+    }
+    Ok(longest)
 }

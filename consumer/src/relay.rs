@@ -78,6 +78,7 @@ impl Relay {
                     telemetry: &relay.telemetry,
                     destinations: admin::listed(&relay.destinations),
                     parking: None,
+                    backlog: None,
                     source: "the database",
                 };
                 routes.answer(&relay.access, request).await

@@ -20,6 +20,7 @@ use crate::worker::instance::WorkerInstance;
 /// The settings of `[queue]` and `[admin]` that cannot be reloaded and that a [`WorkerInstance`] does not know.
 pub(crate) struct FixedSettings {
     queues: (QueueSettings, Option<QueueSettings>, Option<String>),
+    separate: Vec<(QueueSettings, Option<QueueSettings>)>,
     admin: (Option<SocketAddr>, Vec<String>, bool),
 }
 
@@ -32,6 +33,7 @@ impl FixedSettings {
                 queues.dead_letters,
                 queues.key.map(|key| key.id),
             ),
+            separate: queues.separate,
             admin: (worker.admin, access.hosts.clone(), access.token.is_some()),
         }
     }
@@ -128,7 +130,9 @@ impl Reloader {
         for (section, differs) in [
             (
                 "[queue]",
-                has_other_limits || now.queues != self.fixed.queues,
+                has_other_limits
+                    || now.queues != self.fixed.queues
+                    || now.separate != self.fixed.separate,
             ),
             ("[parking]", has_other_parking),
             ("[admin]", now.admin != self.fixed.admin),

@@ -7,10 +7,12 @@
 use std::time::Duration;
 
 use hookgate_net::circuit_breaker::grown;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::Backoff;
 use crate::breaker::{Breaker, FIRST_COOLDOWN, ProbeOrder};
+use crate::clock::{milliseconds, wall_ms};
 use crate::destination::{Deliver, Destination};
 use crate::outcome::{Counting, FailedAttempt, Failure};
 
@@ -47,7 +49,62 @@ pub(crate) struct Retries {
     is_replay: bool,
 }
 
+/// [`Retries`] in a form that another worker can continue. Times are in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SavedRetries {
+    counted: u32,
+    failures: u32,
+    /// The id of the circuit breaker that counted `deliveries`.
+    breaker: u64,
+    deliveries: u64,
+    /// The time of the latest failure, since the Unix epoch.
+    failed_at: u64,
+    /// The time of saving, since the Unix epoch.
+    saved_at: u64,
+    /// The event's age at that time.
+    age: u64,
+    /// The destination's total paused time at that time.
+    paused: u64,
+}
+
 impl Retries {
+    /// Returns `None` if the event has not failed. `paused` is the destination's total paused time in milliseconds, as
+    /// the parking store has it.
+    pub fn save(&self, breaker: &Breaker, paused: u64) -> Option<SavedRetries> {
+        let now = wall_ms();
+        Some(SavedRetries {
+            counted: self.counted,
+            failures: self.failures,
+            breaker: breaker.id(),
+            deliveries: self.deliveries,
+            failed_at: now
+                .saturating_sub(self.last_failure.map_or(0, |at| milliseconds(at.elapsed()))),
+            saved_at: now,
+            age: milliseconds(self.age(breaker)?),
+            paused,
+        })
+    }
+
+    /// The inverse of [`Self::save`].
+    pub fn restore(saved: &SavedRetries, breaker: &Breaker, paused: u64) -> Self {
+        let (now, mut retries) = (wall_ms(), Self::new(breaker, false));
+        let since_failure = Duration::from_millis(now.saturating_sub(saved.failed_at));
+        retries.last_failure = Some(
+            Instant::now()
+                .checked_sub(since_failure)
+                .unwrap_or_else(Instant::now),
+        );
+        (retries.counted, retries.failures) = (saved.counted, saved.failures);
+        if saved.breaker == breaker.id() {
+            retries.deliveries = saved.deliveries;
+        }
+        let running = now
+            .saturating_sub(saved.saved_at)
+            .saturating_sub(paused.saturating_sub(saved.paused));
+        retries.start_clock(Duration::from_millis(saved.age + running), breaker);
+        retries
+    }
+
     pub fn new(breaker: &Breaker, is_replay: bool) -> Self {
         Self {
             counted: 0,

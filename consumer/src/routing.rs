@@ -1,6 +1,6 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -11,6 +11,8 @@ use hookgate_message::Received;
 use crate::backoff::Backoff;
 use crate::destination::{Deliver, Destination, Destinations};
 use crate::route::{Route, RouteIndex};
+use crate::work::backlog::patience::DestinationLoad;
+use crate::work::backlog::pause::StoredPause;
 
 /// What a configuration file says about a destination, apart from its settings.
 #[derive(Default)]
@@ -34,11 +36,13 @@ pub(crate) struct ActiveDestination<D> {
     has_metrics: AtomicBool,
     /// The latest error, and the destination's number of deliveries at that time.
     last_failure: Mutex<Option<(u64, String)>>,
+    pub load: DestinationLoad,
+    pub stored_pause: StoredPause,
 }
 
 impl<D> ActiveDestination<D> {
     pub fn has_metrics(&self) -> bool {
-        self.has_metrics.load(Relaxed)
+        self.has_metrics.load(Relaxed) || self.stored_pause.is_paused()
     }
 
     /// Records an attempt, with its error if it failed.
@@ -75,6 +79,8 @@ pub(crate) struct Routing<D> {
     pub has_guard: bool,
     /// The number of reloads before this version.
     pub version: u64,
+    /// The names of the destinations that those reloads have removed.
+    pub removed: HashSet<String>,
 }
 
 impl<D: Deliver> Routing<D> {
@@ -95,6 +101,8 @@ impl<D: Deliver> Routing<D> {
                 has_metrics: AtomicBool::new(!declaration.is_owned),
                 declaration,
                 last_failure: Mutex::default(),
+                load: DestinationLoad::default(),
+                stored_pause: StoredPause::default(),
             };
             (name, Arc::new(active))
         });
@@ -104,6 +112,7 @@ impl<D: Deliver> Routing<D> {
             backoff,
             has_guard,
             version: 0,
+            removed: HashSet::new(),
         }
     }
 
@@ -127,8 +136,16 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns the names of an event's destinations, or `None` if no route matches.
     pub fn route(&self, event: &Received<'_>) -> Option<Vec<&str>> {
-        self.routes
-            .destinations(event.tenant, event.source, event.kind)
+        self.route_of(event.tenant, event.source, event.kind)
+    }
+
+    /// Like [`Self::route`], for an event with these attributes.
+    pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
+        self.routes.destinations(tenant, source, kind)
+    }
+
+    pub fn has_several_destinations(&self) -> bool {
+        self.destinations.len() > 1
     }
 
     /// Returns `retry.max_age`, if any destination has that limit.
@@ -155,6 +172,11 @@ impl<D: Deliver> Routing<D> {
     /// and circuit breaker. A destination that works is also kept if its successor's secrets cannot be used.
     pub fn inherit(&mut self, before: &Self) {
         self.version = before.version + 1;
+        let known = before.removed.iter().chain(before.destinations.keys());
+        self.removed = known
+            .filter(|name| !self.destinations.contains_key(*name))
+            .cloned()
+            .collect();
         for (name, new) in &mut self.destinations {
             let Some(old) = before.get(name) else {
                 continue;
@@ -164,9 +186,12 @@ impl<D: Deliver> Routing<D> {
                 (None, Some(_)) => true,
                 (before, now) => before == now && was.fingerprint == is.fingerprint,
             };
-            match is_kept {
-                true => *new = Arc::clone(old),
-                false => drop(new.has_metrics.fetch_or(old.has_metrics(), Relaxed)),
+            if is_kept {
+                *new = Arc::clone(old);
+            } else {
+                new.has_metrics.fetch_or(old.has_metrics(), Relaxed);
+                new.stored_pause
+                    .apply(old.stored_pause.is_paused(), &new.destination.breaker);
             }
         }
     }

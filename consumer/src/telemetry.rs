@@ -1,4 +1,6 @@
-//! Defines all metrics and the typed methods that update them. No other module contains a metric name.
+//! Defines all metrics and the typed methods that update them. Only this module and its submodule contain metric names.
+
+mod backlog;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -139,6 +141,7 @@ pub struct Telemetry {
     outbox_rows: Family<DestinationLabels, Gauge>,
     outbox_parked: Family<DestinationLabels, Gauge>,
     outbox_oldest: Family<DestinationLabels, Gauge>,
+    backlog: backlog::BacklogMetrics,
     is_ready: AtomicBool,
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
@@ -168,6 +171,7 @@ impl Default for Telemetry {
             outbox_rows: Family::default(),
             outbox_parked: Family::default(),
             outbox_oldest: Family::default(),
+            backlog: backlog::BacklogMetrics::default(),
             is_ready: AtomicBool::new(false),
             parking_outage: OutageLog::new(Arc::new(SystemClock)),
             queue_outage: OutageLog::new(Arc::new(SystemClock)),
@@ -176,6 +180,7 @@ impl Default for Telemetry {
         all.register_http();
         all.register_outbox();
         all.register_reloads();
+        all.backlog.register(&mut all.registry);
         all
     }
 }
@@ -196,7 +201,7 @@ impl Telemetry {
         );
         to.register(
             "destination_paused",
-            "1 while a destination is paused after a 410 response",
+            "1 while a destination is paused",
             self.paused.clone(),
         );
         to.register(
@@ -304,7 +309,7 @@ impl Telemetry {
         text
     }
 
-    /// Counts an event by outcome: `done`, `parked`, `followed`, `dropped`, `retried` or `left`.
+    /// Counts an event by outcome: `done`, `parked`, `followed`, `backlogged`, `drained`, `dropped`, `retried` or `left`.
     pub fn event(&self, outcome: &'static str) {
         self.events.get_or_create(&OutcomeLabels { outcome }).inc();
     }
@@ -360,6 +365,12 @@ impl Telemetry {
             .set(breaker.is_paused().into());
     }
 
+    /// Creates the gauges of a destination's backlog, which stand at zero while it is empty.
+    pub(crate) fn include_backlog(&self, destination: &str) {
+        let destination = destination.to_owned();
+        self.backlog.include(&DestinationLabels { destination });
+    }
+
     /// Removes the series of a destination that no longer exists.
     pub(crate) fn remove_destination(&self, name: &str) {
         let destination = || name.to_owned();
@@ -381,6 +392,7 @@ impl Telemetry {
         self.expired.remove(&of);
         self.circuits.remove(&of);
         self.paused.remove(&of);
+        self.backlog.remove(&of);
     }
 
     /// Counts a reload. The label's values are those of the gateway's metric.
@@ -435,6 +447,13 @@ impl Telemetry {
         self.in_flight
             .set(i64::try_from(events).unwrap_or(i64::MAX));
         self.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    /// Counts an event of this size as held in memory if `sign` is 1, or as no longer held if it is -1.
+    pub(crate) fn add_in_flight(&self, sign: i64, bytes: usize) {
+        self.in_flight.inc_by(sign);
+        self.bytes
+            .inc_by(sign * i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
     /// Sets the outbox gauges. A destination without rows is reported only if it is in `known`.

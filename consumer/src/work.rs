@@ -1,5 +1,5 @@
-//! Processes one event: routes it, delivers it to each of its destinations, and parks it if delivery fails permanently.
-//! The result determines whether the event's message may be acknowledged.
+//! Processes one event: routes it, delivers it to each of its destinations or adds it to their backlogs, and parks it
+//! if delivery fails permanently. The result determines whether the event's message may be acknowledged.
 //!
 //! Failed attempts are retried. While a destination's circuit breaker is open, its events wait without using up their
 //! attempts. An event that fails permanently is parked durably, together with its key, before its message is
@@ -10,8 +10,11 @@
 
 mod age_record;
 mod attempts;
+pub(crate) mod backlog;
 mod delivery;
+mod message;
 mod reload;
+mod replay;
 mod sequence;
 
 use std::collections::BTreeMap;
@@ -19,21 +22,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hookgate_process::log::LogPermit;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::backoff::Backoff;
+use crate::breaker::Breaker;
 use crate::destination::{Deliver, Destinations};
+use crate::engine::Limits;
 use crate::event::Event;
-use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError, is_finished};
+use crate::parking::{FailureRecord, ParkedEvent, Parking, ParkingError};
 use crate::route::Route;
 use crate::routing::Routing;
 use crate::telemetry::Telemetry;
 use crate::{clock, failpoint, program};
-use attempts::Origin;
-use delivery::DeliveryResult;
+use backlog::{BacklogRuntime, BacklogWorker};
 
 /// The released log target of this module and its submodules.
 const LOG_TARGET: &str = "hookgate_consumer::work";
@@ -53,6 +56,21 @@ pub(crate) trait WorkLease: Sync {
     fn retention(&self) -> impl Future<Output = Option<Duration>> + Send {
         async { None }
     }
+
+    /// Completes when the event should wait in the backlog instead. It is polled only between attempts.
+    fn deferred(&self, _waiting: Waiting<'_>) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
+}
+
+/// An event's wait for its next attempt.
+#[derive(Clone, Copy)]
+pub(crate) struct Waiting<'a> {
+    /// The backoff delay before the attempt.
+    pub delay: Duration,
+    /// Whether an attempt has failed since the event was received or read from the backlog.
+    pub has_failed: bool,
+    pub breaker: &'a Breaker,
 }
 
 /// The destinations, routes and shared state needed to process events.
@@ -77,13 +95,15 @@ pub(crate) struct Processor<D, P> {
     /// Notified after `routing` has been replaced.
     pub reloaded: Notify,
     pub parking: Arc<P>,
+    /// `None` if the parking store has no backlog.
+    pub backlog: Option<Arc<BacklogRuntime>>,
     pub telemetry: Arc<Telemetry>,
     /// Cancelled to start shutdown. It interrupts waiting, but not attempts in progress.
     pub stop: CancellationToken,
 }
 
-impl<D: Deliver, P> From<Work<D, P>> for Processor<D, P> {
-    fn from(work: Work<D, P>) -> Self {
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    pub fn new(work: Work<D, P>, limits: &Limits) -> Self {
         let routing = Routing::new(
             work.destinations,
             BTreeMap::new(),
@@ -93,6 +113,7 @@ impl<D: Deliver, P> From<Work<D, P>> for Processor<D, P> {
         Self {
             routing: ArcSwap::from_pointee(routing),
             reloaded: Notify::new(),
+            backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
             telemetry: work.telemetry,
             stop: work.stop,
@@ -114,14 +135,14 @@ pub enum WorkError {
 /// The result of processing an event. In every case, the event's message may be deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum WorkOutcome {
-    /// The event was delivered to all of its destinations.
+    /// Each of the event's destinations has received it, or has it in its backlog.
     Done {
         /// The names of the destinations. Empty if the matching routes drop the event.
         at: Vec<String>,
         /// Whether the parking store has a progress record for the event.
         is_noted: bool,
     },
-    /// The event was stored in the parking store.
+    /// The event was parked for all destinations.
     Parked,
 }
 
@@ -155,6 +176,14 @@ pub(crate) async fn park(
         acknowledged: false,
     };
     parking.park(&parked, now).await?;
+    log_parked(event, &failed);
+    failpoint::here(failpoint::AFTER_PARK);
+    telemetry.event("parked");
+    Ok(())
+}
+
+/// Logs that an event's key has been parked. Alarms match this message.
+pub(crate) fn log_parked(event: &Event, failed: &FailureRecord) {
     tracing::error!(
         id = event.id(),
         key = event.group(),
@@ -166,153 +195,61 @@ pub(crate) async fn park(
         "an event failed for good: its key is parked (`{} parked show`)",
         program::name()
     );
-    failpoint::here(failpoint::AFTER_PARK);
-    telemetry.event("parked");
-    Ok(())
+}
+
+fn log_failed_again(event: &Event, failed: &FailureRecord) {
+    tracing::error!(
+        id = event.id(),
+        key = event.group(),
+        error = failed.error,
+        "a parked event failed again"
+    );
 }
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
-    /// Delivers or parks an event, after which its message may be acknowledged. If `given_up` is set, the event is
-    /// parked with that failure and no attempt is made.
-    pub(crate) async fn event(
-        &self,
-        event: &Event,
-        given_up: Option<FailureRecord>,
-        hold: &impl WorkLease,
-    ) -> Result<WorkOutcome, WorkError> {
-        if self
-            .insist(event, hold, || self.parking.follow(event, clock::wall_ms()))
-            .await?
-        {
-            failpoint::here(failpoint::AFTER_PARK);
-            let is_itself = |first: &Event| first.known_by() == event.known_by();
-            self.insist(event, hold, || Box::pin(self.resume(event, is_itself)))
-                .await?;
-            self.telemetry.event("followed");
-            return Ok(WorkOutcome::Parked);
-        }
-        let done = self
-            .insist(event, hold, || self.parking.done(event.known_by()))
-            .await?;
-        let was_noted = !done.is_empty();
-        let origin = if event.receives > 1 {
-            Origin::Redelivery
-        } else {
-            Origin::Queue
-        };
-        let delivered = match given_up {
-            Some(failed) if !is_finished(&done) => DeliveryResult::Dead(failed, done),
-            _ => self.deliver(event, done, origin, hold).await?,
-        };
-        match delivered {
-            DeliveryResult::Done { at, is_noted } => {
-                let outcome = if at.is_empty() { "dropped" } else { "done" };
-                self.telemetry.event(outcome);
-                let is_noted = was_noted || is_noted;
-                Ok(WorkOutcome::Done { at, is_noted })
-            }
-            DeliveryResult::Dead(failed, done) => {
-                self.insist(event, hold, || {
-                    park(
-                        &*self.parking,
-                        &self.telemetry,
-                        event,
-                        failed.clone(),
-                        done.clone(),
-                    )
-                })
-                .await?;
-                Ok(WorkOutcome::Parked)
-            }
-        }
+    /// Returns the worker's backlog, if its store has one.
+    pub(crate) fn backlog_worker(self: &Arc<Self>) -> Option<BacklogWorker<D, P>> {
+        let runtime = Arc::clone(self.backlog.as_ref()?);
+        Some(BacklogWorker {
+            work: Arc::clone(self),
+            runtime,
+        })
     }
 
-    /// Updates the parking store after an attempt to delete the event's message. The event's progress record is kept
-    /// only while the message may still be redelivered.
-    pub(crate) async fn note(&self, event: &Event, ended: WorkOutcome, is_deleted: bool) {
-        let (parking, known_by) = (&self.parking, event.known_by());
-        let noted = match ended {
-            // An event that is parked without an attempt may have a stored age from an earlier receive.
-            WorkOutcome::Parked if is_deleted && event.receives > 1 => {
-                let acknowledged = parking.acknowledged(event).await;
-                acknowledged.and(parking.forget(&age_record::key(known_by)).await)
-            }
-            WorkOutcome::Parked if is_deleted => parking.acknowledged(event).await,
-            WorkOutcome::Done { at, .. } if !is_deleted => parking.progress(known_by, &at).await,
-            WorkOutcome::Done { is_noted: true, .. } => parking.forget(known_by).await,
-            WorkOutcome::Parked | WorkOutcome::Done { .. } => Ok(()),
-        };
-        if let Err(error) = noted
-            && let Some(LogPermit { left_out }) = self.telemetry.parking_line("progress")
-        {
-            tracing::warn!(%error, left_out, "an event's delivery progress could not be recorded");
-        }
+    pub(crate) fn is_backlog_enabled(&self) -> bool {
+        self.backlog
+            .as_ref()
+            .is_some_and(|runtime| runtime.backlog.is_enabled())
     }
 
-    /// Retries a parked event. Returns whether to continue with the key's next event.
-    pub(crate) async fn again(
-        &self,
-        parked: ParkedEvent,
-        hold: &impl WorkLease,
-    ) -> Result<bool, WorkError> {
-        // An earlier retry that crashed may have reached more destinations than the parked record lists.
-        let mut done = self.parking.done(parked.event.known_by()).await?;
-        done.extend(parked.done.iter().cloned());
-        done.sort_unstable();
-        done.dedup();
-        match self
-            .deliver(&parked.event, done, Origin::Replay, hold)
-            .await?
-        {
-            DeliveryResult::Done { .. } => {
-                failpoint::here(failpoint::AFTER_RETRY);
-                let (group, sequence) = (parked.event.group(), &parked.event.sequence);
-                let finish = || self.parking.finish(group, sequence);
-                let unparked = self.insist(&parked.event, hold, finish).await?;
-                failpoint::here(failpoint::AFTER_FINISH);
-                self.telemetry.event("retried");
-                Ok(!unparked)
-            }
-            DeliveryResult::Dead(failed, done) => {
-                tracing::error!(
-                    id = parked.event.id(),
-                    key = parked.event.group(),
-                    error = failed.error,
-                    "a parked event failed again"
-                );
-                let before = parked.failed.clone().unwrap_or_default();
-                let failed = FailureRecord {
-                    attempts: before.attempts + failed.attempts,
-                    first_at: if before.first_at == 0 {
-                        failed.first_at
-                    } else {
-                        before.first_at
-                    },
-                    ..failed
-                };
-                let parked = ParkedEvent {
-                    failed: Some(failed),
-                    done,
-                    ..parked
-                };
-                failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
-                self.insist(&parked.event, hold, || self.parking.fail_again(&parked))
-                    .await?;
-                // If an earlier event arrived during this attempt, the retry must continue with it. The built-in
-                // stores ensure that atomically, but another implementation of `fail_again` may have stopped it.
-                let event = &parked.event;
-                let is_before = |first: &Event| first.sequence < event.sequence;
-                self.insist(event, hold, || Box::pin(self.resume(event, is_before)))
-                    .await?;
-                Ok(false)
-            }
+    /// Returns whether a destination exists, or has been removed while this worker was running.
+    fn knows(&self, name: &str) -> bool {
+        let routing = self.routing.load();
+        routing.get(name).is_some() || routing.removed.contains(name)
+    }
+
+    /// Returns the total time for which a destination has been paused, in milliseconds, as the parking store has it.
+    fn time_paused(&self, name: &str) -> u64 {
+        let snapshot = self
+            .backlog
+            .as_ref()
+            .map(|runtime| runtime.backlog.snapshot.load());
+        snapshot.map_or(0, |snapshot| {
+            snapshot.settings.pause(name).total(clock::wall_ms())
+        })
+    }
+
+    /// Has new pauses written to the parking store.
+    fn store_pauses(&self) {
+        if let Some(runtime) = &self.backlog {
+            runtime.refresh.notify_one();
         }
     }
 
     /// Retries a call to the parking store until it succeeds, the worker stops or the lease is lost.
     async fn insist<T, F>(
         &self,
-        event: &Event,
+        key: &str,
         hold: &impl WorkLease,
         call: impl Fn() -> F,
     ) -> Result<T, ParkingError>
@@ -320,26 +257,39 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         F: Future<Output = Result<T, ParkingError>>,
     {
         loop {
-            let error = match call().await {
+            match call().await {
                 Ok(answer) => {
-                    if let Some(failures) = self.telemetry.parking_succeeded() {
-                        tracing::info!(failures, "the parking store works again");
-                    }
+                    self.parking_succeeded();
                     return Ok(answer);
                 }
-                Err(error) => error,
-            };
-            if let Some(line) = self.telemetry.parking_line("event") {
-                tracing::error!(
-                    %error, key = event.group(), left_out = line.left_out,
-                    "the parking store failed: this key's events are not acknowledged until it recovers"
-                );
+                Err(error) => self.parking_failed(key, hold, error).await?,
             }
-            hold.over()
-                .run_until_cancelled(sleep(PARKING_REST))
-                .await
-                .ok_or(error)?;
         }
+    }
+
+    fn parking_succeeded(&self) {
+        if let Some(failures) = self.telemetry.parking_succeeded() {
+            tracing::info!(failures, "the parking store works again");
+        }
+    }
+
+    /// Logs a failed call and waits before the next one. Returns the error if the worker stops or the lease is lost.
+    async fn parking_failed(
+        &self,
+        key: &str,
+        hold: &impl WorkLease,
+        error: ParkingError,
+    ) -> Result<(), ParkingError> {
+        if let Some(line) = self.telemetry.parking_line("event") {
+            tracing::error!(
+                %error, key, left_out = line.left_out,
+                "the parking store failed: this key's events are not acknowledged until it recovers"
+            );
+        }
+        hold.over()
+            .run_until_cancelled(sleep(PARKING_REST))
+            .await
+            .ok_or(error)
     }
 }
 

@@ -59,6 +59,7 @@ pub(crate) struct WorkerOptions {
     pub access: AdminAccess,
     pub aws_proxy: Option<Proxy>,
     pub declarations: BTreeMap<String, Declaration>,
+    pub separate_queues: Vec<(QueueSettings, Option<QueueSettings>)>,
 }
 
 /// A worker that runs as a program of its own: it has its own admin listener, and reaches its queue over the network.
@@ -96,6 +97,7 @@ impl<D: Deliver> Worker<D> {
             queues: RemoteQueues {
                 events: self.queue,
                 dead_letters: self.dead_letters,
+                separate: options.separate_queues,
                 key: self.key,
                 proxy: options.aws_proxy,
             },

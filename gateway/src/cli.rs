@@ -88,7 +88,7 @@ pub enum Command {
     /// Inspect, replay or drop parked events (events that failed permanently, and later events with the same key)
     #[command(subcommand, after_help = help::PARKED, mut_subcommands(|command| command.after_help(help::PARKED)))]
     Parked(worker::ParkedCommand),
-    /// List the destinations, resume a paused one, or test one
+    /// List the destinations, or pause, resume or test one
     #[command(subcommand, after_help = help::DESTINATIONS)]
     Destinations(worker::DestinationsCommand),
     /// Create Hookgate's tables in each PostgreSQL database, or upgrade them to this release's schema version

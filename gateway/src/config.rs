@@ -13,6 +13,7 @@ mod aws;
 pub mod aws_environment;
 mod fetch;
 mod file;
+mod limits;
 pub mod listen;
 mod local_files;
 mod policy;

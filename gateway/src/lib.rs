@@ -28,7 +28,7 @@
 //! | [`pressure`] | decides from queue depth and local load whether new events are accepted |
 //! | [`readiness`] | the state that `/readyz` reports |
 //! | [`providers`] | loads the built-in providers and the plugin directory |
-//! | [`tenants`] | the current snapshot of all sources, read without a lock |
+//! | [`tenants`] | the current snapshot of all sources and their tenants' quotas, read without a lock |
 //! | [`pipeline`], [`outcome`] | processes a delivery and chooses the response |
 //! | [`rejects`] | the most recent rejections of each source |
 //! | [`http`] | the listeners |

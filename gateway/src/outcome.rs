@@ -31,10 +31,12 @@ pub enum Outcome {
     TooLarge,
     /// The body did not arrive in time.
     TooSlow,
-    /// The queue is too deep or too many events are in flight, so the sender should retry later.
+    /// The queue is too deep, too many events are in flight, or the tenant is over a limit, so the sender should retry later.
     Overloaded {
         /// The value of the `Retry-After` header, in seconds.
         retry_after: u64,
+        /// The limit that was reached.
+        limit: OverloadLimit,
     },
     /// The gateway cannot process the delivery now: the memory budget is exhausted, a store, queue, secret or plugin is
     /// unavailable, or the gateway is draining.
@@ -43,6 +45,28 @@ pub enum Outcome {
     PluginSlow,
     /// The plugin failed for a reason that is not known to be temporary.
     PluginFault,
+}
+
+/// A limit at which new events are rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OverloadLimit {
+    /// The depth of the queue, or the load of this process.
+    Pressure,
+    /// The tenant's `rate`.
+    Rate,
+    /// The tenant's `max_backlog`.
+    Backlog,
+}
+
+impl OverloadLimit {
+    /// Returns the value of the `limit` label in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Pressure => "pressure",
+            Self::Rate => "rate",
+            Self::Backlog => "backlog",
+        }
+    }
 }
 
 /// The response to a delivery, ready to be sent.
@@ -140,7 +164,11 @@ impl Outcome {
             }
             Self::TooLarge => error(413, "too large"),
             Self::TooSlow => error(temporary(408), "the body did not arrive in time"),
-            Self::Overloaded { retry_after } => {
+            Self::Overloaded {
+                retry_after,
+                limit: OverloadLimit::Rate,
+            } => later(temporary(429), "rate limit exceeded", retry_after),
+            Self::Overloaded { retry_after, .. } => {
                 later(temporary(429), "too many events wait", retry_after)
             }
             Self::Unavailable | Self::PluginSlow => later(temporary(503), "try again later", 5),

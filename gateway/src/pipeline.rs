@@ -17,6 +17,7 @@
 //! Log calls in this module omit the tenant, source and delivery, because
 //! [`LogContext`](hookgate_process::log::LogContext) adds them to every line.
 
+mod admission;
 mod atomic;
 mod authenticate;
 mod detached;
@@ -53,13 +54,12 @@ use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
 use crate::rejects::RejectLog;
 use crate::store::{
-    Claim, ClaimState, ClaimToken, ContentDigests, Grant, RECORD_VERSION, StoreError,
-    whole_seconds_up,
+    Claim, ClaimState, ClaimToken, ContentDigests, Grant, RECORD_VERSION, whole_seconds_up,
 };
 use crate::telemetry::{SharedTelemetry, target};
-use crate::tenants::{ClaimOutage, SameIdPolicy, Source, Tenants};
+use crate::tenants::{SameIdPolicy, Source, Tenants};
 use detached::DetachOnDrop;
-use identify::{AuthenticatedDelivery, Recurrence};
+use identify::AuthenticatedDelivery;
 use offload::OffloadPool;
 use outages::BackendOutages;
 use settler::PendingSettlements;
@@ -164,10 +164,6 @@ enum StepResult {
     /// The event key already belongs to another event with different content.
     OtherEvent,
 }
-
-/// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
-/// so that the senders do not all retry at the same time.
-const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
 
 /// The handshake rate limit of each source: 5 per second, with a burst of 20. Providers verify an endpoint a few times
 /// when it is set up, and only every few hours after that.
@@ -344,42 +340,6 @@ impl<B: Backend> Gateway<B> {
         !work.by_content && self.recent.is_of_other(of, content, id, now)
     }
 
-    /// Decides whether work on the event may start. Under backpressure this only reads the claim store: known events
-    /// get a response or are allowed to finish, and new events are rejected.
-    async fn admit<L>(&self, look: impl FnOnce() -> L, work: &PendingEvent) -> StepResult
-    where
-        L: Future<Output = Result<Option<Claim>, StoreError>>,
-    {
-        if self.pressure.takes(&work.source.tenant) {
-            return StepResult::Goes;
-        }
-        let now = self.clock.wall_ms();
-        let claim = match timeout(self.timing.claim_timeout, look()).await {
-            Ok(Ok(claim)) => claim,
-            // Continue: the claim step will find out whether this source has to send without the claim store.
-            _ if work.source.policy.claim_outage == ClaimOutage::Forward => {
-                return StepResult::Goes;
-            }
-            Ok(Err(error)) => return StepResult::Ended(self.outages.store_failed(&error)),
-            Err(_) => return StepResult::Ended(Outcome::Unavailable),
-        };
-        match claim {
-            Some(claim) if claim.state == ClaimState::Accepted => match self.known(work, &claim) {
-                Recurrence::Copy => StepResult::Ended(self.duplicate(work, claim)),
-                Recurrence::OtherEvent => StepResult::OtherEvent,
-                Recurrence::Redelivery => StepResult::Ended(overloaded()),
-            },
-            Some(claim) if work.is_other_than(&claim) => StepResult::OtherEvent,
-            Some(claim)
-                if claim.lease_left(now).is_some()
-                    || now < claim.first_at.saturating_add(millis(self.timing.window)) =>
-            {
-                StepResult::Goes
-            }
-            _ => StepResult::Ended(overloaded()),
-        }
-    }
-
     fn message(
         &self,
         work: &PendingEvent,
@@ -430,13 +390,6 @@ impl<B: Backend> Gateway<B> {
 /// the other to finish, and is then compared with the claim record.
 fn is_apart(work: &PendingEvent, other: &LeaderHandle) -> bool {
     other.fingerprint != work.fingerprint && work.source.policy.same_id != SameIdPolicy::Alone
-}
-
-/// Returns the outcome for a new event that is rejected under backpressure.
-fn overloaded() -> Outcome {
-    Outcome::Overloaded {
-        retry_after: fastrand::u64(RETRY_AFTER),
-    }
 }
 
 /// Waits until `deadline` for the outcome of the delivery that is processing the same event.

@@ -4,22 +4,27 @@
 //! of the accepted events. At the high water mark, all new events are rejected until the depth has fallen below the
 //! midpoint between the marks.
 //!
+//! If the queue knows each tenant's depth, both marks apply only to the tenants that have filled it. A tenant with a
+//! separate queue is judged by that queue's depth.
+//!
 //! A stale depth reading is ignored. If the depth cannot be read, the queue is judged by the latency and throttling of
 //! sends. This module does not handle duplicates and never waits.
 
+mod depth;
+mod shares;
+
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use dashmap::DashMap;
 use hookgate_process::clock::SharedClock;
 
 use crate::delivery::Name;
-use crate::queue::{QueueDepth, QueueError};
+use crate::queue::{QueueDepth, QueueError, TenantId};
 use crate::telemetry::SharedTelemetry;
-
-/// The number of poll intervals after which a depth reading is stale.
-const STALE_AFTER: u32 = 6;
+use depth::DepthGate;
+use shares::FairShares;
 
 /// The thresholds at which new events are rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,9 +58,10 @@ impl Default for PressureLimits {
 }
 
 /// The level of backpressure, which determines whose new events are accepted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PressureLevel {
     /// All new events are accepted.
+    #[default]
     Open,
     /// New events are accepted only from tenants that are within their fair share.
     Shared,
@@ -119,10 +125,12 @@ pub struct Pressure {
     load: Arc<LocalLoad>,
     clock: SharedClock,
     telemetry: SharedTelemetry,
-    /// The [`PressureLevel`] that resulted from the last depth reading.
-    by_depth: AtomicU8,
-    /// The time of the last depth reading, in milliseconds on the monotonic clock.
-    read_at: AtomicU64,
+    depth: DepthGate,
+    shares: FairShares,
+    /// The separate queues with their names.
+    separate: Vec<(String, DepthGate, FairShares)>,
+    /// The index in `separate` of each tenant that has such a queue.
+    separate_of: HashMap<String, usize>,
     /// The moving average of the send latency, in microseconds. It is reset to zero after a poll interval without
     /// sends.
     send_us: AtomicU64,
@@ -131,11 +139,6 @@ pub struct Pressure {
     throttled: AtomicU64,
     /// 1 if the queue throttled at least 10% of the sends in the last complete poll interval, otherwise 0.
     is_throttled: AtomicU8,
-    /// The number of new events admitted since the last poll, by tenant.
-    taken: DashMap<Name, u64>,
-    /// The number of events that each tenant may submit per interval under backpressure: the previous interval's total,
-    /// divided by the number of active tenants.
-    fair: AtomicU64,
 }
 
 impl Pressure {
@@ -146,20 +149,29 @@ impl Pressure {
             load: Arc::default(),
             clock,
             telemetry,
-            by_depth: AtomicU8::new(PressureLevel::Open as u8),
-            read_at: AtomicU64::new(0),
+            depth: DepthGate::default(),
+            shares: FairShares::default(),
+            separate: Vec::new(),
+            separate_of: HashMap::new(),
             send_us: AtomicU64::new(0),
             sends: AtomicU64::new(0),
             throttled: AtomicU64::new(0),
             is_throttled: AtomicU8::new(0),
-            taken: DashMap::new(),
-            fair: AtomicU64::new(u64::MAX),
         }
     }
 
     /// Replaces the limits.
     pub fn limit(&mut self, limits: PressureLimits) {
         self.limits = limits;
+    }
+
+    /// Makes the depth of a separate queue apply to these tenants. Call this for each queue in order.
+    pub fn add_queue(&mut self, name: &str, tenants: &[String]) {
+        let index = self.separate.len();
+        self.separate
+            .push((name.to_owned(), DepthGate::default(), FairShares::default()));
+        self.separate_of
+            .extend(tenants.iter().map(|tenant| (tenant.clone(), index)));
     }
 
     /// Returns the load counters of this process. The code that starts work or allocates memory updates them.
@@ -180,41 +192,38 @@ impl Pressure {
     /// Returns whether a new event from this tenant may be admitted now. If so, counts the event toward the tenant's
     /// share.
     pub fn takes(&self, tenant: &Name) -> bool {
-        let level = self.level();
-        if level == PressureLevel::Full {
-            return false;
+        let (gate, shares) = self.queue_of(tenant);
+        let level = self.with_load(gate.level(Some(tenant.as_str()), &self.limits, || self.now()));
+        level != PressureLevel::Full && shares.take(tenant, level == PressureLevel::Shared)
+    }
+
+    /// Removes an event that was rejected for another reason from the tenant's share.
+    pub fn give_back(&self, tenant: &Name) {
+        self.queue_of(tenant).1.give_back(tenant);
+    }
+
+    fn queue_of(&self, tenant: &Name) -> (&DepthGate, &FairShares) {
+        match self
+            .separate_of
+            .get(tenant.as_str())
+            .map(|index| &self.separate[*index])
+        {
+            Some((_, gate, shares)) => (gate, shares),
+            None => (&self.depth, &self.shares),
         }
-        let fair = match level {
-            PressureLevel::Shared => self.fair.load(Ordering::Relaxed),
-            _ => u64::MAX,
-        };
-        let take = |taken: &mut u64| {
-            let takes = *taken < fair;
-            *taken += u64::from(takes);
-            takes
-        };
-        if let Some(mut taken) = self.taken.get_mut(tenant) {
-            return take(&mut taken);
-        }
-        take(&mut self.taken.entry(tenant.clone()).or_insert(0))
     }
 
     /// Returns the current level of backpressure.
     pub fn level(&self) -> PressureLevel {
+        self.with_load(self.depth.level(None, &self.limits, || self.now()))
+    }
+
+    /// Combines the level that a queue's depth calls for with this process's own load.
+    fn with_load(&self, by_depth: PressureLevel) -> PressureLevel {
         let running = self.load.running();
         if running >= self.limits.max_running {
             return PressureLevel::Full;
         }
-        let by_depth = match self.by_depth.load(Ordering::Relaxed) {
-            full if full == PressureLevel::Full as u8 => PressureLevel::Full,
-            shared if shared == PressureLevel::Shared as u8 => PressureLevel::Shared,
-            _ => PressureLevel::Open,
-        };
-        let by_depth = if self.is_stale() {
-            PressureLevel::Open
-        } else {
-            by_depth
-        };
         let is_crowded = running >= self.limits.max_running / 4 * 3;
         by_depth.max(if is_crowded || self.feels_pressed() {
             PressureLevel::Shared
@@ -226,10 +235,7 @@ impl Pressure {
     /// Returns whether the last depth reading is too old to be used. A queue that reports no depth does not become
     /// stale, because [`Self::poll`] then refreshes the time of the reading.
     pub fn is_stale(&self) -> bool {
-        let age = self
-            .now()
-            .saturating_sub(self.read_at.load(Ordering::Relaxed));
-        Duration::from_millis(age) > self.limits.poll * STALE_AFTER
+        self.depth.is_stale(&self.limits, self.now())
     }
 
     fn feels_pressed(&self) -> bool {
@@ -255,56 +261,63 @@ impl Pressure {
 
     /// Ends a poll interval and records a new depth reading. `read` is `None` if the queue does not report a depth.
     pub fn poll(&self, read: Option<Result<QueueDepth, QueueError>>) {
+        self.poll_by_tenant(read, None);
+    }
+
+    /// Like [`Self::poll`], with the number of queued messages of each tenant if that is known.
+    pub fn poll_by_tenant(
+        &self,
+        read: Option<Result<QueueDepth, QueueError>>,
+        by_tenant: Option<Vec<(TenantId, u64)>>,
+    ) {
         self.reckon_shares();
         match read {
-            Some(Ok(depth)) => self.observe(depth),
+            Some(Ok(depth)) => {
+                let total = depth.total().saturating_sub(depth.exempt);
+                if let Some(level) = self
+                    .depth
+                    .observe(total, by_tenant, &self.limits, self.now())
+                {
+                    tracing::info!(
+                        depth = total,
+                        level = level.name(),
+                        "the queue's pressure changed"
+                    );
+                }
+                self.telemetry.queue_depth(depth);
+            }
             Some(Err(error)) => tracing::warn!(%error, "the queue's depth could not be read"),
-            None => self.read_at.store(self.now(), Ordering::Relaxed),
+            None => self.depth.observe_nothing(self.now()),
         }
         self.telemetry
             .pressure(self.level() as i64, self.is_stale());
     }
 
-    fn observe(&self, depth: QueueDepth) {
-        let (low, high) = (self.limits.low_water, self.limits.high_water);
-        let total = depth.total().saturating_sub(depth.exempt);
-        let was_full = self.by_depth.load(Ordering::Relaxed) == PressureLevel::Full as u8;
-        // Once full, stay full until the depth is below the midpoint between the marks. Otherwise a depth near the high
-        // water mark would flip the level with every reading.
-        let closes_at = if was_full {
-            low + (high - low) / 2
-        } else {
-            high
-        };
-        let level = if total >= closes_at.max(1) {
-            PressureLevel::Full
-        } else if total >= low {
-            PressureLevel::Shared
-        } else {
-            PressureLevel::Open
-        };
-        if level as u8 != self.by_depth.swap(level as u8, Ordering::Relaxed) {
-            tracing::info!(
-                depth = total,
-                level = level.name(),
-                "the queue's pressure changed"
-            );
+    /// Records a depth reading of each separate queue, in the order in which they were added.
+    pub fn poll_separate(&self, readings: Vec<Result<QueueDepth, QueueError>>) {
+        for ((queue, gate, _), read) in self.separate.iter().zip(readings) {
+            match read.map(QueueDepth::total) {
+                Ok(depth) => {
+                    if let Some(level) = gate.observe(depth, None, &self.limits, self.now()) {
+                        tracing::info!(
+                            queue,
+                            depth,
+                            level = level.name(),
+                            "the queue's pressure changed"
+                        );
+                    }
+                    self.telemetry.separate_queue_depth(queue, depth);
+                }
+                Err(error) => tracing::warn!(queue, %error, "the queue's depth could not be read"),
+            }
         }
-        self.read_at.store(self.now(), Ordering::Relaxed);
-        self.telemetry.queue_depth(depth);
     }
 
     fn reckon_shares(&self) {
-        let (mut total, mut tenants) = (0, 0);
-        self.taken.retain(|_, taken| {
-            total += *taken;
-            tenants += u64::from(*taken > 0);
-            std::mem::take(taken) > 0
-        });
-        let fair = total
-            .checked_div(tenants)
-            .map_or(u64::MAX, |fair| fair.max(1));
-        self.fair.store(fair, Ordering::Relaxed);
+        self.shares.end_interval();
+        for (_, _, shares) in &self.separate {
+            shares.end_interval();
+        }
         let sends = self.sends.swap(0, Ordering::Relaxed);
         let throttled = self.throttled.swap(0, Ordering::Relaxed);
         // Require at least 10% of the sends, because any busy queue throttles a few.

@@ -8,6 +8,7 @@ pub mod memory;
 pub mod sqs;
 
 use std::future::Future;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use hookgate_process::clock::Deadline;
 use serde::{Deserialize, Serialize};
@@ -95,6 +96,32 @@ pub trait EventQueue: Send + Sync + 'static {
 
     /// Returns the name that identifies this queue in claim records.
     fn name(&self) -> &str;
+
+    /// Returns the name of the queue for a tenant's new events, for [`Self::send_recorded`].
+    fn name_for(&self, _tenant: &str) -> &str {
+        self.name()
+    }
+}
+
+/// Identifies a tenant in a queue's index. It is a hash of the name, so that a queued message needs no copy of the name.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TenantId(u64);
+
+impl TenantId {
+    /// Returns the id of the tenant with this name.
+    pub fn named(name: &str) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
+    }
+
+    /// Returns the id of the tenant in a message's `ce-source`.
+    pub fn of(message: &Message) -> Self {
+        let source = message.attribute(hookgate_message::attribute::SOURCE);
+        Self::named(
+            source
+                .and_then(|source| source.split('/').nth(1))
+                .unwrap_or_default(),
+        )
+    }
 }
 
 /// How many messages a queue holds.

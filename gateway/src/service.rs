@@ -5,6 +5,7 @@
 //! configuration with [`check()`].
 
 pub(crate) mod backends;
+mod backlog_limit;
 mod change;
 mod check;
 mod consumers;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use hookgate_consumer::hosted::BacklogCounts;
 use hookgate_plugin_host::SandboxError;
 use hookgate_plugin_host::keys::KeyCache;
 use hookgate_process::admin::AdminAccess;
@@ -118,6 +120,8 @@ pub struct Service {
     access: AdminAccess,
     consumers: ConsumerListenerConfig,
     worker: Arc<WorkerHost>,
+    /// The shared parking store, if the workers are other processes.
+    backlog_counts: Result<Option<BacklogCounts>, backlog_limit::UnusableStore>,
 }
 
 /// The policy for starting a gateway. Errors in the configuration abort the start. A broken plugin or source, or a
@@ -248,6 +252,7 @@ impl Service {
         };
         let mut fetched = AwsEnvironment::text_of(file);
         let (parts, refused) = first_parts(file, &given, &mut fetched)?;
+        let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
         fetched.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
         telemetry.sources(tenants.unavailable(), tenants.forgeable());
@@ -270,6 +275,12 @@ impl Service {
         }
         let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
         gateway.pressure.limit(settings.pressure.clone());
+        for queue in settings.backend.queue.separate() {
+            gateway.pressure.add_queue(&queue.name, &queue.tenants);
+        }
+        let proxy = settings.secrets_at.proxy.clone();
+        let backlog_counts = parking
+            .map(|parking| runtime.block_on(Box::pin(BacklogCounts::open(&parking?, proxy))));
         gateway.tenants.store(Arc::new(tenants));
         let gateway = Arc::new(gateway);
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
@@ -299,6 +310,7 @@ impl Service {
             access,
             consumers: parts.consumers,
             worker,
+            backlog_counts,
         })
     }
 

@@ -59,6 +59,10 @@ pub struct Telemetry {
     unstable_ids: Family<SourceLabels, Counter>,
     depth: Family<DepthLabels, Gauge>,
     depth_stale: Gauge,
+    separate_depth: Family<labels::SeparateQueueLabels, Gauge>,
+    limited: Family<labels::LimitLabels, Counter>,
+    backlogs_full: Gauge,
+    backlog_stale: Gauge,
     pressure: Gauge,
     skew: Family<BackendLabels, Gauge<f64, AtomicU64>>,
     ttl_missing: Gauge,
@@ -189,6 +193,31 @@ impl Telemetry {
             reason,
         };
         self.rejected.get_or_create(&labels).inc();
+    }
+
+    /// Counts a new event that was rejected at a limit.
+    pub fn limited(&self, source: &SourceMetrics, limit: &'static str) {
+        let tenant = source.tenant.clone();
+        self.limited
+            .get_or_create(&labels::LimitLabels { tenant, limit })
+            .inc();
+    }
+
+    /// Records the number of tenants whose backlog is full, and whether the counts are too old to be used.
+    pub fn backlog_limits(&self, full: usize, is_stale: bool) {
+        self.backlogs_full
+            .set(i64::try_from(full).unwrap_or(i64::MAX));
+        self.backlog_stale.set(is_stale.into());
+    }
+
+    /// Records the number of messages in a separate queue.
+    pub fn separate_queue_depth(&self, queue: &str, depth: u64) {
+        let labels = labels::SeparateQueueLabels {
+            queue: queue.to_owned(),
+        };
+        self.separate_depth
+            .get_or_create(&labels)
+            .set(i64::try_from(depth).unwrap_or(i64::MAX));
     }
 
     /// Counts a plugin call that failed to complete.

@@ -3,6 +3,8 @@
 //! A source that cannot work, for example because its plugin or secret is missing, is also part of the snapshot. It
 //! responds with 503 and reports the reason to the operator, without affecting other sources.
 
+mod quota;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,6 +17,7 @@ use serde::Deserialize;
 use crate::delivery::signatures::KeptSignatures;
 use crate::delivery::{EventPart, Name, Ordering};
 use crate::telemetry::SourceMetrics;
+pub use quota::{RateLimit, TenantLimits, TenantQuota};
 
 /// All sources, indexed by tenant name and source name.
 #[derive(Default)]
@@ -44,9 +47,25 @@ impl Tenants {
         ready.filter(|ready| !ready.unguarded.is_empty()).count()
     }
 
-    /// Copies from the previous snapshot which sources have slow plugin calls, so that a configuration reload does not
-    /// reset this information.
+    /// Returns each tenant that has a source, with its quota.
+    pub fn quotas(&self) -> impl Iterator<Item = (&Name, &TenantQuota)> {
+        self.by_tenant
+            .keys()
+            .filter_map(|tenant| Some((tenant, self.quota(tenant)?)))
+    }
+
+    fn quota(&self, tenant: &Name) -> Option<&TenantQuota> {
+        Some(&self.by_tenant.get(tenant)?.values().next()?.quota)
+    }
+
+    /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
+    /// a configuration reload does not reset this information.
     pub fn follow(&self, before: &Self) {
+        for (tenant, quota) in self.quotas() {
+            if let Some(before) = before.quota(tenant) {
+                quota.follow(before);
+            }
+        }
         for source in self.sources() {
             let (tenant, name) = source.names();
             let known = before.find(tenant, name).map(|known| &known.state);
@@ -91,6 +110,8 @@ pub struct Source {
     pub state: Result<ReadySource, UnavailableSource>,
     /// The rules for handling this source's deliveries.
     pub policy: SourcePolicy,
+    /// The limits of the source's tenant.
+    pub quota: Arc<TenantQuota>,
     /// The metrics of this source.
     pub metrics: SourceMetrics,
 }

@@ -111,6 +111,7 @@ pub(crate) fn source(
 ) -> Source {
     let (tenant, name) = (Name::new(tenant).unwrap(), Name::new("s").unwrap());
     Source {
+        quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,

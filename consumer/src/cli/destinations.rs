@@ -1,28 +1,69 @@
 //! The commands that both programs have for destinations, except `test`.
 
 use std::io::Write;
+use std::time::Duration;
 
 use hookgate_config::problem::nearest;
 use http::Method;
 
-use super::admin_client::forward;
+use super::admin_client::{ask, forward};
+use super::parked::store::ParkingAccess;
 use super::source::WorkerLocator;
-use super::{CommandError, failed};
+use super::{CommandError, failed, runtime};
+use crate::backlog::settings::BacklogSettings;
+use crate::clock::wall_ms;
 use crate::destination::ConfiguredDestination;
 use crate::worker::plan::WorkerPlan;
+
+/// The timeout for a request that makes the worker write to its parking store.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Prints the running worker's destinations and their states.
 pub fn list(worker: &impl WorkerLocator, out: &mut dyn Write) -> Result<(), CommandError> {
     forward(worker, Method::GET, "/destinations", "", out)
 }
 
-/// Resumes deliveries to a destination of the running worker.
-pub fn resume(
+/// Pauses or resumes a destination for all workers. If no worker can be reached, changes the parking store directly.
+pub fn set_paused(
     worker: &impl WorkerLocator,
     name: &str,
+    is_paused: bool,
     out: &mut dyn Write,
 ) -> Result<(), CommandError> {
-    forward(worker, Method::POST, "/destinations/resume", name, out)
+    let (path, state) = if is_paused {
+        ("/destinations/pause", "paused")
+    } else {
+        ("/destinations/resume", "active")
+    };
+    let endpoint = worker.endpoint(true)?;
+    let answer = runtime()?.block_on(async {
+        let unreachable = match ask(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await
+        {
+            Ok((status, answer)) if status.is_success() => return Ok(answer.into()),
+            Ok((_, answer)) => return Err(failed(String::from_utf8_lossy(&answer))),
+            Err(error) => error,
+        };
+        let (Some(names), Ok(ParkingAccess::Store(parking))) = (
+            worker.destination_names(),
+            ParkingAccess::open(worker, true).await,
+        ) else {
+            return Err(unreachable);
+        };
+        if !names.iter().any(|known| known == name) {
+            let hint = nearest(name, "destinations", names.iter().map(String::as_str));
+            return Err(failed(format!(
+                "there is no destination {name:?}\nhint: {hint}"
+            )));
+        }
+        let store = parking.backlog_store();
+        let mut settings = BacklogSettings::read(&*store).await.map_err(failed)?;
+        settings
+            .set_paused(&*store, name, is_paused, wall_ms())
+            .await
+            .map_err(failed)?;
+        Ok(format!("{name}  {state}\n").into_bytes())
+    })?;
+    out.write_all(&answer).map_err(failed)
 }
 
 /// Prints the SQL statements of a destination that has `merge`.

@@ -3,7 +3,7 @@
 mod payload;
 mod print;
 mod replay;
-mod store;
+pub(super) mod store;
 
 use std::io::Write;
 use std::num::NonZeroUsize;
@@ -76,9 +76,18 @@ pub struct CommonArgs<L: WorkerLocator> {
 }
 
 #[derive(Debug, Args)]
+pub struct Selection {
+    #[command(flatten)]
+    filter: KeyFilter,
+    /// Select only the events that are parked for this destination alone
+    #[arg(long, value_name = "NAME")]
+    destination: Option<String>,
+}
+
+#[derive(Debug, Args)]
 pub struct ViewArgs<L: WorkerLocator> {
     #[command(flatten)]
-    which: KeyFilter,
+    which: Selection,
     /// Select only the event with this id, at any position in its key
     #[arg(long)]
     id: Option<String>,
@@ -95,7 +104,7 @@ pub struct ViewArgs<L: WorkerLocator> {
 #[derive(Debug, Args)]
 pub struct ChangeArgs<L: WorkerLocator> {
     #[command(flatten)]
-    which: KeyFilter,
+    which: Selection,
     /// Select all parked keys
     #[arg(long)]
     all: bool,
@@ -137,7 +146,7 @@ impl<L: WorkerLocator> ViewArgs<L> {
         };
         Command {
             what,
-            which: self.which.clone(),
+            which: self.which.filter.clone(),
             id: self.id.clone(),
             after: self.after.clone(),
             limit: or(self.limit, keys),
@@ -154,7 +163,11 @@ impl<L: WorkerLocator> ChangeArgs<L> {
         rate: u32,
         id: Option<String>,
     ) -> Result<Command, CommandError> {
-        if self.which.is_all() && id.is_none() && !self.all {
+        if self.which.filter.is_all()
+            && self.which.destination.is_none()
+            && id.is_none()
+            && !self.all
+        {
             return Err(failed(
                 "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
             ));
@@ -162,7 +175,7 @@ impl<L: WorkerLocator> ChangeArgs<L> {
         let who = self.who.clone().or_else(|| std::env::var("USER").ok());
         Ok(Command {
             what,
-            which: self.which.clone(),
+            which: self.which.filter.clone(),
             id,
             dry_run: self.dry_run,
             rate,
@@ -201,10 +214,19 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
         };
+        let selection = match self {
+            Self::List(look) | Self::Show { look, .. } => Some(&look.which),
+            Self::Retry(paced) | Self::Skip { paced, .. } | Self::Drop(paced) => {
+                Some(&paced.change.which)
+            }
+            Self::Stop(change) => Some(&change.which),
+            Self::Audit { .. } => None,
+        };
+        let destination = selection.and_then(|selection| selection.destination.as_deref());
         // Close the store before printing, because a pager can block the output indefinitely.
         let report = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
-            store.run(&command, err).await
+            store.run(&command, destination, err).await
         })?;
         common.print(&command, &report, out)?;
         match report.spared.first() {

@@ -123,6 +123,9 @@ pub trait WorkerLocator: Args {
 
     /// Returns how to reach the running worker. The token is read only if `with_token` is set.
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError>;
+
+    /// Returns the names of the configured destinations, or `None` if they cannot be read.
+    fn destination_names(&self) -> Option<Vec<String>>;
 }
 
 /// The configuration argument of commands that inspect or control an existing worker.
@@ -160,6 +163,10 @@ impl WorkerLocator for ConfigFile {
             return Ok((ParkingSettings::File(PARKING.into()), None));
         };
         config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
+    }
+
+    fn destination_names(&self) -> Option<Vec<String>> {
+        config::load_destination_names(self.path().ok()??).ok()
     }
 
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {

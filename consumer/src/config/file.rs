@@ -90,6 +90,12 @@ impl File {
             })
     }
 
+    pub fn destination_names(&self) -> Vec<String> {
+        self.all_destinations()
+            .map(|declared| declared.name)
+            .collect()
+    }
+
     /// Returns whether there is any destination or route.
     pub fn delivers(&self) -> bool {
         let has_any = |of: &Tenant| !of.destinations.is_empty() || !of.routes.is_empty();
@@ -129,7 +135,12 @@ pub(super) struct DeclaredDestination<'a> {
 
 impl Shape for File {
     fn is_table(keys: &[&str]) -> bool {
-        matches!(keys, ["queue" | "admin" | "outbox" | "aws" | "reload"]) || is_worker_table(keys)
+        matches!(
+            keys,
+            ["queue" | "admin" | "outbox" | "aws" | "reload"]
+                | ["queue", "separate"]
+                | ["queue", "separate", _]
+        ) || is_worker_table(keys)
     }
 }
 
@@ -250,12 +261,26 @@ pub(super) struct Queue {
     /// `"25s"`.
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
+    /// Further queues, by name. Default: none.
+    pub separate: BTreeMap<String, SeparateQueue>,
+}
+
+/// A further queue, to which the gateway sends the events of [chosen tenants](../guides/limits.md#separate-sqs-queues).
+/// The other settings of `[queue]` apply to each queue separately.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct SeparateQueue {
+    /// The queue's URL. Required.
+    pub url: Option<String>,
+    /// The URL of its dead-letter queue. Default: dead letters stay in their queue.
+    pub dead_letters: Option<String>,
 }
 
 impl Default for Queue {
     fn default() -> Self {
         let limits = Limits::default();
         Self {
+            separate: BTreeMap::new(),
             url: None,
             dead_letters: None,
             region: None,
@@ -270,8 +295,8 @@ impl Default for Queue {
     }
 }
 
-/// The [parking store](../guides/parking.md), which keeps events that failed permanently, and later events with the
-/// same ordering key, until an operator retries or drops them.
+/// The [parking store](../guides/parking.md), which keeps the [backlogs](../guides/backlog.md), events that failed
+/// permanently, and later events with the same ordering key, until an operator retries or drops them.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Parking {

@@ -84,6 +84,7 @@ enum QueueKind {
 #[derive(Default, Deserialize)]
 struct GatewaySqs {
     url: Option<String>,
+    separate: Option<toml::Table>,
 }
 
 #[derive(Default, Deserialize)]
@@ -262,6 +263,11 @@ fn queues(
             (at(&events), Some(at(&dead)), Some(key))
         }
         QueueKind::Sqs => {
+            let what = "`--to` reads only one queue\nhint: add a destination to this file, and run `hookgate serve`";
+            loader.refuse(
+                KeyPath::new(&["queue", "sqs", "separate"]),
+                queue.sqs.separate.map(|_| what),
+            );
             let key = KeyPath::new(&["queue", "sqs", "url"]);
             let url = loader.take(
                 &key,

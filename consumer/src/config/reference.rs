@@ -7,7 +7,7 @@ use hookgate_config::reference;
 const SOURCE: &str = concat!(include_str!("file.rs"), include_str!("file/destination.rs"));
 
 /// The TOML tables of the file, each with the name of the struct that it is deserialized into.
-const TABLES: [(&str, &str); 15] = [
+const TABLES: [(&str, &str); 16] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
@@ -18,6 +18,7 @@ const TABLES: [(&str, &str); 15] = [
     ("[tenants.TENANT]", "Tenant"),
     ("[databases.NAME]", "Database"),
     ("[horizon]", "Horizon"),
+    ("[queue.separate.NAME]", "SeparateQueue"),
     ("[parking]", "Parking"),
     ("[outbox]", "Outbox"),
     ("[admin]", "Admin"),
@@ -67,6 +68,7 @@ fn the_stored_reference_is_current() {
         "Option<BasicAuth>",
         "Option<OAuth2>",
         "BTreeMap<String, Destination>",
+        "BTreeMap<String, SeparateQueue>",
     ];
     let lists = SOURCE
         .replace("Vec<StatusEntry>", "Vec<toml::Value>")

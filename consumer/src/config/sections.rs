@@ -13,10 +13,10 @@ use super::file::{
     Database, Destination, File, Horizon, Parking, Queue, Retry, Route, Tenant, WorkerTable,
 };
 use super::loader::{Loader, SecretSource};
-use super::{backoff, databases, destinations, ignored_proxy, limits, parking, routes};
+use super::{backoff, destinations, ignored_proxy, limits, migration_targets, parking, routes};
 use crate::bounds;
+use crate::cli::migrate::MigrationTargets;
 use crate::parking::any::ParkingSettings;
-use crate::postgres::DatabaseSettings;
 use crate::routing::Routing;
 use crate::worker::plan::WorkerPlan;
 
@@ -178,17 +178,39 @@ impl WorkerSections {
             .collect()
     }
 
+    /// Returns the references to the secrets of the parking store's database, if it has one.
+    pub fn parking_references(&self) -> Vec<SecretRef> {
+        let database = self
+            .file
+            .parking
+            .database
+            .as_ref()
+            .and_then(|name| self.file.databases.get(name));
+        database
+            .into_iter()
+            .flat_map(Database::references)
+            .collect()
+    }
+
     /// Returns the location of the parking store. Reads only the secrets of its database.
     pub fn parking(&self, environment: &dyn Environment) -> Result<ParkingSettings, Vec<Problem>> {
         self.read(environment, parking)
     }
 
-    /// Returns the databases with their names. Reads only their secrets.
-    pub fn databases(
+    /// Returns the databases and the parking store. Reads only their secrets.
+    pub fn migration_targets(
         &self,
         environment: &dyn Environment,
-    ) -> Result<Vec<(String, DatabaseSettings)>, Vec<Problem>> {
-        self.read(environment, |file, loader| Some(databases(file, loader)))
+        is_revert: bool,
+    ) -> Result<MigrationTargets, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            migration_targets(file, is_revert, loader)
+        })
+    }
+
+    /// Returns the names of all destinations.
+    pub fn destination_names(&self) -> Vec<String> {
+        self.file.destination_names()
     }
 
     fn read<T>(

@@ -11,6 +11,7 @@ use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
 #[derive(Debug)]
 pub struct Pace {
     places: Semaphore,
+    max_concurrent: usize,
     apart: Option<Duration>,
     /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
     line: Mutex<Option<Interval>>,
@@ -22,9 +23,14 @@ impl Pace {
         let apart = Duration::from_secs(1).checked_div(max_per_second);
         Self {
             places: Semaphore::new(max_concurrent.clamp(1, Semaphore::MAX_PERMITS)),
+            max_concurrent,
             apart: apart.filter(|apart| !apart.is_zero()),
             line: Mutex::default(),
         }
+    }
+
+    pub(crate) fn max_concurrent(&self) -> usize {
+        self.max_concurrent
     }
 
     /// Waits until an attempt is allowed. While the circuit is open, the attempt holds no place in these limits, so that

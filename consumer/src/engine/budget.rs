@@ -70,7 +70,7 @@ impl InFlightBudget {
         let mut taken = self.taken();
         taken.events += 1;
         taken.bytes += event.size();
-        self.telemetry.in_flight(taken.events, taken.bytes);
+        self.telemetry.add_in_flight(1, event.size());
         InFlightEvent {
             event,
             room: Arc::clone(self),
@@ -83,7 +83,7 @@ impl Drop for InFlightEvent {
         let mut taken = self.room.taken();
         taken.events -= 1;
         taken.bytes -= self.event.size();
-        self.room.telemetry.in_flight(taken.events, taken.bytes);
+        self.room.telemetry.add_in_flight(-1, self.event.size());
         self.room.freed.notify_one();
     }
 }

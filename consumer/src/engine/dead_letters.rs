@@ -1,7 +1,8 @@
 //! Moves dead letters to the parking store, so that operators find all failed events in one place.
 //!
 //! When the queue moves a message to the dead-letter queue, later events of the same key overtake it. To prevent that,
-//! a message is parked on its last receive, while it still blocks the later events. A message that reaches the
+//! a message moves to the backlog on its last receive, while it still blocks the later events. Without a backlog it is
+//! parked. A message that reaches the
 //! dead-letter queue anyway is inserted at the correct position among its key's parked events.
 
 use std::collections::HashMap;
@@ -9,11 +10,16 @@ use std::collections::HashMap;
 use tokio::time::sleep;
 
 use super::Engine;
+use crate::backlog::key::AddReason;
+use crate::backlog::parked::ParkedScope;
+use crate::backlog::record::BacklogId;
 use crate::broker::{Broker, Pulled, REST};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
-use crate::parking::{self, FailureRecord, Parking, ParkingError, is_finished};
+use crate::parking::view::ParkedView;
+use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use crate::work::backlog::BacklogWorker;
 use crate::work::{self, WorkOutcome};
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
@@ -42,7 +48,7 @@ fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
     pub(super) async fn last_receive(&self, event: &Event) -> Option<FailureRecord> {
-        if event.receives < OFTEN || self.dead.is_none() {
+        if event.receives < OFTEN || (self.dead.is_none() && !self.work.is_backlog_enabled()) {
             return None;
         }
         let is_last = u64::from(event.receives) >= self.broker.max_receives().await?;
@@ -59,6 +65,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         // The position of each key's latest dead letter. The search for the next dead letter's position starts there.
         let mut places = HashMap::new();
         let telemetry = &self.work.telemetry;
+        self.work
+            .stop
+            .run_until_cancelled(self.settings_loaded())
+            .await;
         while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
             if let Err(error) = &pulled {
                 if let Some(line) = telemetry.queue_outage.failed("dead letters") {
@@ -72,11 +82,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
             for Pulled { mut event, receipt } in pulled {
                 let after = places.remove(event.group());
-                if let Err(error) = self.park_letter(&mut event, after).await {
-                    if let Some(line) = telemetry.parking_line("dead letter") {
-                        tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "a dead letter is not parked yet");
+                let outcome = match Box::pin(self.park_letter(&mut event, after)).await {
+                    Ok(outcome) => outcome,
+                    Err(error) => {
+                        if let Some(line) = telemetry.parking_line("dead letter") {
+                            tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "a dead letter is not parked yet");
+                        }
+                        continue;
                     }
-                } else if let Err(error) = dead.delete(&receipt).await {
+                };
+                if let Err(error) = dead.delete(&receipt).await {
                     if let Some(line) = telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
                             target: LOG_TARGET, %error, id = event.id(), left_out = line.left_out,
@@ -84,30 +99,103 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                         );
                     }
                 } else {
-                    self.work.note(&event, WorkOutcome::Parked, true).await;
+                    self.work.note(&event, outcome, true).await;
                     places.insert(event.message.group_id, event.sequence);
                 }
             }
         }
     }
 
+    /// Parks a dead letter, and sets its `sequence` to its position.
     async fn park_letter(
         &self,
         event: &mut Event,
         after: Option<String>,
-    ) -> Result<(), ParkingError> {
-        let parking = &*self.work.parking;
+    ) -> Result<WorkOutcome, ParkingError> {
+        let (parking, for_all) = (
+            &*self.work.parking,
+            ParkedView::for_all(&*self.work.parking),
+        );
+        let done = parking.done(event.known_by()).await?;
+        let failed = never_acknowledged(event, "it came by the dead-letter queue");
+        if let Some(backlog) = self
+            .work
+            .backlog_worker()
+            .filter(|_| self.work.is_backlog_enabled())
+            && !is_finished(&done)
+            && for_all.key(event.group()).await?.is_none()
+            && let Some(at) =
+                park_at_destinations(&backlog, event, after.clone(), &failed, done.clone()).await?
+        {
+            return Ok(WorkOutcome::Done { at, is_noted: true });
+        }
         event.sequence = match self.work.guarded_place(event) {
             Some(place) => place,
-            None => place(parking, event, after).await?,
+            None => place(&for_all, event, after).await?,
         };
-        let done = parking.done(event.known_by()).await?;
-        if is_finished(&done) {
-            return Ok(());
+        if !is_finished(&done) {
+            work::park(parking, &self.work.telemetry, event, failed, done).await?;
         }
-        let failed = never_acknowledged(event, "it came by the dead-letter queue");
-        work::park(parking, &self.work.telemetry, event, failed, done).await
+        Ok(WorkOutcome::Parked)
     }
+}
+
+/// Parks a dead letter for each of its destinations that is not in `done`, and sets its `sequence` to the lowest of its
+/// positions. Returns the new `done`, or `None` if the event has no route.
+async fn park_at_destinations<D: Deliver, P: Parking>(
+    backlog: &BacklogWorker<D, P>,
+    event: &mut Event,
+    after: Option<String>,
+    failed: &FailureRecord,
+    mut done: Vec<String>,
+) -> Result<Option<Vec<String>>, ParkingError> {
+    let (message, routing, mut positions) =
+        (event.whole(), backlog.work.routing.load_full(), Vec::new());
+    let routed = Event::read(&message)
+        .ok()
+        .and_then(|received| Some((routing.route(&received)?, received)));
+    let Some((selected, received)) = routed else {
+        return Ok(None);
+    };
+    for name in &selected {
+        if done.iter().any(|done| done == name) {
+            continue;
+        }
+        let others = selected
+            .iter()
+            .filter(|other| *other != name)
+            .map(|other| (*other).to_owned());
+        let failed = FailureRecord {
+            destination: (*name).to_owned(),
+            ..failed.clone()
+        };
+        let mut new = backlog.new_entry(
+            (event, &received),
+            name,
+            others.collect(),
+            AddReason::Failed(failed.clone()),
+        );
+        if !new.is_guarded {
+            let entries = ParkedView::new(&*backlog.work.parking, ParkedScope::Destination(name));
+            new.position = place(&entries, event, after.clone()).await?;
+            new.entry.event.sequence.clone_from(&new.position);
+        }
+        let mut key = backlog
+            .runtime
+            .backlog
+            .key(BacklogId::new(event.group(), name), None);
+        done.push((*name).to_owned());
+        key.refresh().await?;
+        key.add(&mut new, Some(&done)).await?;
+        work::log_parked(event, &failed);
+        backlog.notify_of(&key);
+        positions.push(new.position);
+    }
+    if let Some(lowest) = positions.into_iter().min() {
+        event.sequence = lowest;
+        backlog.work.telemetry.event("parked");
+    }
+    Ok(Some(done))
 }
 
 /// Returns a dead letter's position among the parked events of its key.
@@ -116,13 +204,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 /// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
 /// received earlier, and `B` is the dead letter's sequence number.
 async fn place(
-    parking: &impl Parking,
+    parked: &ParkedView<'_, impl Parking>,
     letter: &Event,
     after: Option<String>,
 ) -> Result<String, ParkingError> {
     let (mut before, received_at) = (after.clone(), letter.received_at());
     let is_itself = |event: &Event| event.known_by() == letter.known_by();
-    let found = parking::find(parking, letter.group(), after, |event| {
+    let found = parked.find(letter.group(), after, |event| {
         let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);
         if !is_later {
             before = Some(event.sequence.clone());

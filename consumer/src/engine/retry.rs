@@ -1,7 +1,9 @@
 //! Redelivers the events of parked keys that are marked for retry. A limited number of keys are retried concurrently.
 //! Each key is retried in order and by only one worker.
 
-use std::collections::{BTreeSet, HashMap};
+mod queues;
+
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,14 +14,19 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Engine;
+use crate::backlog::parked::ParkedScope;
+use crate::backlog::record::{BacklogId, BacklogState, RetryRate};
 use crate::broker::{Broker, REST};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
-use crate::parking::{self, KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
+use crate::parking::view::ParkedView;
+use crate::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
 use crate::telemetry::Telemetry;
+use crate::work::backlog::drain::DrainReason;
 use crate::work::{WorkError, WorkLease};
+use queues::RetryQueues;
 
-/// The interval for polling the parked keys.
+/// The interval for polling the parked keys of a store that has no backlog.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// How long after reading an event it may be attempted without checking the parking store again.
@@ -35,33 +42,43 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let at_once = self
             .limits
             .max_in_flight
-            .min(self.limits.max_bytes / MAX_MESSAGE)
-            .max(1);
+            .min(self.limits.max_bytes / MAX_MESSAGE);
         let (found, mut asked) = mpsc::channel(KEYS_PAGE);
-        let (mut waiting, mut at_work, mut tasks) =
-            (BTreeSet::<String>::new(), HashMap::new(), JoinSet::new());
+        let (mut queues, mut running, mut tasks) =
+            (RetryQueues::default(), HashMap::new(), JoinSet::new());
         let shared = Arc::new(RateSchedule::default());
         let start = async {
             loop {
                 tokio::select! {
-                    Some(group) = asked.recv() => {
-                        if !at_work.values().any(|other| *other == group) {
-                            waiting.insert(group);
+                    Some(id) = asked.recv() => queues.push(id),
+                    Some(id) = self.next_own_retry() => queues.push(id),
+                    Some(ended) = tasks.join_next_with_id() => {
+                        let task = ended.map_or_else(|error| error.id(), |(id, ())| id);
+                        if let Some(id) = running.remove(&task) {
+                            queues.finish(&id);
                         }
                     }
-                    Some(ended) = tasks.join_next_with_id() => {
-                        at_work.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
-                    }
                 }
-                while tasks.len() < at_once
-                    && let Some(group) = waiting.pop_first()
-                {
-                    let retry = Arc::clone(self).retry(group.clone(), Arc::clone(&shared));
-                    at_work.insert(tasks.spawn(retry).id(), group);
+                while let Some(id) = queues.pop(at_once) {
+                    let (engine, shared, key) = (Arc::clone(self), Arc::clone(&shared), id.clone());
+                    let task = tasks.spawn(async move {
+                        match engine
+                            .work
+                            .backlog_worker()
+                            .filter(|_| !key.destination.is_empty())
+                        {
+                            Some(backlog) => {
+                                Box::pin(backlog.drain_key(key, DrainReason::Retry(&shared))).await;
+                            }
+                            None => Box::pin(engine.retry(key.key, shared)).await,
+                        }
+                    });
+                    running.insert(task.id(), id);
                 }
             }
         };
         let look = async {
+            let backlog = self.work.backlog.as_ref();
             loop {
                 if let Err(error) = self.look(&found).await {
                     if let Some(line) = self.work.telemetry.parking_line("keys") {
@@ -69,24 +86,54 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     }
                     sleep(REST).await;
                 }
-                sleep(LOOK).await;
+                sleep(backlog.map_or(LOOK, |runtime| runtime.backlog.store.poll_interval())).await;
             }
         };
-        self.work
-            .stop
-            .run_until_cancelled(async { tokio::join!(start, look) })
-            .await;
+        let both = async {
+            self.settings_loaded().await;
+            tokio::join!(start, look)
+        };
+        self.work.stop.run_until_cancelled(both).await;
         while tasks.join_next().await.is_some() {}
     }
 
-    /// Scans all parked keys, sends those marked for retry to `found`, and updates the parking metrics.
-    async fn look(&self, found: &mpsc::Sender<String>) -> Result<(), ParkingError> {
-        let amount = parking::survey(&*self.work.parking, |group, key| async move {
-            if key.state == KeyState::Retry {
-                let _ = found.send(group).await;
+    async fn next_own_retry(&self) -> Option<BacklogId> {
+        self.work
+            .backlog
+            .as_ref()?
+            .retries
+            .1
+            .lock()
+            .await
+            .recv()
+            .await
+    }
+
+    /// Waits until it is known whether the backlog is on, and which destinations are paused.
+    pub(super) async fn settings_loaded(&self) {
+        if let Some(runtime) = &self.work.backlog {
+            runtime.loaded.cancelled().await;
+        }
+    }
+
+    /// Scans all parked keys, sends those marked for retry to `found`, and updates the parking metrics. The destination
+    /// is empty for a key that is parked for all destinations.
+    async fn look(&self, found: &mpsc::Sender<BacklogId>) -> Result<(), ParkingError> {
+        let parked = ParkedView::new(&*self.work.parking, ParkedScope::Everything);
+        let totals = parked.survey(|group, parts| async move {
+            if parts
+                .for_all
+                .is_some_and(|key| key.state == KeyState::Retry)
+            {
+                let _ = found.send(BacklogId::new(&group, "")).await;
+            }
+            for record in parts.records {
+                if record.state == BacklogState::Retry {
+                    let _ = found.send(record.id).await;
+                }
             }
         });
-        self.work.telemetry.parked(amount.await?, wall_ms());
+        self.work.telemetry.parked(totals.await?, wall_ms());
         Ok(())
     }
 
@@ -121,25 +168,35 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let Some(key) = parking.take(group, wall_ms()).await? else {
             return Ok(false);
         };
-        let Some(first) = parking::first(parking, group).await? else {
+        let Some(first) = ParkedView::for_all(parking).first(group).await? else {
             return Ok(false);
         };
-        let taken = RetryLease {
-            parking,
-            telemetry: &self.work.telemetry,
-            group,
+        let taken = Arc::new(RetryLease {
+            parking: Arc::clone(&self.work.parking),
+            telemetry: Arc::clone(&self.work.telemetry),
+            group: group.to_owned(),
             sequence: first.event.sequence.clone(),
             since,
             over: self.work.stop.child_token(),
+        });
+        let rate = RetryRate {
+            per_second: key.rate,
+            is_shared: key.shares_rate,
         };
         let again = async {
             let line = if key.shares_rate { shared } else { own };
+            // A backlog applies the rate itself.
+            let paced = if self.work.is_backlog_enabled() {
+                0
+            } else {
+                key.rate
+            };
             taken
                 .over
-                .run_until_cancelled(line.turn(key.rate))
+                .run_until_cancelled(line.turn(paced))
                 .await
                 .ok_or(WorkError::Stopping)?;
-            self.work.again(first, &taken).await
+            self.work.again(first, rate, &taken).await
         };
         tokio::select! {
             goes_on = again => goes_on,
@@ -150,10 +207,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
 /// A rate limiter for retries. It stores the time at which the next event may be sent.
 #[derive(Default)]
-struct RateSchedule(Mutex<Option<Instant>>);
+pub(crate) struct RateSchedule(Mutex<Option<Instant>>);
 
 impl RateSchedule {
-    async fn turn(&self, rate: u32) {
+    pub async fn turn(&self, rate: u32) {
         let Some(apart) = Duration::from_secs(1).checked_div(rate) else {
             return;
         };
@@ -168,20 +225,20 @@ impl RateSchedule {
 
 /// A lease on the first event of a parked key. The lease is lost when the event is removed, the retry is stopped, or
 /// another worker takes over the key.
-struct RetryLease<'a, P> {
-    parking: &'a P,
-    telemetry: &'a Telemetry,
-    group: &'a str,
+struct RetryLease<P> {
+    parking: Arc<P>,
+    telemetry: Arc<Telemetry>,
+    group: String,
     sequence: String,
     since: Instant,
     over: CancellationToken,
 }
 
-impl<P: Parking> RetryLease<'_, P> {
+impl<P: Parking> RetryLease<P> {
     /// Renews the lease, and cancels `over` if the lease has been lost. Returns `false` if the parking store fails.
     async fn renew(&self) -> bool {
-        let first = match self.parking.take(self.group, wall_ms()).await {
-            Ok(Some(_)) => parking::first(self.parking, self.group).await,
+        let first = match self.parking.take(&self.group, wall_ms()).await {
+            Ok(Some(_)) => ParkedView::for_all(&*self.parking).first(&self.group).await,
             lost => lost.map(|_| None),
         };
         match &first {
@@ -208,7 +265,7 @@ impl<P: Parking> RetryLease<'_, P> {
     }
 }
 
-impl<P: Parking> WorkLease for RetryLease<'_, P> {
+impl<P: Parking> WorkLease for RetryLease<P> {
     fn over(&self) -> &CancellationToken {
         &self.over
     }

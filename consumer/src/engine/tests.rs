@@ -1,3 +1,4 @@
+mod backlog;
 mod log;
 mod outages;
 mod parked;
@@ -210,7 +211,9 @@ struct TestEngine {
     stop: CancellationToken,
     limits: Limits,
     names: Vec<&'static str>,
-    _directory: tempfile::TempDir,
+    /// False to run as with a store that has no backlog.
+    has_backlog: bool,
+    directory: tempfile::TempDir,
 }
 
 impl TestEngine {
@@ -232,7 +235,8 @@ impl TestEngine {
                 drain: Duration::from_secs(30),
             },
             names: vec!["orders"],
-            _directory: directory,
+            has_backlog: true,
+            directory,
         }
     }
 
@@ -265,10 +269,12 @@ impl TestEngine {
             telemetry: Arc::<Telemetry>::default(),
             stop: self.stop.clone(),
         };
-        Engine::new(
+        let mut work = Processor::new(work, &self.limits);
+        work.backlog.take_if(|_| !self.has_backlog);
+        Engine::with_processor(
             self.queue.clone(),
             Some(self.dead.clone()),
-            work,
+            Arc::new(work),
             self.limits.clone(),
         )
     }

@@ -1,6 +1,7 @@
 //! Opens the parking store that the settings select, and dispatches calls to it.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use hookgate_net::proxy::Proxy;
 
@@ -8,7 +9,8 @@ use super::command::{Audit, Change};
 use super::dynamodb::{DynamoParking, TableSettings};
 use super::file::FileParking;
 use super::postgres::PostgresParking;
-use super::{Key, ParkedEvent, Parking, ParkingError};
+use super::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
+use crate::backlog::store::BacklogStore;
 use crate::event::Event;
 use crate::postgres::DatabaseSettings;
 
@@ -57,6 +59,14 @@ impl AnyParking {
                 Self::Database(PostgresParking::new(database.clone()).into())
             }
         })
+    }
+
+    pub fn backlog_store(&self) -> Arc<dyn BacklogStore> {
+        match self {
+            Self::File(store) => Arc::new(store.clone()),
+            Self::Table(store) => Arc::new(DynamoParking::clone(store)),
+            Self::Database(store) => Arc::new(PostgresParking::clone(store)),
+        }
     }
 }
 
@@ -136,5 +146,9 @@ impl Parking for AnyParking {
 
     async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
         dispatch!(self.audit(limit))
+    }
+
+    fn backlog(&self) -> Option<BacklogHandle> {
+        Some(BacklogHandle(self.backlog_store()))
     }
 }

@@ -8,7 +8,9 @@ mod report;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError, find, first};
+use super::view::ParkedView;
+use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
+use crate::backlog::parked::ParkedScope;
 use crate::event::Event;
 pub use change::{Audit, Change, Step};
 pub use filter::KeyFilter;
@@ -98,6 +100,20 @@ impl Command {
 
     /// Runs the command on one page. A page may have no matching keys even if more pages follow.
     pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
+        self.page_at(parking, None, now).await
+    }
+
+    /// Like [`Self::page`]. With a `destination`, selects only the events that are parked for that destination alone.
+    pub(crate) async fn page_at(
+        &self,
+        parking: &impl Parking,
+        destination: Option<&str>,
+        now: u64,
+    ) -> Result<Report, ParkingError> {
+        let parking = &ParkedView::new(
+            parking,
+            destination.map_or(ParkedScope::Everything, ParkedScope::Destination),
+        );
         let mut keys = match &self.which.key {
             Some(group) => {
                 Vec::from_iter(parking.key(group).await?.map(|key| (group.clone(), key)))
@@ -133,7 +149,7 @@ impl Command {
     /// Returns a key's report row, or `None` if the command does not select the key.
     async fn row(
         &self,
-        parking: &impl Parking,
+        parking: &ParkedView<'_, impl Parking>,
         group: String,
         key: Key,
     ) -> Result<Option<Row>, ParkingError> {
@@ -142,7 +158,7 @@ impl Command {
         if is_stopped || !(is_replay || which.has_time(key.since)) {
             return Ok(None);
         }
-        let first = first(parking, &group).await?;
+        let first = parking.first(&group).await?;
         let Some(first) = first.filter(|first| {
             which.has_source(&first.event) && (is_replay || which.has_kind(&first.event))
         }) else {
@@ -158,7 +174,11 @@ impl Command {
         let sought = match is_sought(&first.event) {
             true => Some(first),
             false if key.events == 1 => None,
-            false => find(parking, &group, Some(first.event.sequence), is_sought).await?,
+            false => {
+                parking
+                    .find(&group, Some(first.event.sequence), is_sought)
+                    .await?
+            }
         };
         let Some(sought) = sought else {
             return Ok(None);
@@ -188,7 +208,7 @@ impl Command {
 
     async fn change(
         &self,
-        parking: &impl Parking,
+        parking: &ParkedView<'_, impl Parking>,
         rows: &[Row],
         now: u64,
     ) -> Result<(), ParkingError> {
@@ -219,7 +239,7 @@ impl Command {
     /// in the meantime are delivered, not dropped.
     async fn drop_events(
         &self,
-        parking: &impl Parking,
+        parking: &ParkedView<'_, impl Parking>,
         row: &Row,
         change: &mut Change,
     ) -> Result<(), ParkingError> {
@@ -231,7 +251,7 @@ impl Command {
             left = if page.len() < EVENTS_PAGE {
                 0
             } else {
-                left - EVENTS_PAGE
+                left.saturating_sub(page.len())
             };
             let events = page
                 .iter()

@@ -2,34 +2,43 @@
 //!
 //! | `pk` | `sk` | Content |
 //! |---|---|---|
-//! | `keys` | The ordering key | A parked key: state, rate, time parked, event count and the worker that is retrying it |
+//! | `keys` | The ordering key | A key that is parked for all destinations: state, rate, time parked, event count and the worker that is retrying it |
+//! | `key#` + ordering key | `k#` | A marker for such a key, so that events need not read the partition `keys` |
 //! | `key#` + ordering key | `e#` + sequence | An event, or the first part of a large event |
 //! | `key#` + ordering key | `p#` + sequence + `#` + number | A further part of an event that is too large for one item |
 //! | `done#` + idempotency key | `-` | The destinations that have received the event; expires by TTL (`expires_at`) |
 //! | `audit` | Time and a random suffix | An audit record |
 //!
+//! `backlog_items` lists the items of the backlog.
+//!
 //! An event and its key's event count change in one transaction, so a key is unparked exactly when its last event is
 //! removed. Transactions that conflict with each other are retried.
 
+mod backlog;
+mod backlog_items;
 mod calls;
 mod record;
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use aws_config::retry::RetryConfig;
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::builders::TransactWriteItemBuilder;
-use aws_sdk_dynamodb::types::{AttributeValue, Delete, Put, TransactWriteItem};
+use aws_sdk_dynamodb::types::{AttributeValue, Delete, TransactWriteItem};
 use hookgate_net::proxy::Proxy;
 
 use super::command::{Audit, Change, Step};
+use super::view::parked_in_backlog;
 use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
 use crate::aws::ClientSettings;
+use crate::backlog::store::BacklogStore as _;
 use crate::event::Event;
 use crate::failpoint;
 use record::{
-    EventState, Item, as_bytes, as_number, as_text, at, done_at, done_item, event_at,
-    is_acknowledged, key_at, number, parked_key, part_at, read, text, unpacked,
+    EventState, Item, as_bytes, as_number, as_text, done_at, done_item, event_at, is_acknowledged,
+    key_at, marker_at, number, parked_key, part_at, read, text, unpacked,
 };
 
 /// The maximum number of attempts for an operation that conflicts with another transaction.
@@ -50,11 +59,14 @@ pub struct TableSettings {
 }
 
 /// A parking store in a DynamoDB table.
+#[derive(Clone)]
 pub struct DynamoParking {
     client: Client,
     table: String,
     /// A random id that identifies this worker as the holder of a retry lease.
     worker: String,
+    /// Whether the backlog was on when the settings were last read. Every parked key then has a marker.
+    has_markers: Arc<AtomicBool>,
 }
 
 impl DynamoParking {
@@ -85,12 +97,13 @@ impl DynamoParking {
             client,
             table,
             worker: format!("{:032x}", fastrand::u128(..)),
+            has_markers: Arc::default(),
         }
     }
 
     /// Checks that the table is usable by querying for one key.
     pub async fn check(&self) -> Result<(), ParkingError> {
-        self.keys(None, 1).await.map(drop)
+        self.keys_for_all(None, 1).await.map(drop)
     }
 
     /// Reassembles an event from its items. Returns `None` if the event was removed in the meantime.
@@ -120,6 +133,7 @@ impl DynamoParking {
         &self,
         mut parked: ParkedEvent,
         key: TransactWriteItem,
+        marker: Option<TransactWriteItem>,
     ) -> Result<bool, ParkingError> {
         failpoint::here(failpoint::BEFORE_PARK);
         loop {
@@ -127,7 +141,8 @@ impl DynamoParking {
             // Keep the event's progress record, because a retry may have changed it since it was read.
             let mut items = vec![key.clone()];
             items.extend(self.puts(&parked)?);
-            match self.write(items).await? {
+            items.extend(marker.clone());
+            match self.transaction(items).await? {
                 None => return Ok(true),
                 Some(refused) if refused.first() == Some(&true) => return Ok(false),
                 Some(_) => {}
@@ -173,6 +188,8 @@ impl DynamoParking {
 }
 
 impl Parking for DynamoParking {
+    parked_in_backlog!();
+
     async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let group = parked.event.group();
         let key = self.update(
@@ -186,7 +203,8 @@ impl Parking for DynamoParking {
                 (":one", number(1)),
             ],
         )?;
-        self.add(parked.clone(), key).await.map(drop)
+        let marker = self.put_of(marker_at(group))?;
+        self.add(parked.clone(), key, Some(marker)).await.map(drop)
     }
 
     async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
@@ -207,58 +225,7 @@ impl Parking for DynamoParking {
             Some("attribute_exists(pk)"),
             [(":one", number(1))],
         )?;
-        self.add(parked, key).await
-    }
-
-    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let found = self.get(key_at(group)).await?;
-        found.as_ref().map(parked_key).transpose()
-    }
-
-    async fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let mut query = self.partition("keys");
-        if let Some(after) = after.filter(|after| !after.is_empty()) {
-            query = query
-                .key_condition_expression("pk = :pk AND sk > :after")
-                .expression_attribute_values(":after", text(after));
-        }
-        let items = self.items(query, limit).await?;
-        let page = items.iter().map(|item| {
-            let group = read(item, "sk", as_text)?;
-            Ok((group.to_owned(), parked_key(item)?))
-        });
-        page.collect()
-    }
-
-    async fn events(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        // `!` sorts before every character of a sequence number, and `$` sorts after `#`.
-        let query = self
-            .partition(&format!("key#{group}"))
-            .key_condition_expression("pk = :pk AND sk BETWEEN :first AND :last")
-            .expression_attribute_values(
-                ":first",
-                text(format!("e#{}!", after.unwrap_or_default())),
-            )
-            .expression_attribute_values(":last", text("e$"));
-        for _ in 0..ROUNDS {
-            let (heads, mut events) = (self.items(query.clone(), limit).await?, Vec::new());
-            for head in &heads {
-                events.extend(self.parked(group, head).await?);
-            }
-            if events.len() == heads.len() {
-                return Ok(events);
-            }
-        }
-        Err(self.broken("part of an event was missing on every attempt to read it"))
+        self.add(parked, key, None).await
     }
 
     async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
@@ -302,11 +269,11 @@ impl Parking for DynamoParking {
             items.push(if acknowledged {
                 self.delete_of(done_at(known_by))?
             } else {
-                let finished = done_item(known_by, &[FINISHED.to_owned()])?;
-                let put = Put::builder().table_name(&self.table);
-                let put = put.set_item(Some(finished)).build();
-                self.item(put, TransactWriteItemBuilder::put)?
+                self.put_of(done_item(known_by, &[FINISHED.to_owned()])?)?
             });
+            if events <= 1 {
+                items.push(self.delete_of(marker_at(group))?);
+            }
             items.push(if events > 1 {
                 self.update(
                     key_at(group),
@@ -323,7 +290,7 @@ impl Parking for DynamoParking {
                     .build();
                 self.item(unparked, TransactWriteItemBuilder::delete)?
             });
-            if self.write(items).await?.is_none() {
+            if self.transaction(items).await?.is_none() {
                 return Ok(events <= 1);
             }
         }
@@ -343,7 +310,7 @@ impl Parking for DynamoParking {
                     (":event", text(event.known_by())),
                 ],
             )?;
-            if self.write(vec![noted]).await?.is_none() {
+            if self.transaction(vec![noted]).await?.is_none() {
                 return Ok(());
             }
             if self.get(at).await?.is_none() {
@@ -364,11 +331,11 @@ impl Parking for DynamoParking {
         )?;
         let progress = self.delete_of(done_at(parked.event.known_by()))?;
         for _ in 0..ROUNDS {
-            let Some(key) = self.key(group).await? else {
+            let Some(key) = self.key_for_all(group).await? else {
                 return Ok(());
             };
             let mut items = vec![event.clone(), progress.clone()];
-            let first = self.events(group, None, 1).await?.pop();
+            let first = self.events_for_all(group, None, 1).await?.pop();
             if first.is_none_or(|first| first.event.sequence >= *sequence) {
                 // The count changes if an event is stored after the read above.
                 items.push(self.update(
@@ -378,7 +345,7 @@ impl Parking for DynamoParking {
                     [(":parked", text("parked")), (":events", number(key.events))],
                 )?);
             }
-            match self.write(items).await? {
+            match self.transaction(items).await? {
                 Some(refused) if refused.first() == Some(&false) => {}
                 // The event's condition fails if it was dropped in the meantime, which is not an error.
                 _ => return Ok(()),
@@ -400,19 +367,6 @@ impl Parking for DynamoParking {
 
     async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
         self.delete(done_at(known_by)).await
-    }
-
-    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
-        let mut record = at(
-            "audit",
-            &format!("{:020}#{:016x}", change.audit.at, fastrand::u64(..)),
-        );
-        record.insert("record".into(), text(serde_json::to_string(&change.audit)?));
-        self.put(record).await?;
-        for step in &change.steps {
-            self.step(step, change).await?;
-        }
-        Ok(())
     }
 
     async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {

@@ -1,10 +1,11 @@
 //! A parking store in a local database file. Only one process can open the file, so commands reach a running worker's
 //! store through its admin listener.
 
+pub(crate) mod backlog;
+pub(crate) mod backlog_tables;
 pub(crate) mod database;
 pub(crate) mod tables;
 
-use std::ops::Bound::{Excluded, Unbounded};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,11 +13,14 @@ use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
 
 use super::command::{Audit, Change};
+use super::view::parked_in_backlog;
 use super::{Key, KeyState, ParkedEvent, Parking, ParkingError};
+use crate::backlog::store::BacklogStore as _;
 use crate::event::Event;
 use crate::failpoint;
+use backlog_tables::BacklogTables;
 use database::ParkingFile;
-use tables::{AUDIT, EVENTS, KEYS, PROGRESS, Tables, json};
+use tables::{AUDIT, PROGRESS, Tables, json};
 
 /// A parking store in a local database file.
 #[derive(Clone)]
@@ -34,6 +38,7 @@ impl FileParking {
             reason = "the method path is not generic over the lifetime"
         )]
         database.write(|tables| tables.recount())?;
+        database.transact(|transaction| BacklogTables::open(transaction).map(drop))?;
         Ok(Self(Arc::new(database)))
     }
 
@@ -99,8 +104,7 @@ impl FileParking {
         .await
     }
 
-    /// Looks up one record, on the current thread if possible. Every event needs two lookups, and a lookup is cheaper
-    /// than switching to a blocking thread.
+    /// Looks up one record, on the current thread if possible. A lookup is cheaper than switching to a blocking thread.
     async fn get<T: DeserializeOwned + Send + 'static>(
         &self,
         table: TableDefinition<'static, &'static str, &'static [u8]>,
@@ -122,6 +126,8 @@ impl FileParking {
 }
 
 impl Parking for FileParking {
+    parked_in_backlog!();
+
     async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let parked = parked.clone();
         self.keep(move |tables| tables.park(parked, now)).await
@@ -129,57 +135,16 @@ impl Parking for FileParking {
 
     async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
-        if self.key(event.group()).await?.is_none() {
+        if self.key_for_all(event.group()).await?.is_none() {
             return Ok(false);
         }
         let event = event.clone();
         self.keep(move |tables| tables.follow(event, now)).await
     }
 
-    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        self.get(KEYS, group).await
-    }
-
-    async fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let after = after.map(str::to_owned);
-        self.read(move |transaction| {
-            let keys = transaction.open_table(KEYS)?;
-            let from = after.as_deref().map_or(Unbounded, Excluded);
-            let page = keys
-                .range::<&str>((from, Unbounded))?
-                .take(limit)
-                .map(|entry| {
-                    let (group, key) = entry?;
-                    Ok((group.value().to_owned(), json(key.value())?))
-                });
-            page.collect()
-        })
-        .await
-    }
-
-    async fn events(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let (group, after) = (group.to_owned(), after.unwrap_or_default().to_owned());
-        self.read(move |transaction| {
-            let (events, next_group) = (transaction.open_table(EVENTS)?, format!("{group}\0"));
-            let range = (Excluded((&*group, &*after)), Excluded((&*next_group, "")));
-            let page = events.range(range)?.take(limit);
-            page.map(|entry| json(entry?.1.value())).collect()
-        })
-        .await
-    }
-
     async fn take(&self, group: &str, _now: u64) -> Result<Option<Key>, ParkingError> {
         // No lease is needed, because only one worker can open the file.
-        let key = self.key(group).await?;
+        let key = self.key_for_all(group).await?;
         Ok(key.filter(|key| key.state == KeyState::Retry))
     }
 
@@ -212,11 +177,6 @@ impl Parking for FileParking {
     async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
         let known_by = known_by.to_owned();
         self.write(move |tables| tables.forget(&known_by)).await
-    }
-
-    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
-        let change = change.clone();
-        self.write(move |tables| tables.change(&change)).await
     }
 
     async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {

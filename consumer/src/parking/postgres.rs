@@ -3,10 +3,17 @@
 //! Each change is one transaction that first locks the key's row, so a key is unparked exactly when its last event is
 //! removed.
 
+mod backlog;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
 use tokio_postgres::Row;
 
 use super::command::{Audit, Change};
+use super::view::parked_in_backlog;
 use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
+use crate::backlog::store::BacklogStore as _;
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
@@ -21,10 +28,13 @@ const TABLES: [&str; 4] = [
 ];
 
 /// A parking store in a PostgreSQL database.
+#[derive(Clone)]
 pub struct PostgresParking {
     database: Database,
     /// A random id that identifies this worker as the holder of a retry lease.
     worker: String,
+    /// Whether the schema is known to have the backlog's tables.
+    has_backlog: Arc<AtomicBool>,
 }
 
 impl PostgresParking {
@@ -33,12 +43,17 @@ impl PostgresParking {
         Self {
             database: Database::new(settings),
             worker: format!("{:032x}", fastrand::u128(..)),
+            has_backlog: Arc::default(),
         }
     }
 
     /// Checks the schema version and the role's privileges.
     pub async fn check(&self) -> Result<(), ParkingError> {
-        Ok(self.database.check(&TABLES).await?)
+        self.database.check(&TABLES).await?;
+        if self.has_backlog().await? {
+            self.database.check(&backlog::TABLES).await?;
+        }
+        Ok(())
     }
 
     async fn read(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, ParkingError> {
@@ -161,6 +176,8 @@ impl Session<'_> {
 }
 
 impl Parking for PostgresParking {
+    parked_in_backlog!();
+
     async fn park(&self, parked: &ParkedEvent, now: u64) -> Result<(), ParkingError> {
         let (session, group) = (self.begin().await?, parked.event.group());
         // If the key already exists, the no-op update locks its row.
@@ -177,7 +194,7 @@ impl Parking for PostgresParking {
 
     async fn follow(&self, event: &Event, now: u64) -> Result<bool, ParkingError> {
         // Most keys are not parked.
-        if self.key(event.group()).await?.is_none() {
+        if self.key_for_all(event.group()).await?.is_none() {
             return Ok(false);
         }
         let session = self.begin().await?;
@@ -193,47 +210,6 @@ impl Parking for PostgresParking {
             session.add(parked).await?;
         }
         Ok(session.commit(is_parked).await?)
-    }
-
-    async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-        let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
-        self.read(one, &[&group])
-            .await?
-            .first()
-            .map(key)
-            .transpose()
-    }
-
-    async fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        let page = "SELECT * FROM {schema}.parked_keys WHERE key > $1 ORDER BY key LIMIT $2";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&after, &number(limit)]).await?;
-        let page = page.iter().map(|row| Ok((row.try_get("key")?, key(row)?)));
-        page.collect()
-    }
-
-    async fn events(
-        &self,
-        group: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let page = "
-            SELECT record::text, acknowledged FROM {schema}.parked_events WHERE key = $1 AND sequence > $2
-            ORDER BY sequence LIMIT $3";
-        let after = after.unwrap_or_default();
-        let page = self.read(page, &[&group, &after, &number(limit)]).await?;
-        let page = page.into_iter().map(|row| {
-            Ok(ParkedEvent {
-                acknowledged: row.try_get(1)?,
-                ..serde_json::from_str(row.try_get(0)?)?
-            })
-        });
-        page.collect()
     }
 
     async fn take(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
@@ -300,27 +276,6 @@ impl Parking for PostgresParking {
     async fn forget(&self, known_by: &str) -> Result<(), ParkingError> {
         let session = self.begin().await?;
         session.forget(known_by).await?;
-        Ok(session.commit(()).await?)
-    }
-
-    async fn change(&self, change: &Change) -> Result<(), ParkingError> {
-        let (session, rate) = (self.begin().await?, number(change.audit.rate));
-        let set = "UPDATE {schema}.parked_keys SET is_retried = $2, rate = $3, shares_rate = $4 WHERE key = $1";
-        for step in &change.steps {
-            for sequence in &step.remove {
-                session.finish(&step.group, sequence).await?;
-            }
-            let is_retried = step.state == KeyState::Retry;
-            session
-                .rows(
-                    set,
-                    &[&step.group, &is_retried, &rate, &change.shares_rate()],
-                )
-                .await?;
-        }
-        let audit = "INSERT INTO {schema}.parking_audit (record) VALUES ($1::json)";
-        let record = serde_json::to_string(&change.audit)?;
-        session.rows(audit, &[&record]).await?;
         Ok(session.commit(()).await?)
     }
 

@@ -53,6 +53,7 @@ macro_rules! everywhere {
     };
 }
 
+mod backlog;
 mod commands;
 mod on_disk;
 mod shared;

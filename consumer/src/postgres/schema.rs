@@ -10,17 +10,19 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::{Connector, DatabaseSettings, schema_name};
+use crate::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::outcome::Failure;
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
-pub(super) const MIGRATIONS: [(&str, i32); 3] = [
+pub(super) const MIGRATIONS: [(&str, i32); 4] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
     (include_str!("migrations/3.sql"), 1),
+    (include_str!("migrations/4.sql"), 1),
 ];
 
 /// The latest schema version that this worker knows.
-const VERSION: i32 = 3;
+const VERSION: i32 = 4;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.
@@ -70,6 +72,9 @@ pub(super) fn named(statement: &str, schema: &str) -> String {
 impl DatabaseSettings {
     /// Creates the schema and its tables, or upgrades them to this release's version, in one transaction. It is safe to
     /// call this method repeatedly and concurrently.
+    ///
+    /// A new schema starts with the backlog on. In an existing schema, only the `migrate` command turns it on, because
+    /// older workers must have stopped by then.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
         let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
         let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
@@ -108,6 +113,12 @@ impl DatabaseSettings {
                 let all = named(&format!("{statements}\n{note}"), schema);
                 transaction.batch_execute(&all).await?;
             }
+        }
+        if from == 0 {
+            let enable = format!(
+                "INSERT INTO {{schema}}.backlog_settings VALUES ('{ENABLED_BY_DEFAULT}', 'true')"
+            );
+            transaction.batch_execute(&named(&enable, schema)).await?;
         }
         transaction.commit().await?;
         Ok(Migrated {

@@ -31,7 +31,8 @@ macro_rules! parameters {
     };
 }
 
-parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, i64 => INT8, f64 => FLOAT8, Option<f64> => FLOAT8, bool => BOOL);
+parameters!(&str => TEXT, String => TEXT, &[String] => TEXT_ARRAY, Vec<&str> => TEXT_ARRAY, Vec<Option<String>> => TEXT_ARRAY, Vec<&[u8]> => BYTEA_ARRAY,
+    Vec<Option<i64>> => INT8_ARRAY, i64 => INT8, f64 => FLOAT8, Option<f64> => FLOAT8, bool => BOOL);
 
 pub(crate) struct Session<'a> {
     database: &'a Database,

@@ -232,7 +232,12 @@ fn a_released_migration_never_changes() {
     });
     assert_eq!(
         digests,
-        ["9d12520d38714733", "e18e49941c974f1c", "bf594829edf61a29"],
+        [
+            "9d12520d38714733",
+            "e18e49941c974f1c",
+            "bf594829edf61a29",
+            "0405451b0e86b7a7"
+        ],
         "add a migration instead"
     );
 }
@@ -240,13 +245,8 @@ fn a_released_migration_never_changes() {
 #[tokio::test]
 async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() {
     let sql = Postgres::shared().database().await.unwrap();
-    let first = [
-        "CREATE SCHEMA {schema}",
-        "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
-        schema::MIGRATIONS[0].0,
-        "SELECT {schema}.is_first('e1', 'a')",
-    ];
-    sql.ask(&schema::named(&first.join(";"), "hookgate")).await;
+    create_first_schema(&sql).await;
+    sql.ask("SELECT hookgate.is_first('e1', 'a')").await;
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
     Database::new(settings.clone())
         .check(&["webhook_events"])
@@ -258,7 +258,7 @@ async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() 
         said.contains("is at version 1, and this worker needs 2"),
         "{said}"
     );
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 3 }));
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 4 }));
     later.check(&["outbox"]).await.unwrap();
     let kept = "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
     assert_eq!(sql.ask(kept).await, "f|1");
@@ -277,7 +277,7 @@ async fn of_migrations_at_once_one_applies() {
         .map(|done| (done.from, done.to))
         .collect();
     all.sort_unstable();
-    assert_eq!(all, [(0, 3), (3, 3), (3, 3), (3, 3)]);
+    assert_eq!(all, [(0, 4), (4, 4), (4, 4), (4, 4)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await
@@ -310,15 +310,15 @@ async fn a_migration_that_fails_leaves_nothing() {
 #[tokio::test]
 async fn a_later_schema_is_used_unless_it_has_left_this_worker_behind() {
     let (sql, settings) = migrated().await;
-    sql.ask("INSERT INTO hookgate.schema_versions VALUES (4, 3)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 4, to: 4 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.ask("INSERT INTO hookgate.schema_versions VALUES (5, 4)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 5, to: 5 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.ask("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
         .await;
     let said = refusal(&sql.url).await;
     assert!(
-        said.contains("is at version 5, which needs a worker that supports version 4"),
+        said.contains("is at version 6, which needs a worker that supports version 5"),
         "{said}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), said);
@@ -365,4 +365,14 @@ async fn body_json_reads_the_json_that_a_cast_rejects() {
     }
     let large = r#"SELECT length(hookgate.body_json(convert_to('"' || repeat('\ud83d\ude00\u0000', 50000) || '"', 'UTF8')) #>> '{}')"#;
     assert_eq!(sql.ask(large).await, "100000");
+}
+
+/// Creates the schema as its first release did.
+pub(crate) async fn create_first_schema(sql: &Sql) {
+    let first = [
+        "CREATE SCHEMA {schema}",
+        "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
+        schema::MIGRATIONS[0].0,
+    ];
+    sql.ask(&schema::named(&first.join(";"), "hookgate")).await;
 }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_message::Received;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::age_record::AgeRecord;
-use super::{LOG_TARGET, Processor, WorkLease};
+use super::{LOG_TARGET, Processor, Waiting, WorkLease};
+use crate::backlog::record::FailureHistory;
 use crate::backoff::CONFLICTS;
 use crate::destination::{Deliver, Destination};
 use crate::outcome::Failure;
@@ -28,11 +29,13 @@ const LASTING: Duration = Duration::from_mins(10);
 
 /// Where an event comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(crate) enum Origin {
     /// The first receive of its message.
     Queue,
     /// A later receive of its message. The event may have failed before.
     Redelivery,
+    /// An entry of a backlog, which stores the event's failures itself.
+    Backlog,
     /// The retry of a parked key.
     Replay,
 }
@@ -45,7 +48,11 @@ pub(super) enum Undelivered {
     Failed(FailureRecord),
     /// After a reload, the routes no longer send the event to this destination.
     Deselected,
+    /// The event is to wait in the backlog, for at least this long, with its failures so far.
+    Deferred(Duration, Option<FailureHistory>),
 }
+
+pub(super) type AttemptResult = Result<(), Undelivered>;
 
 /// A destination that the routes have selected for an event.
 #[derive(Clone, Copy)]
@@ -53,6 +60,8 @@ pub(super) struct Selection<'a> {
     pub name: &'a str,
     /// The version of the routing that selected it.
     pub version: u64,
+    /// The failures that the backlog has stored for the event.
+    pub history: Option<&'a FailureHistory>,
 }
 
 /// The reason why a series of attempts ended without a delivery.
@@ -76,6 +85,8 @@ struct AttemptSeries<'a, D, P> {
     retries: Retries,
     /// The time of the first attempt, in milliseconds since the Unix epoch.
     first_at: u64,
+    /// The error of the latest attempt, or nothing.
+    error: String,
     /// The stored copy of the event's age, if the age must outlast this receive.
     record: Option<AgeRecord<'a, P>>,
 }
@@ -88,7 +99,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         event: &Received<'_>,
         mut origin: Origin,
         hold: &impl WorkLease,
-    ) -> Result<(), Undelivered> {
+    ) -> AttemptResult {
         let name = selection.name;
         loop {
             let Some(active) = self.routing.load().get(name).cloned() else {
@@ -113,13 +124,21 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     async fn series(
         &self,
-        (Selection { name, version }, active): (Selection<'_>, &ActiveDestination<D>),
+        (
+            Selection {
+                name,
+                version,
+                history,
+            },
+            active,
+        ): (Selection<'_>, &ActiveDestination<D>),
         event: &Received<'_>,
         origin: Origin,
         hold: &impl WorkLease,
     ) -> Result<(), SeriesEnd> {
         let destination = &active.destination;
-        let has_record = origin != Origin::Replay && destination.call.max_age().is_some();
+        let has_record = matches!(origin, Origin::Queue | Origin::Redelivery)
+            && destination.call.max_age().is_some();
         let mut series = AttemptSeries {
             work: self,
             name,
@@ -129,6 +148,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             event,
             retries: Retries::new(&destination.breaker, origin == Origin::Replay),
             first_at: clock::wall_ms(),
+            error: String::new(),
             record: has_record
                 .then(|| AgeRecord::new(&*self.parking, &self.telemetry, event, name)),
         };
@@ -138,6 +158,15 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         {
             series.first_at = first_at;
             series.retries.start_clock(age, &destination.breaker);
+        }
+        if origin == Origin::Backlog
+            && let Some(FailureHistory {
+                latest,
+                retries: Some(saved),
+            }) = history
+        {
+            (series.first_at, series.error) = (latest.first_at, latest.error.clone());
+            series.retries = Retries::restore(saved, &destination.breaker, self.time_paused(name));
         }
         let ended = series.run(hold).await;
         match (&ended, &series.record) {
@@ -152,7 +181,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 }
 
 /// Returns the error of an event whose destination was removed. `error` is the error of its last attempt, if any.
-fn removal_message(name: &str, error: &str) -> String {
+pub(super) fn removal_message(name: &str, error: &str) -> String {
     let last = if error.is_empty() {
         ""
     } else {
@@ -166,8 +195,17 @@ fn removal_message(name: &str, error: &str) -> String {
 impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
         let (name, destination, event) = (self.name, self.destination, self.event);
-        let (mut delay, mut conflicts, mut error) = (Duration::ZERO, 0, String::new());
+        let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
+        let mut error = std::mem::take(&mut self.error);
         loop {
+            let (waiting, since) = (
+                Waiting {
+                    delay,
+                    has_failed,
+                    breaker: &destination.breaker,
+                },
+                Instant::now(),
+            );
             let turn = async {
                 if !delay.is_zero() {
                     sleep(delay).await;
@@ -177,9 +215,11 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             let turn = tokio::select! {
                 biased;
                 () = hold.over().cancelled() => return Err(CANCELLED),
+                () = hold.deferred(waiting) => return Err(self.defer(delay.saturating_sub(since.elapsed()), error)),
                 turn = turn => turn,
                 end = self.reloaded(&error) => return Err(end),
-                () = self.retries.expired(destination) => return Err(self.expire(&error)),
+                // Time in a backlog alone parks nothing: the destination must still be failing.
+                () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => return Err(self.expire(&error)),
                 () = self.nearly_deleted(hold) => return Err(self.rescue(&error)),
             };
             // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
@@ -200,18 +240,12 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                     .map(|failed| failed.failure.to_string()),
             );
             let Err(failed) = outcome else {
-                if let Some(seconds) = outage.map(|outage| outage.as_secs()) {
-                    tracing::info!(target: LOG_TARGET, destination = name, seconds, "a destination works again");
-                }
-                tracing::debug!(target: LOG_TARGET, id = event.id, kind = event.kind, destination = name, "delivered");
+                self.log_delivery(outage);
                 return Ok(());
             };
             (delay, error) = (Duration::ZERO, failed.failure.to_string());
             if matches!(failed.failure, Failure::Gone(_)) {
-                tracing::error!(
-                    target: LOG_TARGET, destination = name, error,
-                    "a destination is paused: its events wait for `{} destinations resume`", program::name()
-                );
+                self.report_pause(&error);
                 continue;
             }
             if matches!(failed.failure, Failure::Conflict(_)) && conflicts < CONFLICTS.attempts {
@@ -220,6 +254,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 delay = CONFLICTS.wait(conflicts, None);
                 continue;
             }
+            has_failed = true;
             let next = self
                 .retries
                 .record(&failed, destination, &self.work.routing.load().backoff);
@@ -238,6 +273,24 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 Box::pin(self.save_age()).await;
             }
         }
+    }
+
+    /// `outage` is the time for which the destination's circuit had been open.
+    fn log_delivery(&self, outage: Option<Duration>) {
+        let (destination, event) = (self.name, self.event);
+        if let Some(seconds) = outage.map(|outage| outage.as_secs()) {
+            tracing::info!(target: LOG_TARGET, destination, seconds, "a destination works again");
+        }
+        tracing::debug!(target: LOG_TARGET, id = event.id, kind = event.kind, destination, "delivered");
+    }
+
+    /// Stores and logs the pause that a response has caused.
+    fn report_pause(&self, error: &str) {
+        self.work.store_pauses();
+        tracing::error!(
+            target: LOG_TARGET, destination = self.name, error,
+            "a destination is paused: its events wait for `{} destinations resume`", program::name()
+        );
     }
 
     /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
@@ -311,7 +364,11 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             && self.retries.age(&self.destination.breaker) >= threshold
     }
 
+    /// Does nothing with a backlog, to which a failing event moves with its age.
     async fn save_age(&mut self) {
+        if self.work.is_backlog_enabled() {
+            return;
+        }
         let breaker = &self.destination.breaker;
         if let (Some(record), Some(age)) = (&mut self.record, self.retries.age(breaker)) {
             record.save(self.first_at, age, breaker.is_paused()).await;
@@ -323,14 +380,29 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         self.failure(expiry_message(self.destination, error))
     }
 
-    fn failure(&self, mut error: String) -> SeriesEnd {
+    fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
+        let saved = self
+            .retries
+            .save(&self.destination.breaker, self.work.time_paused(self.name));
+        let history = saved.map(|saved| FailureHistory {
+            latest: self.record_of(error),
+            retries: Some(saved),
+        });
+        SeriesEnd::Undelivered(Undelivered::Deferred(delay, history))
+    }
+
+    fn failure(&self, error: String) -> SeriesEnd {
+        SeriesEnd::Undelivered(Undelivered::Failed(self.record_of(error)))
+    }
+
+    fn record_of(&self, mut error: String) -> FailureRecord {
         error.truncate(error.floor_char_boundary(MAX_ERROR));
-        SeriesEnd::Undelivered(Undelivered::Failed(FailureRecord {
+        FailureRecord {
             error,
             destination: self.name.to_owned(),
             attempts: self.retries.attempts(self.destination),
             first_at: self.first_at,
             last_at: clock::wall_ms(),
-        }))
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Routes one event, and delivers it to each of its destinations in turn.
+//! Routes one event, and delivers it to each of its destinations in turn. This is how a worker without a backlog delivers.
 
 use hookgate_message::Received;
 
@@ -20,8 +20,12 @@ pub(super) enum DeliveryResult {
     Dead(FailureRecord, Vec<String>),
 }
 
+/// The error of an event that no route matches.
+pub(super) const NO_ROUTE: &str =
+    "no route matches this event: add a route, with `to = []` to drop such events";
+
 /// Returns the failure of an event for which no destination was called.
-fn unattempted(error: String) -> FailureRecord {
+pub(super) fn unattempted(error: String) -> FailureRecord {
     let now = clock::wall_ms();
     FailureRecord {
         error,
@@ -54,9 +58,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         let (mut pending, mut is_noted) = (Vec::new(), false);
         'routing: loop {
             let Some(version) = self.route(&received, &done, &mut pending) else {
-                let error =
-                    "no route matches this event: add a route, with `to = []` to drop such events";
-                return Ok(DeliveryResult::Dead(unattempted(error.into()), done));
+                return Ok(DeliveryResult::Dead(unattempted(NO_ROUTE.into()), done));
             };
             while let Some(name) = pending.pop() {
                 match self
@@ -64,6 +66,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                         Selection {
                             name: &name,
                             version,
+                            history: None,
                         },
                         &received,
                         origin,
@@ -73,7 +76,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 {
                     Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
                     Err(Undelivered::Deselected) => continue 'routing,
-                    Err(Undelivered::Cancelled) => return Err(WorkError::Stopping),
+                    Err(Undelivered::Cancelled | Undelivered::Deferred(..)) => {
+                        return Err(WorkError::Stopping);
+                    }
                     Err(Undelivered::Failed(failed)) => {
                         return Ok(DeliveryResult::Dead(failed, done));
                     }
@@ -81,7 +86,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 done.push(name);
                 // Skip the progress record for the last destination, because the message is acknowledged next.
                 if !pending.is_empty() {
-                    self.insist(event, hold, || {
+                    self.insist(event.group(), hold, || {
                         self.parking.progress(event.known_by(), &done)
                     })
                     .await?;

@@ -4,13 +4,16 @@
 //! immediately instead, and its parked events are sorted by the provider's sequence number. When a new event sorts
 //! first, the key is retried automatically.
 
+use std::borrow::Cow;
+
 use super::Processor;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::guard;
 use crate::parking::command::Change;
-use crate::parking::{self, Parking, ParkingError};
+use crate::parking::view::ParkedView;
+use crate::parking::{Parking, ParkingError};
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
     /// Returns the event's sort position among its key's parked events, if one of its destinations enforces the
@@ -34,6 +37,17 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .then(|| guard::place(sequence))
     }
 
+    /// Returns the event with its position among the events that are parked for all destinations.
+    pub(super) fn placed<'a>(&self, event: &'a Event) -> Cow<'a, Event> {
+        match self.guarded_place(event) {
+            Some(sequence) => Cow::Owned(Event {
+                sequence,
+                ..event.clone()
+            }),
+            None => Cow::Borrowed(event),
+        }
+    }
+
     /// Marks the key of a sequence-guarded event for retry, if the key's first event has not failed and satisfies
     /// `is_new`.
     pub(super) async fn resume(
@@ -44,11 +58,12 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         if self.guarded_place(guarded).is_none() {
             return Ok(());
         }
-        match parking::first(&*self.parking, guarded.group()).await? {
+        let parked = ParkedView::for_all(&*self.parking);
+        match parked.first(guarded.group()).await? {
             Some(first) if first.failed.is_none() && is_new(&first.event) => {
-                let reason = format!("the earlier event {} has arrived", first.event.id());
-                let change = Change::retry(guarded.group(), reason, wall_ms());
-                self.parking.change(&change).await
+                parked
+                    .change(&Change::retry_for(&first.event, wall_ms()))
+                    .await
             }
             _ => Ok(()),
         }

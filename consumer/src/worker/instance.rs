@@ -18,6 +18,7 @@ use crate::parking::any::{AnyParking, ParkingSettings};
 use crate::queue_limits;
 use crate::telemetry::Telemetry;
 use crate::work::Processor;
+use crate::work::backlog::BacklogRuntime;
 
 /// The released log target of the worker's startup.
 const LOG_TARGET: &str = "hookgate_consumer::worker";
@@ -38,8 +39,10 @@ impl<D: Deliver> WorkerInstance<D> {
     pub async fn open(plan: WorkerPlan<D>, stop: CancellationToken) -> Result<Self, ParkingError> {
         let telemetry = Telemetry::default();
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
+        let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
         let work = Processor {
-            parking: Arc::new(AnyParking::open(&plan.parking, plan.aws_proxy).await?),
+            backlog: BacklogRuntime::of(&parking, &plan.limits),
+            parking: Arc::new(parking),
             routing: ArcSwap::from_pointee(plan.routing),
             reloaded: Notify::new(),
             telemetry: Arc::new(telemetry),
@@ -73,15 +76,26 @@ impl<D: Deliver> WorkerInstance<D> {
 
     /// Processes the events of `queue` until the worker is stopped, then drains.
     pub async fn run<B: Broker>(&self, queue: B, dead_letters: Option<B>) {
+        self.run_all(vec![(queue, dead_letters)]).await;
+    }
+
+    async fn run_all<B: Broker>(&self, queues: Vec<(B, Option<B>)>) {
+        let mut queues = queues.into_iter();
+        let Some((queue, dead_letters)) = queues.next() else {
+            return;
+        };
         let engine = Engine::with_processor(
             queue,
             dead_letters,
             Arc::clone(&self.work),
             self.limits.clone(),
         );
+        let others: Vec<_> = queues
+            .map(|(queue, dead)| engine.for_queue(queue, dead))
+            .collect();
         let mut pruner = JoinSet::new();
-        pruner.spawn(Arc::clone(&engine).prune());
-        Box::pin(engine.run()).await;
+        pruner.spawn(Arc::clone(&engine).prune(others.clone()));
+        engine.run_with(&others).await;
         pruner.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.
         let _ = self.admin_file().map(std::fs::remove_file);
@@ -91,13 +105,20 @@ impl<D: Deliver> WorkerInstance<D> {
     pub async fn run_remote(&self, queues: &RemoteQueues) {
         let mut warning = JoinSet::new();
         let max_age = self.work.routing.load().max_age();
-        // With a dead-letter queue, the worker parks an event at its last receive, which keeps the order.
+        // With a dead-letter queue or a backlog, the worker stores an event at its last receive, which keeps the order.
         if let (None, Some(max_age)) = (&queues.dead_letters, max_age) {
             let queue = queues.client(&queues.events).await;
-            warning.spawn(queue_limits::warn_of_early_dead_letters(queue, max_age));
+            let backlog = self.work.backlog.clone();
+            warning.spawn(async move {
+                if let Some(runtime) = backlog {
+                    runtime.loaded.cancelled().await;
+                    if !runtime.backlog.is_enabled() {
+                        queue_limits::warn_of_early_dead_letters(queue, max_age).await;
+                    }
+                }
+            });
         }
-        let (queue, dead_letters) = queues.clients().await;
-        self.run(queue, dead_letters).await;
+        self.run_all(queues.clients().await).await;
     }
 
     /// Returns whether the limits of `plan`, and whether its parking store, differ from those of this worker. Neither

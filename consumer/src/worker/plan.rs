@@ -32,14 +32,16 @@ impl<D: Deliver> WorkerPlan<D> {
     }
 }
 
-/// A queue and its dead-letter queue that are reached with the SQS protocol.
+/// The queues and dead-letter queues that are reached with the SQS protocol.
 #[derive(Clone)]
 pub struct RemoteQueues {
     /// The queue from which events are received.
     pub events: QueueSettings,
     /// The dead-letter queue, whose messages are moved to the parking store.
     pub dead_letters: Option<QueueSettings>,
-    /// The access key for both queues. `None` uses the default AWS credential chain.
+    /// Further queues, each with its dead-letter queue.
+    pub separate: Vec<(QueueSettings, Option<QueueSettings>)>,
+    /// The access key for all queues. `None` uses the default AWS credential chain.
     pub key: Option<AccessKey>,
     /// The forward proxy, if any.
     pub proxy: Option<Proxy>,
@@ -55,12 +57,27 @@ impl RemoteQueues {
         .await
     }
 
-    /// Creates clients for the queue and its dead-letter queue.
-    pub(crate) async fn clients(&self) -> (Sqs, Option<Sqs>) {
-        let events = self.client(&self.events).await;
-        match &self.dead_letters {
-            Some(dead) => (events, Some(self.client(dead).await)),
-            None => (events, None),
+    /// Returns each queue with its dead-letter queue, starting with `events`.
+    pub(crate) fn all(&self) -> Vec<(&QueueSettings, Option<&QueueSettings>)> {
+        let separate = self
+            .separate
+            .iter()
+            .map(|(queue, dead)| (queue, dead.as_ref()));
+        std::iter::once((&self.events, self.dead_letters.as_ref()))
+            .chain(separate)
+            .collect()
+    }
+
+    /// Creates clients for the queues of [`Self::all`].
+    pub(crate) async fn clients(&self) -> Vec<(Sqs, Option<Sqs>)> {
+        let mut clients = Vec::new();
+        for (queue, dead) in self.all() {
+            let dead = match dead {
+                Some(dead) => Some(self.client(dead).await),
+                None => None,
+            };
+            clients.push((self.client(queue).await, dead));
         }
+        clients
     }
 }

@@ -7,6 +7,7 @@
 //! | [`clock`] | wall and monotonic time, which tests can control |
 //! | [`admin`] | access control and responses of the admin listener |
 //! | [`directory`] | data directories that other users cannot access |
+//! | [`limits`] | the limit on open files |
 //! | [`outage`] | limits the log lines about a failing backend |
 //! | [`failpoint`] | named points at which tests stop or kill the process |
 //! | [`shell`] | the `completions` and `man` commands |
@@ -15,6 +16,7 @@ pub mod admin;
 pub mod clock;
 pub mod directory;
 pub mod failpoint;
+pub mod limits;
 pub mod log;
 pub mod outage;
 pub mod shell;

@@ -28,19 +28,31 @@ const PARKING_TABLES: &[&dyn CopiedTable] = &[
     &parking::KEYS,
     &parking::PROGRESS,
     &parking::AUDIT,
+    &parking::BACKLOG_KEYS,
+    &parking::BACKLOG_EVENTS,
+    &parking::BACKLOG_DUE,
+    &parking::BACKLOG_OLDEST,
+    &parking::BACKLOG_PARKED,
+    &parking::BACKLOG_TOTALS,
+    &parking::BACKLOG_SETTINGS,
 ];
 
-/// A table whose rows the result of a backup counts, and the singular noun for a row.
-type CountedTable = (&'static dyn CopiedTable, &'static str);
+/// Tables whose rows the result of a backup counts together, and the singular noun for a row.
+type CountedTable = (&'static [&'static dyn CopiedTable], &'static str);
 
 const DATA_COUNTS: &[CountedTable] = &[
-    (&data::MESSAGES, "queued event"),
-    (&data::DEAD, "dead letter"),
-    (&data::CLAIMS, "claim"),
+    (&[&data::MESSAGES], "queued event"),
+    (&[&data::DEAD], "dead letter"),
+    (&[&data::CLAIMS], "claim"),
 ];
 
-const PARKING_COUNTS: &[CountedTable] =
-    &[(&parking::EVENTS, "parked event"), (&parking::KEYS, "key")];
+const PARKING_COUNTS: &[CountedTable] = &[
+    (
+        &[&parking::EVENTS, &parking::BACKLOG_EVENTS],
+        "waiting or parked event",
+    ),
+    (&[&parking::KEYS, &parking::BACKLOG_KEYS], "key"),
+];
 
 /// A store that a backup includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,8 +148,11 @@ fn describe(file: &Path, counted: &[CountedTable]) -> Result<String, redb::Error
     let database = builder().open_read_only(file)?;
     let transaction = database.begin_read()?;
     let mut parts = Vec::new();
-    for (table, noun) in counted {
-        let count = table.count(&transaction)?;
+    for (tables, noun) in counted {
+        let count = tables
+            .iter()
+            .map(|table| table.count(&transaction))
+            .sum::<Result<u64, _>>()?;
         let plural = if count == 1 { "" } else { "s" };
         parts.push(format!("{count} {noun}{plural}"));
     }

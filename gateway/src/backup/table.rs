@@ -29,7 +29,11 @@ impl<K: Key + 'static, V: Value + 'static> CopiedTable for TableDefinition<'_, K
     }
 
     fn count(&self, from: &ReadTransaction) -> Result<u64, redb::Error> {
-        Ok(from.open_table(*self)?.len()?)
+        match from.open_table(*self) {
+            // An earlier release has written the file.
+            Err(redb::TableError::TableDoesNotExist(_)) => Ok(0),
+            table => Ok(table?.len()?),
+        }
     }
 
     fn export(&self, from: &ReadTransaction, to: &mut dyn Write) -> Result<(), BackupError> {

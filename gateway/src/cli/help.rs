@@ -100,6 +100,7 @@ pub(super) const DESTINATIONS: &str = "\
 Examples:
   hookgate destinations list
   hookgate destinations test acme/app
+  hookgate destinations pause acme/app
   hookgate destinations resume acme/app
   hookgate destinations statements warehouse
 
@@ -109,13 +110,17 @@ Exit codes:
   78  configuration error";
 
 pub(super) const MIGRATE: &str = "\
+With a parking store in DynamoDB or PostgreSQL, this command also turns the backlog on.
+Run it after the last worker of a release without a backlog has stopped.
+
 Examples:
   hookgate migrate
+  hookgate migrate --revert
   hookgate migrate --to postgres://owner@localhost/shop
 
 Exit codes:
   0   every database has this release's schema version
-  1   a database is unreachable or rejected the migration
+  1   a database is unreachable or rejected the migration; with --revert, the backlog is not empty
   78  configuration error";
 
 pub(super) const EVENTS: &str = "\

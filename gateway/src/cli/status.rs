@@ -123,17 +123,22 @@ fn print_worker(
     }: WorkerStatus,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    destinations.sort_by_key(|to| Reverse((to.state != "active", to.delivered)));
+    destinations.sort_by_key(|to| Reverse((to.state != "active", to.backlog.events, to.delivered)));
     let row = |to: &DestinationStatus| {
         [
             escape::line(&to.name),
             to.state.clone(),
             to.delivered.to_string(),
+            to.backlog.events.to_string(),
+            match to.backlog.events {
+                0 => "-".to_owned(),
+                _ => age(to.backlog.oldest_seconds).to_string(),
+            },
             shortened(to.error.as_deref()),
         ]
     };
     print_table(
-        ["DESTINATION", "STATE", "DELIVERED", ""],
+        ["DESTINATION", "STATE", "DELIVERED", "BACKLOG", "OLDEST", ""],
         destinations.iter().map(row),
         out,
     )?;

@@ -38,7 +38,10 @@ pub enum DestinationsCommand {
     /// List the running worker's destinations and their states: active, circuit-open or paused
     #[command(after_help = help::DESTINATIONS)]
     List(WorkerConfig),
-    /// Resume deliveries to a destination that responded with 410 or whose circuit breaker is open
+    /// Pause deliveries to a destination, for all workers and across restarts. Its events wait in its backlog
+    #[command(after_help = help::DESTINATIONS)]
+    Pause(NamedDestination),
+    /// Resume deliveries to a destination that is paused or whose circuit breaker is open
     #[command(after_help = help::DESTINATIONS)]
     Resume(NamedDestination),
     /// Send a sample event of type hookgate.test to an HTTP destination, and explain a failure. Nothing needs to run
@@ -63,9 +66,8 @@ pub struct NamedDestination {
 pub struct MigrateCommand {
     #[command(flatten)]
     file: WorkerConfig,
-    /// Migrate the `hookgate` schema of the database at this URL instead. No configuration is needed
-    #[arg(long, value_name = "URL", conflicts_with = "config")]
-    to: Option<String>,
+    #[command(flatten)]
+    options: commands::MigrateOptions,
 }
 
 fn rejected(problems: &Problems) -> CommandError {
@@ -120,6 +122,18 @@ impl WorkerLocator for WorkerConfig {
         Ok((parking, settings.secrets_at.proxy.clone()))
     }
 
+    fn destination_names(&self) -> Option<Vec<String>> {
+        Some(
+            self.running()
+                .ok()?
+                .0
+                .settings
+                .worker
+                .sections
+                .destination_names(),
+        )
+    }
+
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
         let (mut loaded, mut fetched) = self.running()?;
         loaded.settings.admin_token.take_if(|_| !with_token);
@@ -164,8 +178,11 @@ pub(super) fn destinations(
 ) -> u8 {
     let result = match command {
         DestinationsCommand::List(file) => commands::list(file, out),
+        DestinationsCommand::Pause(NamedDestination { name, file }) => {
+            commands::set_paused(file, name, true, out)
+        }
         DestinationsCommand::Resume(NamedDestination { name, file }) => {
-            commands::resume(file, name, out)
+            commands::set_paused(file, name, false, out)
         }
         DestinationsCommand::Test(NamedDestination { name, file }) => file
             .plan()
@@ -178,20 +195,12 @@ pub(super) fn destinations(
 }
 
 pub(super) fn migrate(command: &MigrateCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let configured = || {
+    let configured = |is_revert| {
         let (loaded, mut fetched) = command.file.running()?;
         let sections = &loaded.settings.worker.sections;
         fetched.fetch_secrets(&loaded.settings, &sections.database_references());
-        sections
-            .databases(&fetched)
-            .map_err(|found| located(&loaded, found))
+        let targets = sections.migration_targets(&fetched, is_revert);
+        targets.map_err(|found| located(&loaded, found))
     };
-    let databases = command
-        .to
-        .as_deref()
-        .map_or_else(configured, commands::database_of_flag);
-    exit_code(
-        databases.and_then(|databases| commands::migrate(databases, out)),
-        err,
-    )
+    exit_code(command.options.run(configured, out), err)
 }

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use units::{Rate, Size, Time, Ttl};
 
 use super::aws::Aws;
+use super::limits::Limits;
 use super::queue::Queue;
 use super::secret::{SecretRef, SecretRefs};
 use super::store::Store;
@@ -36,6 +37,8 @@ pub(crate) struct Config {
     pub aws: Aws,
     /// Settings for fetching keys and certificates from providers over HTTPS.
     pub fetch: Fetch,
+    /// The default limits of each tenant.
+    pub limits: Limits,
     /// The tenants, by name. A name has at most 63 lower-case letters, digits and hyphens.
     pub tenants: BTreeMap<String, Tenant>,
     /// The global destinations, by name.
@@ -248,6 +251,8 @@ pub(crate) struct Tenant {
     /// The tenant's sources, by name. Source names follow the same rules as tenant names. Each source is served at
     /// `/in/TENANT/SOURCE`.
     pub sources: BTreeMap<String, Source>,
+    /// The tenant's own limits.
+    pub limits: Limits,
     /// The tenant's destinations, by name.
     pub destinations: BTreeMap<String, tables::Destination>,
     /// The tenant's routes.
@@ -350,7 +355,7 @@ impl Shape for Config {
     fn is_table(keys: &[&str]) -> bool {
         match keys {
             ["routes"] => false,
-            [_] | ["tenants", _, "sources"] | ["tenants", _, "sources", _] => true,
+            [_] | ["tenants", _, "sources" | "limits"] | ["tenants", _, "sources", _] => true,
             _ => tables::is_worker_table(keys),
         }
     }

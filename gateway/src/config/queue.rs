@@ -5,7 +5,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use super::problem::{KeyPath, Problem, Problems};
 use super::secret::SecretRef;
 use super::store::StoreKind;
 use super::units::{Size, Time};
-use crate::delivery::MAX_MESSAGE;
+use crate::delivery::{MAX_MESSAGE, Name};
 use crate::inspect::Retention;
 use crate::pipeline::Timing;
 use crate::queue::consume::{LimitsFrom, QueuePolicy};
-use crate::queue::sqs::SqsSettings;
+use crate::queue::sqs::{SeparateQueue, SqsSettings};
 
 /// The default address of the consumers' listener.
 pub const QUEUE_LISTEN: &str = "127.0.0.1:9324";
@@ -86,7 +86,7 @@ pub(crate) struct EmbeddedQueue {
     /// How long a message is kept in the dead-letter queue, measured from its arrival there. Default `"14days"`.
     pub dead_letter_retention: Time,
     /// The number of receives after which a message is moved to the dead-letter queue. Default 5, or 100 if the file has
-    /// destinations or routes, because each restart of the worker uses one receive of a waiting event.
+    /// destinations or routes, because each restart of the worker uses one receive of an event in flight.
     pub max_receives: Option<u32>,
     /// The visibility timeout: how long a received message stays hidden, unless the consumer specifies a timeout.
     /// Default `"30s"`. The maximum is 12 hours.
@@ -150,6 +150,21 @@ pub(crate) struct Sqs {
     pub linger: Time,
     /// Maximum number of batches in flight. Default 64.
     pub batches: usize,
+    /// The queues of chosen tenants, by name.
+    pub separate: BTreeMap<String, Separate>,
+}
+
+/// A [separate queue](../guides/limits.md#separate-sqs-queues) for chosen tenants, in the same region as the shared
+/// queue. The water marks and the worker's limits apply to each queue separately.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Separate {
+    /// The URL of a FIFO queue. Required.
+    pub url: Option<String>,
+    /// The URL of its dead-letter queue, whose messages the worker parks. Default: none.
+    pub dead_letters: Option<String>,
+    /// The tenants whose events are sent to this queue. Default: none, so the worker only empties the queue.
+    pub tenants: Vec<String>,
 }
 
 impl Default for Sqs {
@@ -158,19 +173,21 @@ impl Default for Sqs {
             url: None,
             linger: Time(Duration::from_millis(2)),
             batches: 64,
+            separate: BTreeMap::new(),
         }
     }
 }
 
-/// Backpressure: the limits at which new events are rejected because the backlog is too large. Duplicates and
+/// Backpressure: the limits at which new events are rejected because the queue is too deep. Duplicates and
 /// handshakes still get their usual responses.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Pressure {
     /// Maximum number of messages in the queue, including in-flight and delayed messages. Default 100000. Once the
-    /// queue reaches this depth, every new event gets 429 until the depth has fallen halfway to `low_water`.
+    /// queue reaches this depth, new events get 429 until the depth has fallen halfway to `low_water`. The embedded queue
+    /// still accepts the [tenants that did not fill it](../guides/limits.md#a-deep-queue).
     pub high_water: u64,
-    /// The queue depth from which tenants that exceed their fair share of accepted events get 429. Default: four fifths
+    /// The queue depth from which tenants that exceed their fair share get 429. Default: four fifths
     /// of `high_water`.
     pub low_water: Option<u64>,
     /// Interval at which the queue's depth is read. Default `"5s"`. A reading is ignored once it is six intervals old.
@@ -275,6 +292,14 @@ impl QueueSettings {
         }
     }
 
+    /// Returns the queues of chosen tenants.
+    pub fn separate(&self) -> &[SeparateQueue] {
+        match self {
+            Self::Sqs(sqs) => &sqs.separate,
+            Self::Store | Self::Embedded { .. } | Self::Memory => &[],
+        }
+    }
+
     /// Returns the queue's own directory on this machine, or `None` if it has none.
     pub fn directory(&self) -> Option<&Path> {
         match self {
@@ -302,10 +327,9 @@ pub(super) fn settings(
     }
 }
 
-fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> SqsSettings {
-    let sqs = &queue.sqs;
-    let path = || KeyPath::new(&["queue", "sqs", "url"]);
-    let url = sqs.url.clone().unwrap_or_default();
+/// Validates and returns the URL of a FIFO queue.
+fn fifo_url(url: Option<&str>, at: &KeyPath, problems: &mut Problems) -> String {
+    let (url, path) = (url.unwrap_or_default().to_owned(), || at.clone());
     if url.is_empty() {
         let problem = Problem::error(path(), "this key is required");
         problems.add_new(problem.hint(
@@ -321,6 +345,52 @@ fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> S
         let hint = "create a FIFO queue; a standard queue cannot be converted";
         problems.add_new(Problem::error(path(), what).hint(hint));
     }
+    url
+}
+
+fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
+    let (mut urls, mut queues_of) = (HashSet::from([&sqs.url]), HashMap::new());
+    let all = sqs.separate.iter().map(|(name, written)| {
+        let at = KeyPath::new(&["queue", "sqs", "separate", name]);
+        if Name::new(name).is_none() {
+            let problem = Problem::error(at.clone(), format!("{name:?} is not a valid name"));
+            problems.add_new(problem.hint("use at most 63 lower-case letters, digits and hyphens"));
+        }
+        let url = fifo_url(written.url.as_deref(), &at.then("url"), problems);
+        if written.url.is_some() && !urls.insert(&written.url) {
+            problems.add_new(Problem::error(
+                at.then("url"),
+                "this queue is already configured",
+            ));
+        }
+        for tenant in &written.tenants {
+            if let Some(other) = queues_of
+                .insert(tenant, name)
+                .filter(|other| *other != name)
+            {
+                let what = format!("the tenant {tenant:?} already has the queue `{other}`");
+                problems.add_new(Problem::error(at.then("tenants"), what));
+            }
+        }
+        let dead_letters = written.dead_letters.as_deref();
+        SeparateQueue {
+            name: name.clone(),
+            url,
+            dead_letters: dead_letters
+                .map(|url| fifo_url(Some(url), &at.then("dead_letters"), problems)),
+            tenants: written.tenants.clone(),
+        }
+    });
+    all.collect()
+}
+
+fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> SqsSettings {
+    let sqs = &queue.sqs;
+    let url = fifo_url(
+        sqs.url.as_deref(),
+        &KeyPath::new(&["queue", "sqs", "url"]),
+        problems,
+    );
     if sqs.batches == 0 {
         let path = KeyPath::new(&["queue", "sqs", "batches"]);
         problems.add_new(Problem::error(path, "the value must be greater than zero"));
@@ -339,6 +409,7 @@ fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> S
         timeout: Timing::default().enqueue_timeout,
         linger: sqs.linger.0,
         batches: sqs.batches,
+        separate: separate(sqs, problems),
         max_bytes: queue.max_message.0.min(MAX_MESSAGE),
     }
 }

@@ -9,13 +9,14 @@ const SOURCE: &str = concat!(
     include_str!("file.rs"),
     include_str!("store.rs"),
     include_str!("queue.rs"),
-    include_str!("aws.rs")
+    include_str!("aws.rs"),
+    include_str!("limits.rs")
 );
 
 const INTRO: &str = "\
 # Configuration
 
-<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws}.rs. After changing them, run:
+<!-- Generated from the comments in gateway/src/config/{file,store,queue,aws,limits}.rs. After changing them, run:
      UPDATE=1 make test FILTER=config::reference -->
 
 This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
@@ -115,6 +116,8 @@ fn every_key_is_in_the_reference_and_documented() {
         "[queue.sqs]\nx = 1",
         "[queue.pressure]\nx = 1",
         "[aws]\nx = 1",
+        "[limits]\nx = 1",
+        "[queue.sqs.separate.a]\nx = 1",
         "[tenants.a.sources.s]\nx = 1",
     ] {
         let error = toml::from_str::<super::Config>(text)

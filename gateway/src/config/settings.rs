@@ -24,7 +24,9 @@ use crate::delivery::{Name, Ordering};
 use crate::pipeline::Timing;
 use crate::providers::registry::PinnedDigests;
 use crate::queue::consume::QueuePolicy;
-use crate::tenants::{ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
+use crate::tenants::{
+    ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, TenantLimits,
+};
 use crate::{http, pressure};
 
 pub use super::queue::{QUEUE_LISTEN, QueueSettings};
@@ -67,6 +69,8 @@ pub enum WorkerQueue {
         url: String,
         /// The URL of the dead-letter queue, if the worker parks its messages.
         dead_letters: Option<String>,
+        /// The URLs of the separate queues and their dead-letter queues.
+        separate: Vec<(String, Option<String>)>,
         /// The region, endpoint and proxy.
         aws: AwsSettings,
     },
@@ -306,6 +310,8 @@ pub struct SourceSettings {
     pub tenant: Name,
     /// The source's name.
     pub name: Name,
+    /// The tenant's limits.
+    pub limits: TenantLimits,
     /// The plugin's name.
     pub plugin: String,
     /// References to the active values of each secret, by secret name.

@@ -23,7 +23,7 @@ use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
 use crate::telemetry::Telemetry;
-use crate::tenants::{ReadySource, Source, SourcePolicy, Tenants, UnavailableSource};
+use crate::tenants::{ReadySource, Source, SourcePolicy, TenantQuota, Tenants, UnavailableSource};
 use secrets::SourceSecrets;
 
 pub use plugins::PluginCatalog;
@@ -40,13 +40,17 @@ impl LoadedConfig {
     ) -> (Tenants, Problems) {
         let mut problems = self.problems.none();
         let about = SourceContext { keys, telemetry };
+        let mut quotas = BTreeMap::new();
         let mut build = |settings: &SourceSettings| {
             let (state, policy, found) =
                 prepare(settings, &self.settings, plugins, environment, &about);
             problems.add_all(found);
             let metrics = telemetry.source(&settings.tenant, &settings.name);
             let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
+            let quota = quotas.entry(tenant.to_string());
+            let quota = quota.or_insert_with(|| Arc::new(TenantQuota::new(settings.limits)));
             Source {
+                quota: Arc::clone(quota),
                 tenant,
                 name,
                 state,

@@ -15,12 +15,12 @@ use hookgate_net::aws::AwsSettings;
 use hookgate_net::tls::server::{self as tls, TlsFiles};
 use hookgate_plugin_host::SandboxLimits;
 
-use super::problem::{KeyPath, Problem, Problems};
+use super::problem::{KeyPath, Problem, Problems, nearest};
 use super::settings::{
     FetchSettings, PluginDirectory, Role, Settings, WorkerQueue, WorkerSettings,
 };
 use super::units::Ttl;
-use super::{Config, listen, sizes, worker};
+use super::{Config, limits, listen, sizes, worker};
 use crate::http;
 use crate::providers::registry::PinnedDigests;
 
@@ -70,6 +70,8 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());
+    limits::validate(config, problems);
+    unknown_queue_tenants(config, problems);
     relations(&settings, problems);
     worker::validate(&settings, problems);
     settings
@@ -100,6 +102,21 @@ fn relations(settings: &Settings, problems: &mut Problems) {
             Problem::warning(KeyPath::new(&["tenants"]), what)
                 .hint("add a section such as [tenants.TENANT.sources.SOURCE]"),
         );
+    }
+}
+
+fn unknown_queue_tenants(config: &Config, problems: &mut Problems) {
+    for (name, queue) in &config.queue.sqs.separate {
+        for tenant in queue
+            .tenants
+            .iter()
+            .filter(|tenant| !config.tenants.contains_key(*tenant))
+        {
+            let at = KeyPath::new(&["queue", "sqs", "separate", name, "tenants"]);
+            let hint = nearest(tenant, "tenants", config.tenants.keys().map(String::as_str));
+            problems
+                .add_new(Problem::warning(at, format!("there is no tenant {tenant:?}")).hint(hint));
+        }
     }
 }
 

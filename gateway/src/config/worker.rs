@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_consumer::aws::AccessKey;
-use hookgate_consumer::broker::sqs::{QueueSettings as RemoteQueue, Redrive};
+use hookgate_consumer::broker::sqs::QueueSettings as RemoteQueue;
 use hookgate_consumer::hosted::{
     ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
 };
@@ -60,6 +60,11 @@ impl WorkerQueue {
             QueueSettings::Sqs(sqs) => Self::Sqs {
                 url: sqs.url.clone(),
                 dead_letters: sections.dead_letters().map(str::to_owned),
+                separate: sqs
+                    .separate
+                    .iter()
+                    .map(|queue| (queue.url.clone(), queue.dead_letters.clone()))
+                    .collect(),
                 aws: sqs.aws.clone(),
             },
             QueueSettings::Store | QueueSettings::Embedded { .. } | QueueSettings::Memory => {
@@ -125,23 +130,6 @@ impl LoadedConfig {
         (parts, self.located(problems))
     }
 
-    /// Warns if the limits of the embedded queue do not allow an event to wait for its destination.
-    pub fn local_queue_limits(&self, worker: &WorkerParts) -> Problems {
-        let (mut problems, policy) = (self.problems.none(), &self.settings.backend.policy);
-        if worker.queues.is_none() {
-            let redrive = Redrive {
-                max_receives: policy.max_receives.into(),
-                retention: policy.retention,
-            };
-            problems.add_all(
-                worker
-                    .plan
-                    .check_queue_limits(Some(redrive), policy.retention),
-            );
-        }
-        self.located(problems)
-    }
-
     fn remote_queues(
         &self,
         visibility: Duration,
@@ -152,6 +140,7 @@ impl LoadedConfig {
             WorkerQueue::Sqs {
                 url,
                 dead_letters,
+                separate,
                 aws,
             } => {
                 let queue = |url: &str| {
@@ -164,6 +153,10 @@ impl LoadedConfig {
                 Some(RemoteQueues {
                     events: queue(url),
                     dead_letters: dead_letters.as_deref().map(queue),
+                    separate: separate
+                        .iter()
+                        .map(|(url, dead)| (queue(url), dead.as_deref().map(queue)))
+                        .collect(),
                     key: None,
                     proxy: aws.proxy.clone(),
                 })
@@ -179,6 +172,7 @@ impl LoadedConfig {
                 Some(RemoteQueues {
                     events: queue(QueueId::Events),
                     dead_letters: Some(queue(QueueId::Dead)),
+                    separate: Vec::new(),
                     key: Some(access_key(key_id, secret, environment)?),
                     proxy: None,
                 })

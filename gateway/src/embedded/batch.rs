@@ -182,6 +182,7 @@ impl WriteBatch<'_, '_> {
         self.tables.messages.insert(self.next, record.as_slice())?;
         let entry = MessageState {
             group: Arc::clone(&message.group),
+            tenant: message.tenant,
             bytes: record.len() as u64,
             since: self.now,
             retained_from,

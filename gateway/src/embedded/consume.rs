@@ -22,7 +22,7 @@ use crate::queue::consume::{
     Consume, HandleError, LimitsFrom, MoveTask, QueueId, QueuePolicy, QueueState, ReceiptHandle,
     ReceiveRequest, ReceivedMessage,
 };
-use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage};
+use crate::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage, TenantId};
 use crate::store::StoreError;
 
 /// The maximum number of messages that one transaction deletes or moves for one request.
@@ -112,6 +112,7 @@ impl SharedQueues {
                 let (sequence, record) = entry?;
                 let (sequence, head) = (sequence.value(), record::read_head(record.value())?);
                 let mut entry = MessageState {
+                    tenant: TenantId::of(&head.message),
                     group: head.message.group_id.into(),
                     bytes: record.value().len() as u64,
                     since: head.sent_at,
@@ -389,6 +390,11 @@ impl Embedded {
         }
         let state = self.swept_state(QueueId::Events).await;
         Some(state.map(|state| state.depth))
+    }
+
+    /// Returns the number of queued events of each tenant that has any.
+    pub fn depth_by_tenant(&self) -> Vec<(TenantId, u64)> {
+        self.queues.index().depth_by_tenant()
     }
 
     /// Deletes the messages that have exceeded their retention period, and then returns the queue's state.

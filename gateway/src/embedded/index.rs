@@ -18,7 +18,7 @@ use super::retention::RetentionClock;
 use crate::queue::consume::{
     HandleError, MOST_HIDDEN, QueueId, QueuePolicy, QueueState, ReceiptHandle,
 };
-use crate::queue::{LimitsStatus, QueueDepth};
+use crate::queue::{LimitsStatus, QueueDepth, TenantId};
 use queue::QueueIndex;
 
 pub(super) use queue::MessageState;
@@ -83,6 +83,10 @@ impl MessageIndex {
         let line = self.line(QueueId::Events);
         line.counts_from = from;
         line.exempt = line.entries.range(..from).count() as u64;
+        line.depths.clear();
+        for (_, entry) in line.entries.range(from..) {
+            *line.depths.entry(entry.tenant).or_default() += 1;
+        }
     }
 
     pub(super) fn limits(&self) -> LimitsStatus {
@@ -129,7 +133,8 @@ impl MessageIndex {
     }
 
     /// Selects up to `max` messages in order and hides them. All available messages of one group are taken before the
-    /// next group is considered, but with a `capacity` no more than the group's share of it.
+    /// next group is considered, but with a `capacity` no more than the group's share of it. Tenants take turns, one
+    /// group each.
     pub(super) fn pick(
         &mut self,
         queue: QueueId,
@@ -162,10 +167,11 @@ impl MessageIndex {
         });
         let mut picked = ReceiveSelection::default();
         while let room @ 1.. = max - picked.given.len()
-            && let Some(free) = line
+            && let Some((tenant, free)) = line
                 .next_group()
-                .map(|free| free.take(room.min(share)).collect::<Vec<_>>())
+                .map(|(tenant, free)| (tenant, free.take(room.min(share)).collect::<Vec<_>>()))
         {
+            line.served = tenant;
             let is_dead = |sequence: &&u64| line.entries[*sequence].receives >= max_receives;
             if let Some(&sequence) = free.iter().find(is_dead) {
                 picked
@@ -307,6 +313,15 @@ impl MessageIndex {
     /// Returns the total size of the messages in both queues, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.lines.iter().map(|line| line.bytes).sum()
+    }
+
+    /// Returns the number of queued events of each tenant that has any.
+    pub(super) fn depth_by_tenant(&self) -> Vec<(TenantId, u64)> {
+        let depths = &self.lines[QueueId::Events as usize].depths;
+        depths
+            .iter()
+            .map(|(tenant, depth)| (*tenant, *depth))
+            .collect()
     }
 
     /// Returns the highest sequence number in a queue.

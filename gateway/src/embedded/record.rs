@@ -15,6 +15,7 @@ use redb::{
 use super::compaction::StoredBytes;
 use crate::delivery::Message;
 use crate::queue::StoredMessage;
+use crate::queue::TenantId;
 use crate::queue::consume::QueueId;
 use crate::store::Claim;
 
@@ -272,6 +273,7 @@ pub(super) struct EncodedMessage {
     json: Vec<u8>,
     body: Bytes,
     pub(super) group: Arc<str>,
+    pub(super) tenant: TenantId,
 }
 
 impl EncodedMessage {
@@ -280,6 +282,7 @@ impl EncodedMessage {
             json: serde_json::to_vec(message)?,
             body: message.body.clone(),
             group: message.group_id.as_str().into(),
+            tenant: TenantId::of(message),
         })
     }
 

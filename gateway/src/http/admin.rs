@@ -310,6 +310,9 @@ impl<B: Backend> AdminHandler<B> {
             "/readyz" => self.readyz(is_authorized),
             "/metrics" => self.metrics(),
             "/status" => {
+                if let Some(worker) = self.worker.get() {
+                    worker.refresh_status().await;
+                }
                 self.blocking(request.uri(), |admin, _| {
                     reply(StatusCode::OK, &json!(admin.status()))
                 })

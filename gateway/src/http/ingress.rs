@@ -100,7 +100,9 @@ impl<B: Backend> Ingress<B> {
         let (arrived, received_at) = (Instant::now(), self.gateway.clock.wall_ms());
         let (head, body) = request.into_parts();
         let announced = body.size_hint().exact();
-        let received = self.receive(&head, body, &rest, arrived, connection).await;
+        let received = self
+            .receive((&head, body), (source, &rest), arrived, connection)
+            .await;
         let is_unread = received.is_err();
         let outcome = match received {
             Ok((body, share)) => {
@@ -138,9 +140,8 @@ impl<B: Backend> Ingress<B> {
     /// Checks a request against the limits and reads its body. Returns the body and its share of the memory budget.
     async fn receive(
         &self,
-        head: &Parts,
-        body: Incoming,
-        rest: &str,
+        (head, body): (&Parts, Incoming),
+        (source, rest): (&Source, &str),
         arrived: Instant,
         connection: &Arc<MemoryAccount>,
     ) -> Result<(Bytes, BudgetShare), EarlyReject> {
@@ -148,8 +149,17 @@ impl<B: Backend> Ingress<B> {
             return Err(EarlyReject::method(&head.method));
         }
         let announced = body.size_hint().lower();
-        if announced > self.limits.max_body as u64 {
-            return Err(EarlyReject::TooLarge { size: announced });
+        let max_body = source
+            .quota
+            .limits
+            .max_body
+            .unwrap_or(usize::MAX)
+            .min(self.limits.max_body);
+        if announced > max_body as u64 {
+            return Err(EarlyReject::TooLarge {
+                size: announced,
+                max_body,
+            });
         }
         let share = self
             .budget
@@ -158,7 +168,7 @@ impl<B: Backend> Ingress<B> {
         if !share.grow_to(size(head)) {
             return Err(EarlyReject::NoRoom { read: 0 });
         }
-        let body = self.read(body, arrived, &mut share).await?;
+        let body = self.read(body, max_body, arrived, &mut share).await?;
         Ok((body, share))
     }
 
@@ -167,6 +177,7 @@ impl<B: Backend> Ingress<B> {
     async fn read(
         &self,
         mut body: Incoming,
+        max_body: usize,
         begun: Instant,
         share: &mut BudgetShare,
     ) -> Result<Bytes, EarlyReject> {
@@ -196,8 +207,11 @@ impl<B: Backend> Ingress<B> {
                 return Err(too_slow);
             }
             let size = read + data.len();
-            if size > self.limits.max_body {
-                return Err(EarlyReject::TooLarge { size: size as u64 });
+            if size > max_body {
+                return Err(EarlyReject::TooLarge {
+                    size: size as u64,
+                    max_body,
+                });
             }
             let holds = self.capacity(read, all.capacity(), data.len());
             if !share.grow_to(head + holds) {

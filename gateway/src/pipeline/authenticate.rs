@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Gateway;
 use crate::backend::Backend;
 use crate::delivery::{Delivery, Event, RejectKind, Verdict, Verification};
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, OverloadLimit};
 use crate::rejects::{RejectCause, RejectHints};
 use crate::telemetry::{Step, target};
 use crate::tenants::{ReadySource, Source};
@@ -56,7 +56,10 @@ impl<B: Backend> Gateway<B> {
                     "handshake-rate",
                     "the source's handshake rate limit was exceeded",
                 );
-                let outcome = Outcome::Overloaded { retry_after: 1 };
+                let outcome = Outcome::Overloaded {
+                    retry_after: 1,
+                    limit: OverloadLimit::Pressure,
+                };
                 Err(self.refuse(source, delivery, cause, outcome))
             }
             Verdict::Respond(response) => Err(match handled.confirm {

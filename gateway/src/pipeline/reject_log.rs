@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::Gateway;
 use crate::backend::Backend;
 use crate::delivery::Delivery;
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, OverloadLimit};
 use crate::rejects::{RejectCause, RejectedDelivery};
 use crate::telemetry::target;
 use crate::tenants::Source;
@@ -66,7 +66,13 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
     let kind = outcome.label().name();
     let reason = match outcome {
         Outcome::InFlight => "another delivery of the same event is still in flight",
-        Outcome::Overloaded { .. } => "too many events are queued or in flight (`queue.pressure`)",
+        Outcome::Overloaded { limit, .. } => match limit {
+            OverloadLimit::Pressure => "too many events are queued or in flight (`queue.pressure`)",
+            OverloadLimit::Rate => "the tenant has exceeded its rate of new events (`limits.rate`)",
+            OverloadLimit::Backlog => {
+                "too many of the tenant's events are in the backlog (`limits.max_backlog`)"
+            }
+        },
         Outcome::Unavailable => {
             "the event was not enqueued in time: the claim store or the queue is failing or slow"
         }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::identify::Recurrence;
 use super::singleflight::LeaderGuard;
 use super::timing::{Backoff, DeadlineExceeded};
-use super::{Gateway, PendingEvent, StepResult, overloaded};
+use super::{Gateway, PendingEvent, StepResult};
 use crate::backend::Backend;
 use crate::delivery::Message;
 use crate::failpoint;
@@ -111,7 +111,12 @@ impl<B: Backend> Gateway<B> {
             let error = StoreError::Refused(
                 "the call was skipped because the store failed less than a second ago".into(),
             );
-            return Ok(self.forward(queue.name(), work, &error, None));
+            return Ok(self.forward(
+                queue.name_for(work.source.tenant.as_str()),
+                work,
+                &error,
+                None,
+            ));
         }
         let look = || store.look(work.key.claim_key());
         match self.admit(look, work).await {
@@ -119,12 +124,25 @@ impl<B: Backend> Gateway<B> {
             ended => return Err(ended),
         }
         failpoint::here(failpoint::BEFORE_CLAIM);
-        match self.claim(store, queue.name(), work, place).await {
+        match self
+            .claim(
+                store,
+                queue.name_for(work.source.tenant.as_str()),
+                work,
+                place,
+            )
+            .await
+        {
             Ok(lease) => Ok(lease),
             Err(ClaimFailure::Ended(flow)) => Err(flow),
             Err(ClaimFailure::Outage(error, known)) if forwards => {
                 self.store_breaker.trip(self.clock.monotonic());
-                Ok(self.forward(queue.name(), work, &error, known.as_deref()))
+                Ok(self.forward(
+                    queue.name_for(work.source.tenant.as_str()),
+                    work,
+                    &error,
+                    known.as_deref(),
+                ))
             }
             Err(ClaimFailure::Outage(error, _)) => {
                 Err(StepResult::Ended(self.outages.store_failed(&error)))
@@ -170,11 +188,11 @@ impl<B: Backend> Gateway<B> {
     /// Sends an event from a source that treats every delivery as a new event. Such an event is neither claimed nor
     /// settled.
     pub(super) async fn send_single(&self, work: &PendingEvent, place: &LeaderGuard) {
-        if !self.pressure.takes(&work.source.tenant) {
-            return place.publish(overloaded());
+        if let Some(rejection) = self.admit_new(&work.source) {
+            return place.publish(rejection);
         }
         let queue = self.backend.queue();
-        let lease = self.unclaimed(queue.name(), work);
+        let lease = self.unclaimed(queue.name_for(work.source.tenant.as_str()), work);
         let sent = self.enqueue(queue, work, &lease).await;
         place.publish(match sent {
             Ok(_) => Outcome::Accepted(work.response.clone()),
@@ -350,7 +368,9 @@ impl<B: Backend> Gateway<B> {
                 // reached the old queue.
                 QueueError::Gone(_) if !moved => {
                     moved = true;
-                    queue.name().clone_into(&mut grant.queue);
+                    queue
+                        .name_for(work.source.tenant.as_str())
+                        .clone_into(&mut grant.queue);
                     continue;
                 }
                 // Once an attempt may have enqueued the message, ignore the response deadline and retry until the lease

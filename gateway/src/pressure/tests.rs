@@ -164,3 +164,74 @@ fn three_quarters_of_the_memory_budget_count_as_between_the_marks() {
     bytes(192 << 20);
     assert_eq!(rig.pressure.level(), PressureLevel::Shared);
 }
+
+#[test]
+fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_bounded_room() {
+    let rig = rig();
+    for (depths, accepted) in [
+        ([59, 0, 0], [true, true, true]),
+        ([60, 0, 0], [true, true, true]),
+        ([500, 20, 0], [false, true, true]),
+        ([500, 40, 5], [false, false, true]),
+        ([500, 40, 31], [false, false, false]),
+        ([400, 10, 5], [false, true, true]),
+        ([50, 50, 5], [false, false, true]),
+    ] {
+        let tenants = ["a", "b", "c"];
+        let depth = QueueDepth {
+            visible: depths.iter().sum(),
+            ..QueueDepth::default()
+        };
+        let by_tenant = tenants.map(TenantId::named).into_iter().zip(depths);
+        rig.pressure
+            .poll_by_tenant(Some(Ok(depth)), Some(by_tenant.collect()));
+        assert_eq!(
+            tenants.map(|tenant| rig.takes(tenant)),
+            accepted,
+            "{depths:?}"
+        );
+    }
+}
+
+#[test]
+fn between_the_marks_only_the_tenant_that_filled_the_queue_is_limited_to_a_share() {
+    let rig = rig();
+    assert_eq!((rig.taken("a", 9), rig.taken("b", 1)), (9, 1));
+    let depth = QueueDepth {
+        visible: 70,
+        ..QueueDepth::default()
+    };
+    let by_tenant = vec![(TenantId::named("a"), 69), (TenantId::named("b"), 1)];
+    rig.pressure
+        .poll_by_tenant(Some(Ok(depth)), Some(by_tenant));
+    assert_eq!((rig.taken("a", 20), rig.taken("b", 20)), (5, 20));
+}
+
+#[test]
+fn each_queue_has_its_own_fair_share() {
+    let mut rig = rig();
+    rig.pressure.add_queue("own", &["big".into()]);
+    assert_eq!(
+        [("big", 1000), ("a", 9), ("b", 1)].map(|(tenant, count)| rig.taken(tenant, count)),
+        [1000, 9, 1]
+    );
+    rig.read(70);
+    assert_eq!((rig.taken("a", 20), rig.taken("big", 2000)), (5, 2000));
+}
+
+#[test]
+fn a_tenant_with_a_separate_queue_is_judged_by_that_queue() {
+    let mut rig = rig();
+    rig.pressure.add_queue("own", &["acme".into()]);
+    for (shared, own) in [(100, 0), (0, 100)] {
+        rig.read(shared);
+        rig.pressure.poll_separate(vec![Ok(QueueDepth {
+            visible: own,
+            ..QueueDepth::default()
+        })]);
+        assert_eq!(
+            (rig.takes("beta"), rig.takes("acme")),
+            (shared == 0, own == 0)
+        );
+    }
+}

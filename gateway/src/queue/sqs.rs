@@ -52,6 +52,21 @@ pub struct SqsSettings {
     pub batches: usize,
     /// The maximum size of a batch in bytes, which is also the maximum size of a message.
     pub max_bytes: usize,
+    /// The queues of chosen tenants.
+    pub separate: Vec<SeparateQueue>,
+}
+
+/// A queue that receives the events of some tenants instead of the shared queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeparateQueue {
+    /// The name in the configuration.
+    pub name: String,
+    /// The queue's URL.
+    pub url: String,
+    /// The URL of its dead-letter queue, if the worker parks those messages.
+    pub dead_letters: Option<String>,
+    /// The tenants' names.
+    pub tenants: Vec<String>,
 }
 
 /// An event queue backed by SQS FIFO.
@@ -62,6 +77,10 @@ pub struct SqsQueue {
     settings: SqsSettings,
     /// Batch senders, by URL, for previously configured queues that claim records still refer to.
     recorded: Mutex<HashMap<String, mpsc::Sender<PendingMessage>>>,
+    /// The queues of `settings.separate`.
+    separate: Vec<SqsQueue>,
+    /// The index in `separate` of each tenant that has such a queue.
+    separate_of: HashMap<String, usize>,
 }
 
 impl SqsQueue {
@@ -74,14 +93,33 @@ impl SqsQueue {
                 settings.aws.proxy.clone(),
             ))
             .build();
-        let client = Client::from_conf(config);
+        let mut shared = Self::at(&Client::from_conf(config), settings, &settings.url);
+        for (index, queue) in settings.separate.iter().enumerate() {
+            shared
+                .separate
+                .push(Self::at(&shared.client, settings, &queue.url));
+            shared
+                .separate_of
+                .extend(queue.tenants.iter().map(|tenant| (tenant.clone(), index)));
+        }
+        shared
+    }
+
+    fn at(client: &Client, settings: &SqsSettings, url: &str) -> Self {
         Self {
-            waiting: sender(&client, settings, &settings.url),
-            client,
-            url: settings.url.clone(),
+            waiting: sender(client, settings, url),
+            client: client.clone(),
+            url: url.to_owned(),
             settings: settings.clone(),
             recorded: Mutex::default(),
+            separate: Vec::new(),
+            separate_of: HashMap::new(),
         }
+    }
+
+    /// Returns the shared queue and the separate ones.
+    fn all(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.separate)
     }
 
     fn recorded(&self, url: &str) -> mpsc::Sender<PendingMessage> {
@@ -136,8 +174,8 @@ impl EventQueue for SqsQueue {
         message: &Message,
         lease: &Deadline,
     ) -> Result<SendResult, QueueError> {
-        if queue == self.url {
-            return self.send(message, lease).await;
+        if let Some(configured) = self.all().find(|configured| configured.url == queue) {
+            return configured.send(message, lease).await;
         }
         if !queue.starts_with("http") {
             return Err(QueueError::Gone(
@@ -156,5 +194,13 @@ impl EventQueue for SqsQueue {
 
     fn name(&self) -> &str {
         &self.url
+    }
+
+    fn name_for(&self, tenant: &str) -> &str {
+        &self
+            .separate_of
+            .get(tenant)
+            .map_or(self, |index| &self.separate[*index])
+            .url
     }
 }

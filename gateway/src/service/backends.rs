@@ -57,7 +57,7 @@ impl AnyStore {
 pub(crate) enum AnyQueue {
     Embedded(Arc<Embedded>),
     Memory(MemoryQueue),
-    Sqs(SqsQueue),
+    Sqs(Box<SqsQueue>),
 }
 
 /// A claim store and a queue, which may share one embedded database.
@@ -149,7 +149,7 @@ impl Backends {
             QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
             QueueSettings::Sqs(sqs) => {
                 let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
-                AnyQueue::Sqs(SqsQueue::new(&shared, sqs, compared("sqs")))
+                AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, compared("sqs"))))
             }
             QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
@@ -231,6 +231,14 @@ impl Backends {
             AnyQueue::Embedded(embedded) => embedded.pressing().await,
             // The memory queue has no consumers, so its depth does not indicate a backlog.
             AnyQueue::Memory(_) => None,
+        }
+    }
+
+    /// Returns the depth of each separate queue.
+    pub(crate) async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
+        match &self.queue {
+            AnyQueue::Sqs(sqs) => sqs.separate_depths().await,
+            AnyQueue::Embedded(_) | AnyQueue::Memory(_) => Vec::new(),
         }
     }
 
@@ -380,6 +388,13 @@ impl EventQueue for AnyQueue {
             Self::Embedded(queue) => queue.name(),
             Self::Memory(queue) => queue.name(),
             Self::Sqs(queue) => queue.name(),
+        }
+    }
+
+    fn name_for(&self, tenant: &str) -> &str {
+        match self {
+            Self::Embedded(_) | Self::Memory(_) => self.name(),
+            Self::Sqs(queue) => queue.name_for(tenant),
         }
     }
 }

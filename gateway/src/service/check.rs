@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_consumer::broker::sqs::Redrive;
 use hookgate_plugin_host::SandboxError;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::time::timeout;
@@ -209,7 +210,11 @@ fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerP
             runtime.block_on(Box::pin(plan.check_remote(queues, "worker")))
         }
         (Ok(runtime), None) => {
-            runtime.block_on(plan.check_local(policy.retention, policy.dead_retention))
+            let queue = Redrive {
+                max_receives: policy.max_receives.into(),
+                retention: policy.retention,
+            };
+            runtime.block_on(Box::pin(plan.check_local(queue, policy.dead_retention)))
         }
         (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],
     });

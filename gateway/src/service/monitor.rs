@@ -192,7 +192,7 @@ impl Monitor {
         loop {
             tokio::select! {
                 _ = polls.tick() => {
-                    pressure.poll(self.gateway.backend.depth().await);
+                    self.poll_depths().await;
                     self.gateway.backend.tell_state(&self.gateway.telemetry);
                     self.gateway.backend.tidy();
                 }
@@ -209,6 +209,16 @@ impl Monitor {
                 }
             }
         }
+    }
+
+    async fn poll_depths(&self) {
+        let (backend, pressure) = (&self.gateway.backend, &self.gateway.pressure);
+        let (depth, separate) = tokio::join!(backend.depth(), backend.separate_depths());
+        // A gateway's only tenant has nobody to leave room for.
+        let is_shared = self.gateway.tenants.load().quotas().nth(1).is_some();
+        let queue = backend.consumed().filter(|_| is_shared);
+        pressure.poll_by_tenant(depth, queue.map(|queue| queue.depth_by_tenant()));
+        pressure.poll_separate(separate);
     }
 
     /// Logs the findings that are new since the last inspection.

@@ -2,7 +2,7 @@
 
 #[cfg(target_os = "linux")]
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::telemetry::target;
 
@@ -31,18 +31,9 @@ pub(super) fn shield() {
 /// The file descriptors reserved for the database, the listeners and the runtime.
 const OTHER_FILES: u64 = 64;
 
-/// Raises the soft limit on open files to the hard limit, because each connection needs a file descriptor and the usual
-/// soft limit is far too low. Returns `max_connections`, reduced if the limit does not allow that many.
+/// Raises the limit on open files. Returns `max_connections`, reduced if the limit does not allow that many.
 pub(super) fn raise_file_limit(max_connections: usize) -> usize {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    let have = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
-        Err(_) => limit.current,
-    };
+    let have = hookgate_process::limits::raise_open_files();
     let Some(have) = have.filter(|have| *have < max_connections as u64 + OTHER_FILES) else {
         return max_connections;
     };

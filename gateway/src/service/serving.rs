@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
-use super::{Addresses, Service, ServiceError, process_limits};
+use super::{Addresses, Service, ServiceError, backlog_limit, process_limits};
 use crate::config::Role;
 use crate::http::admin::AdminHandler;
 use crate::http::admin::backup::BackupEndpoint;
@@ -126,6 +126,7 @@ impl Service {
         let ended = tokio::select! {
             () = signals.next() => Ok(()),
             () = monitor.watch() => Ok(()),
+            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.backlog_counts) => Ok(()),
             () = self.gateway.telemetry.sum_up() => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
             () = self.worker.ended() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),

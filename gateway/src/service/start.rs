@@ -167,11 +167,7 @@ pub(super) fn assemble<P: ProblemPolicy>(
     if given.has_worker
         || (given.role != Role::Gateway && loaded.settings.worker.sections.delivers())
     {
-        let (parts, mut found) = loaded.worker(fetched);
-        // A reload cannot change the queue's limits.
-        if let (Some(parts), None) = (&parts, given.running) {
-            found.extend(loaded.local_queue_limits(parts));
-        }
+        let (parts, found) = loaded.worker(fetched);
         match &parts {
             Some(parts) => policy.judge_destinations(&parts.plan, found)?,
             None => policy.judge(StartStage::Worker, found)?,

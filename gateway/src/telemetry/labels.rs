@@ -148,3 +148,14 @@ pub(super) struct SourceStepLabels {
     pub source: String,
     pub step: &'static str,
 }
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(super) struct LimitLabels {
+    pub tenant: String,
+    pub limit: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(super) struct SeparateQueueLabels {
+    pub queue: String,
+}

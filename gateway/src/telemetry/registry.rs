@@ -42,6 +42,10 @@ impl Default for Telemetry {
             unstable_ids: Family::default(),
             depth: Family::default(),
             depth_stale: Gauge::default(),
+            separate_depth: Family::default(),
+            limited: Family::default(),
+            backlogs_full: Gauge::default(),
+            backlog_stale: Gauge::default(),
             pressure: Gauge::default(),
             skew: Family::default(),
             ttl_missing: Gauge::default(),
@@ -88,6 +92,7 @@ impl Default for Telemetry {
         all.register_changes();
         all.register_listeners();
         all.register_backends();
+        all.register_limits();
         all.consumers.clone().register(&mut all.registry);
         all
     }
@@ -184,6 +189,30 @@ impl Telemetry {
         );
     }
 
+    fn register_limits(&mut self) {
+        let to = &mut self.registry;
+        to.register(
+            "limited",
+            "New events that were rejected with 429, by tenant and limit",
+            self.limited.clone(),
+        );
+        to.register(
+            "backlogs_full",
+            "Tenants that have reached `max_backlog`",
+            self.backlogs_full.clone(),
+        );
+        to.register(
+            "backlog_counts_stale",
+            "1 if the size of the backlog cannot be read, so that `max_backlog` does not apply",
+            self.backlog_stale.clone(),
+        );
+        to.register(
+            "separate_queue_depth",
+            "Messages in each separate SQS queue, as of the last poll",
+            self.separate_depth.clone(),
+        );
+    }
+
     fn register_listeners(&mut self) {
         let to = &mut self.registry;
         to.register(
@@ -238,8 +267,8 @@ impl Telemetry {
         );
         to.register(
             "pressure",
-            "Backpressure level. New events are accepted from all tenants (0), only from tenants within their fair \
-             share (1), or from no tenant (2)",
+            "Backpressure level of the shared queue. New events are accepted from all tenants (0), only from tenants within their fair \
+             share (1), or from no tenant (2). The embedded queue limits only the tenants that filled it",
             self.pressure.clone(),
         );
         to.register_with_unit(

@@ -32,6 +32,8 @@ fn used() -> Telemetry {
     telemetry.queue_state("events.fifo", Duration::ZERO, None);
     telemetry.consumer_request("ReceiveMessage", "ok");
     telemetry.key_fetched("ok");
+    telemetry.limited(&source, "rate");
+    telemetry.separate_queue_depth("large", 0);
     telemetry.reloaded(true);
     telemetry.backup_ended(true);
     telemetry

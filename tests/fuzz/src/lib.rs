@@ -82,6 +82,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
         Name::new("s").expect("a name"),
     );
     let source = Source {
+        quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,

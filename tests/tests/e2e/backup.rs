@@ -163,7 +163,10 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     };
     let ((before, output), (), (), ()) =
         tokio::join!(backup, load("held"), load("anna"), load("ben"));
-    assert!(output.contains("2 parked events, 1 key"), "{output}");
+    assert!(
+        output.contains("2 waiting or parked events, 1 key"),
+        "{output}"
+    );
     assert_eq!(mode(&machine.path("copy")), 0o700);
     let sent = gateway.metric("hookgate_backups_total{result=\"sent\"}");
     assert_eq!(sent.await.expect("a metric"), 1);
@@ -253,7 +256,7 @@ async fn a_parking_file_that_another_process_holds_is_never_left_out() {
     let gateway = Gateway::spawn(command, machine.directory.path()).await;
     let gateway = gateway.expect("a gateway");
     let output = machine.backup(&["unlocked"], 0).await;
-    assert!(output.contains("0 parked events"), "{output}");
+    assert!(output.contains("0 waiting or parked events"), "{output}");
 
     let _held = redb::Database::open(machine.path("parking/parking.redb")).expect("the file");
     let output = machine.backup(&["copy"], 1).await;

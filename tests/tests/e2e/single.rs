@@ -7,7 +7,9 @@
 
 mod commands;
 mod first_run;
+mod isolation;
 mod kills;
+mod limits;
 mod load;
 mod reload;
 mod roles;
@@ -166,10 +168,21 @@ async fn page(gateway: &Gateway, path: &str) -> String {
     String::from_utf8_lossy(&body).into()
 }
 
-/// Waits until the queue is empty.
-async fn emptied(gateway: &Gateway) {
+/// Waits until the queue is empty. Its events may still be in a backlog.
+async fn dequeued(gateway: &Gateway) {
     until("the queue is empty", async || {
         gateway.events().await.unwrap().is_empty()
+    })
+    .await;
+}
+
+/// Waits until the queue and all backlogs are empty.
+async fn emptied(gateway: &Gateway) {
+    dequeued(gateway).await;
+    until("the backlogs are empty", async || {
+        !page(gateway, "/destinations")
+            .await
+            .contains("in the backlog")
     })
     .await;
 }

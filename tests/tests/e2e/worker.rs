@@ -1,6 +1,7 @@
 //! Tests the gateway, the worker and a destination together. This file contains the shared setup.
 
 mod admin;
+mod backlog;
 mod commands;
 mod destinations;
 mod http;
@@ -13,6 +14,7 @@ mod postgres;
 mod reload;
 mod shop;
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use aws_sdk_dynamodb::config::Credentials;
@@ -31,11 +33,17 @@ use crate::world::{self, port, until};
 const TABLE: &str = "parking";
 /// The prefix of the event names that the mock destination records.
 const SOURCE: &str = "/acme/orders ";
+/// How long a test waits for events to pass through a backlog. Each takes several transactions in the AWS emulator, which
+/// all tests share.
+const BACKLOG_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
+
 /// The store in which the worker parks failed events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Parking {
     File,
     Table,
+    /// A table for which `migrate` has not turned the backlog on.
+    TableWithoutBacklog,
     Database,
 }
 
@@ -48,6 +56,8 @@ struct Site {
     directory: tempfile::TempDir,
     /// The account id in the AWS emulator.
     account: String,
+    /// The address in `admin.listen`.
+    admin: SocketAddr,
 }
 
 impl Site {
@@ -59,7 +69,13 @@ impl Site {
         let site = Self::beside(Consumed::start(more).await, parking).await;
         match parking {
             Parking::File => {}
-            Parking::Table => drop(create_table(&stand_in().endpoint(), &site.account).await),
+            Parking::Table => {
+                create_table(&stand_in().endpoint(), &site.account).await;
+                site.run("migrate", 0).await;
+            }
+            Parking::TableWithoutBacklog => {
+                create_table(&stand_in().endpoint(), &site.account).await;
+            }
             Parking::Database => drop(said(site.path(), "migrate", 0).await),
         }
         site
@@ -74,7 +90,7 @@ impl Site {
                 let url = Postgres::shared().database().await.expect("a database").url;
                 format!("[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
             }
-            Parking::Table => {
+            Parking::Table | Parking::TableWithoutBacklog => {
                 let endpoint = stand_in().endpoint();
                 format!(
                     r#"
@@ -88,7 +104,10 @@ endpoint = "{endpoint}"
         };
         let destination = Destination::default();
         let at = destination.listen().await.expect("a destination");
-        let directory = world::directory();
+        let (directory, admin) = (
+            world::directory(),
+            SocketAddr::from(([127, 0, 0, 1], port())),
+        );
         let queue = format!("http://{}/000000000000", consumed.queue());
         let config = format!(
             r#"
@@ -101,7 +120,7 @@ secret = "file:access.key"
 visibility = "3s"
 
 [admin]
-listen = "127.0.0.1:{}"
+listen = "{admin}"
 
 [retry]
 attempts = 3
@@ -115,8 +134,7 @@ allow_private = true
 
 [[routes]]
 to = ["effects"]
-{parking}"#,
-            port()
+{parking}"#
         );
         for (file, text) in [
             ("worker.toml", config.as_str()),
@@ -131,6 +149,7 @@ to = ["effects"]
             url: format!("http://{at}/"),
             directory,
             account,
+            admin,
         }
     }
 
@@ -151,6 +170,20 @@ to = ["effects"]
         started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
     }
 
+    /// Starts a worker with the same settings, except for the address of its admin listener.
+    async fn second_worker(&self, failpoints: &str) -> Worker {
+        let text = std::fs::read_to_string(self.path().join("worker.toml")).expect("a file");
+        let text = text.replace(&self.admin.to_string(), "127.0.0.1:0");
+        std::fs::write(self.path().join("second.toml"), text).expect("a file");
+        let started = Worker::start_with(
+            self.path(),
+            &["--config", "second.toml"],
+            &self.environment(failpoints),
+        )
+        .await;
+        started.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
+    }
+
     /// Runs a worker that passes the fail point `place` `passes` times and is killed there the next time.
     async fn killed_at(&self, place: &str, passes: usize) {
         let doomed =
@@ -167,13 +200,28 @@ to = ["effects"]
         until(text, || async { self.log().contains(text) }).await;
     }
 
-    /// Waits until the queue is empty.
+    /// Waits until the queue is empty, and so are the backlogs of the worker that has the configured admin address.
     async fn emptied(&self) {
-        let queue = self.consumed.consumer();
-        until("the queue is empty", || async {
-            queue.depth().await == (0, 0)
+        self.dequeued().await;
+        until("the backlogs are empty", || async {
+            !self.destinations().await.contains("in the backlog")
         })
         .await;
+    }
+
+    /// Returns the running worker's list of destinations, or nothing if no worker answers.
+    async fn destinations(&self) -> String {
+        let answer = hookgate::http::client::get(self.admin, "/destinations").await;
+        answer.map_or(String::new(), |(_, body)| {
+            String::from_utf8_lossy(&body).into()
+        })
+    }
+
+    /// Waits until the queue is empty. Its events may still be in a backlog.
+    async fn dequeued(&self) {
+        let queue = self.consumed.consumer();
+        let is_empty = || async { queue.depth().await == (0, 0) };
+        world::until_within(BACKLOG_DEADLINE, "the queue is empty", is_empty).await;
     }
 
     fn log(&self) -> String {
@@ -193,6 +241,20 @@ to = ["effects"]
         let gateway = &self.consumed.gateway;
         self.destination.effects().len() == effects
             && gateway.events().await.expect("its events").is_empty()
+    }
+
+    /// Runs a command with the site's AWS account, and expects this exit code. Returns all that it printed.
+    async fn run(&self, arguments: &str, code: i32) -> String {
+        let mut command = worker::command(self.path());
+        let output = command
+            .args(arguments.split(' '))
+            .envs(self.environment(""))
+            .output()
+            .await
+            .expect("it runs");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {text}");
+        text
     }
 
     /// Runs a command with `--json`, and expects success.

@@ -9,13 +9,13 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::RetryArgs;
 use super::print::{self, count};
 use super::store::{PROGRESS, ParkingAccess};
+use super::{RetryArgs, Selection};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed, runtime};
 use crate::parking::KeyState;
-use crate::parking::command::{Command, CommandKind, KeyFilter, Report, Row};
+use crate::parking::command::{Command, CommandKind, Report, Row};
 use crate::program;
 
 /// The interval for polling the keys that are being replayed.
@@ -62,15 +62,16 @@ impl<L: WorkerLocator> ReplayCommand<L> {
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (common, command) = self.paced.command(CommandKind::Replay, None)?;
+        let which = &self.paced.change.which;
         let replayed = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
             if command.changes() && store.is_stopped_worker() {
                 return Err(failed("no worker is running here\n\
                     hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
-            let report = store.run(&command, err).await?;
+            let report = store.run(&command, which.destination.as_deref(), err).await?;
             let failed = match report.changed {
-                true => watch(&store, &command.which, &report, err).await?,
+                true => watch(&store, which, &report, err).await?,
                 false => Vec::new(),
             };
             Ok(ReplayReport { report, failed })
@@ -101,7 +102,7 @@ impl<L: WorkerLocator> ReplayCommand<L> {
 /// Waits until the replay of every key has finished. Returns the keys that failed again.
 async fn watch(
     store: &ParkingAccess,
-    which: &KeyFilter,
+    which: &Selection,
     report: &Report,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
@@ -120,17 +121,20 @@ async fn watch(
     let (mut told, mut told_at, mut moved_at) = (amount(&left), Instant::now(), Instant::now());
     let _ = writeln!(err, "replaying {told}");
     let (mut list, mut failed) = (Command::default(), Vec::new());
-    list.which.key.clone_from(&which.key);
+    list.which.key.clone_from(&which.filter.key);
     while !left.is_empty() {
-        let page = store.page(&list).await.map_err(|(code, what)| {
-            (
-                code,
-                format!(
-                    "{}\nthe replay continues without this command: see `parked list`",
-                    what.trim_end()
-                ),
-            )
-        })?;
+        let page = store
+            .page(&list, which.destination.as_deref())
+            .await
+            .map_err(|(code, what)| {
+                (
+                    code,
+                    format!(
+                        "{}\nthe replay continues without this command: see `parked list`",
+                        what.trim_end()
+                    ),
+                )
+            })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.next.clone();
         match settle(&mut left, page, &mut failed) {

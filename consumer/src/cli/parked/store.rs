@@ -24,7 +24,7 @@ use crate::worker::ParkingSettings;
 /// The interval between progress lines.
 pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 
-pub(super) enum ParkingAccess {
+pub(crate) enum ParkingAccess {
     Store(AnyParking),
     Worker(Box<AdminEndpoint>),
 }
@@ -52,10 +52,20 @@ impl ParkingAccess {
         matches!(self, Self::Store(AnyParking::File(_)))
     }
 
-    pub async fn page(&self, command: &Command) -> Result<Report, CommandError> {
-        match self {
-            Self::Store(parking) => command.page(parking, wall_ms()).await.map_err(failed),
-            Self::Worker(worker) => post(worker, "/parked/page", command).await,
+    pub async fn page(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+    ) -> Result<Report, CommandError> {
+        match (self, destination) {
+            (Self::Store(parking), _) => Box::pin(command.page_at(parking, destination, wall_ms()))
+                .await
+                .map_err(failed),
+            (Self::Worker(worker), None) => post(worker, "/parked/page", command).await,
+            // An older worker would ignore an additional field, and change the events of all destinations.
+            (Self::Worker(worker), Some(name)) => {
+                post(worker, "/parked/destination-page", &(name, command)).await
+            }
         }
     }
 
@@ -70,6 +80,7 @@ impl ParkingAccess {
     pub async fn run(
         &self,
         command: &Command,
+        destination: Option<&str>,
         err: &mut dyn Write,
     ) -> Result<Report, CommandError> {
         let (mut report, mut rest, began) = (Report::default(), command.clone(), Instant::now());
@@ -80,7 +91,7 @@ impl ParkingAccess {
             let tell = || {
                 let _ = writeln!(err, "{so_far} after {} s", began.elapsed().as_secs());
             };
-            match telling(self.page(&rest), &mut ticks, tell).await {
+            match telling(self.page(&rest, destination), &mut ticks, tell).await {
                 Ok(page) => report.extend(page),
                 Err((code, what)) if report.changed => {
                     return Err((

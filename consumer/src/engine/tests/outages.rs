@@ -1,4 +1,5 @@
-//! Tests the retry policy of HTTP destinations with the configuration that `init` writes, using a paused clock.
+//! Tests the retry policy of HTTP destinations with the configuration that `init` writes, using a paused clock. The
+//! events wait in memory, as they do without a backlog, unless a test says otherwise.
 
 use clap::Parser as _;
 
@@ -42,7 +43,7 @@ impl Deliver for Application {
             _ => Err(StatusRules::default().classify(
                 status.try_into().unwrap(),
                 status.to_string(),
-                None,
+                (status == 429).then_some(Duration::MAX),
             )),
         }
     }
@@ -60,7 +61,7 @@ struct Scenario {
     engine: Arc<Engine<FakeBroker, Application, FileParking>>,
     application: Arc<crate::routing::ActiveDestination<Application>>,
     queue: FakeBroker,
-    _running: AbortOnDropHandle<()>,
+    _running: [AbortOnDropHandle<()>; 2],
     _closed_port: tokio::net::TcpSocket,
     _directory: tempfile::TempDir,
 }
@@ -68,6 +69,10 @@ struct Scenario {
 impl Scenario {
     /// Starts an engine that receives messages. It does not poll for keys to retry, which would be slow over days.
     fn start(script: Script) -> Self {
+        Self::with_backlog(script, false)
+    }
+
+    fn with_backlog(script: Script, has_backlog: bool) -> Self {
         let (directory, closed_port) = (
             tempfile::tempdir().unwrap(),
             tokio::net::TcpSocket::new_v4().unwrap(),
@@ -101,15 +106,24 @@ impl Scenario {
             stop: CancellationToken::new(),
         };
         let queue = FakeBroker::default();
-        let engine = Engine::new(queue.clone(), None, work, worker.limits);
+        let mut work = Processor::new(work, &worker.limits);
+        work.backlog.take_if(|_| !has_backlog);
+        let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), worker.limits);
         let running = Arc::clone(&engine);
         let running = tokio::spawn(async move { running.pull_on(&mut KeyTasks::default()).await });
+        let backlog = engine.work.backlog_worker();
+        let monitor = tokio::spawn(async move {
+            while let Some(backlog) = &backlog {
+                backlog.poll(true).await.unwrap();
+                backlog.runtime.refresh.notified().await;
+            }
+        });
         let application = Arc::clone(engine.work.routing.load().get("app").unwrap());
         Self {
             engine,
             application,
             queue,
-            _running: AbortOnDropHandle::new(running),
+            _running: [running, monitor].map(AbortOnDropHandle::new),
             _closed_port: closed_port,
             _directory: directory,
         }
@@ -184,8 +198,9 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
 #[tokio::test(start_paused = true)]
 async fn delivery_resumes_within_seconds_of_a_short_outage() {
     for (outage, within) in [(3, 2), (10, 3), (60, 9)] {
-        for ids in [&["a1"][..], &["a1", "b2", "c3", "d4"]] {
-            let scenario = Scenario::start(|_| 503);
+        for (count, has_backlog) in [(1, false), (4, false), (1, true), (4, true)] {
+            let ids = &["a1", "b2", "c3", "d4"][..count];
+            let scenario = Scenario::with_backlog(|_| 503, has_backlog);
             for id in ids {
                 scenario.send(id);
             }
@@ -199,7 +214,13 @@ async fn delivery_resumes_within_seconds_of_a_short_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn a_poison_event_is_parked_while_other_keys_continue() {
-    let scenario = Scenario::start(|id| if id == "p0" { 500 } else { 200 });
+    for has_backlog in [false, true] {
+        park_a_poison_event(has_backlog).await;
+    }
+}
+
+async fn park_a_poison_event(has_backlog: bool) {
+    let scenario = Scenario::with_backlog(|id| if id == "p0" { 500 } else { 200 }, has_backlog);
     scenario.send("p0");
     sleep(Duration::from_hours(1)).await;
     assert!(scenario.destination().breaker.is_open() && scenario.parked("p").await.is_none());
@@ -228,7 +249,13 @@ async fn a_poison_event_is_parked_while_other_keys_continue() {
 
 #[tokio::test(start_paused = true)]
 async fn probes_rotate_so_that_poison_events_cannot_keep_the_circuit_open() {
-    let scenario = Scenario::start(|_| 500);
+    for has_backlog in [false, true] {
+        rotate_probes(has_backlog).await;
+    }
+}
+
+async fn rotate_probes(has_backlog: bool) {
+    let scenario = Scenario::with_backlog(|_| 500, has_backlog);
     for id in ["p0", "q0", "a0", "r0"] {
         scenario.send(id);
     }
@@ -323,4 +350,31 @@ async fn events_that_the_queue_would_soon_delete_are_parked_only_in_a_lasting_ou
     sleep(Duration::from_mins(15)).await;
     assert_eq!(amount(parking).await.events, 150);
     assert!(scenario.parked("a").await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn max_age_in_the_backlog_excludes_a_pause_and_ignores_the_queues_limits() {
+    let scenario = Scenario::with_backlog(|_| 503, true);
+    scenario.queue.state().retention = Some(Duration::from_hours(1));
+    scenario.send("a1");
+    sleep(Duration::from_mins(1)).await;
+    scenario.respond(|_| 410);
+    sleep(Duration::from_hours(100)).await;
+    let runtime = scenario.engine.work.backlog.as_ref().unwrap();
+    let pause = (
+        &scenario.application.stored_pause,
+        &scenario.destination().breaker,
+    );
+    assert!(pause.0.is_paused() && scenario.queue.is_empty());
+    // This `Retry-After` is huge. Its cap of 10 minutes keeps the number of attempts, and so of writes, low.
+    scenario.respond(|_| 429);
+    runtime.set_paused("app", false, pause).await.unwrap();
+    sleep(Duration::from_hours(71)).await;
+    assert!(scenario.parked("a").await.is_none());
+    sleep(Duration::from_mins(75)).await;
+    let failed = scenario.parked("a").await.unwrap().failed.unwrap();
+    assert_eq!(
+        failed.error,
+        "still failing after 3days (`retry.max_age`): 429"
+    );
 }

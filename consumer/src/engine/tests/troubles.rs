@@ -60,8 +60,8 @@ async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibility() {
-    let rig = TestEngine::filled(1, 2);
-    rig.queue.state().latency = seconds(999);
+    let mut rig = TestEngine::filled(1, 2);
+    (rig.has_backlog, rig.queue.state().latency) = (false, seconds(999));
     let later = Failure::Transient {
         reason: "later".into(),
         after: Some(seconds(70)),

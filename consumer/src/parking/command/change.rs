@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Command, CommandKind};
+use crate::event::Event;
 use crate::parking::KeyState;
 
 /// The audit record of a change. A command that affects many keys or events writes several records.
@@ -65,16 +66,17 @@ impl Change {
         }
     }
 
-    /// Creates the change with which the worker itself marks a key for retry.
-    pub(crate) fn retry(group: &str, reason: String, now: u64) -> Self {
+    /// Creates the change with which the worker itself marks a key for retry, because `event` sorts before its parked
+    /// events.
+    pub(crate) fn retry_for(event: &Event, now: u64) -> Self {
         let command = Command {
             what: CommandKind::Retry,
             who: "hookgate-worker".into(),
-            reason,
+            reason: format!("the earlier event {} has arrived", event.id()),
             ..Command::default()
         };
         let mut change = Self::new(&command, now);
-        change.add(group, Vec::new(), KeyState::Retry);
+        change.add(event.group(), Vec::new(), KeyState::Retry);
         change
     }
 

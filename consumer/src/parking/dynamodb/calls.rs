@@ -15,7 +15,19 @@ use aws_sdk_dynamodb::types::{
 use super::record::{self, Item, key_at, names, parked_key, text};
 use super::{DynamoParking, ROUNDS};
 use crate::outcome::chain;
+use crate::parking::error::THROTTLED;
 use crate::parking::{Key, ParkedEvent, ParkingError};
+
+/// Returns whether the code of an error, or of the reason for a cancelled transaction, means throttling.
+fn is_throttling(code: &str) -> bool {
+    [
+        "Throttling",
+        "ProvisionedThroughputExceeded",
+        "RequestLimitExceeded",
+    ]
+    .iter()
+    .any(|prefix| code.starts_with(prefix))
+}
 
 async fn give_way(round: u32) {
     let most = 10 << round.min(6);
@@ -29,6 +41,12 @@ impl DynamoParking {
         R: std::fmt::Debug,
     {
         let reason = match error.as_service_error() {
+            Some(service) if service.code().is_some_and(is_throttling) => {
+                format!(
+                    "{THROTTLED}: {}",
+                    service.message().or(service.code()).unwrap_or_default()
+                )
+            }
             Some(service) => format!(
                 "{}: {}",
                 service.code().unwrap_or("an error without a code"),
@@ -112,6 +130,11 @@ impl DynamoParking {
         Ok(with(TransactWriteItem::builder(), built).build())
     }
 
+    pub(super) fn put_of(&self, item: Item) -> Result<TransactWriteItem, ParkingError> {
+        let put = Put::builder().table_name(&self.table).set_item(Some(item));
+        self.item(put.build(), TransactWriteItemBuilder::put)
+    }
+
     pub(super) fn delete_of(&self, at: Item) -> Result<TransactWriteItem, ParkingError> {
         let delete = Delete::builder().table_name(&self.table);
         let delete = delete.set_key(Some(at)).build();
@@ -120,10 +143,11 @@ impl DynamoParking {
 
     /// Runs a transaction. Returns `None` if it committed. If a condition failed, returns one flag per item that says
     /// whether that item's condition failed.
-    pub(super) async fn write(
+    pub(super) async fn transaction(
         &self,
         items: Vec<TransactWriteItem>,
     ) -> Result<Option<Vec<bool>>, ParkingError> {
+        let mut is_throttled = false;
         for round in 0..ROUNDS {
             let asked = self.client.transact_write_items();
             let asked = asked.set_transact_items(Some(items.clone()));
@@ -143,22 +167,17 @@ impl DynamoParking {
             if refused.contains(&true) {
                 return Ok(Some(refused));
             }
-            let passes = [
-                "TransactionConflict",
-                "ThrottlingError",
-                "ProvisionedThroughputExceeded",
-            ];
-            let is_met = |code: &str| passes.contains(&code);
-            if !reasons
-                .iter()
-                .filter_map(|reason| reason.code())
-                .any(is_met)
-            {
+            let codes = || reasons.iter().filter_map(|reason| reason.code());
+            is_throttled = codes().any(is_throttling);
+            if !is_throttled && !codes().any(|code| code == "TransactionConflict") {
                 return Err(self.failed(&error));
             }
             give_way(round).await;
         }
-        Err(self.broken("a transaction conflicted with another or was throttled on every attempt"))
+        Err(self.broken(match is_throttled {
+            true => format!("{THROTTLED}: a transaction was cancelled {ROUNDS} times"),
+            false => format!("a transaction conflicted with another {ROUNDS} times"),
+        }))
     }
 
     /// Updates a key's record and returns the new record, or `None` if the condition fails.

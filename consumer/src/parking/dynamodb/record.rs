@@ -8,12 +8,12 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
-use crate::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError};
+use crate::parking::{FailureRecord, Key, KeyState, ParkedEvent, ParkingError, split_body};
 
 pub(super) type Item = HashMap<String, AttributeValue>;
 
 /// The maximum number of event bytes per item, which is well below DynamoDB's item size limit of 400 KB.
-const PART: usize = 300 << 10;
+pub(super) const PART: usize = 300 << 10;
 
 /// How long a progress record is kept for an event that may be redelivered. This exceeds the maximum retention of a
 /// queue and its dead-letter queue combined (14 days each).
@@ -37,6 +37,11 @@ pub(super) fn number(number: impl std::fmt::Display + Copy) -> AttributeValue {
 
 pub(super) fn key_at(group: &str) -> Item {
     at("keys", group)
+}
+
+/// Returns the key of a parked key's marker. It sorts directly before the key's backlog records.
+pub(super) fn marker_at(group: &str) -> Item {
+    at(&format!("key#{group}"), "k#")
 }
 
 pub(super) fn event_at(group: &str, sequence: &str) -> Item {
@@ -68,11 +73,7 @@ pub(super) fn packed(event: &Event) -> Result<Vec<u8>, ParkingError> {
 }
 
 pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
-    let damaged = |what: &str| ParkingError::Record(serde::de::Error::custom(what));
-    let end = packed.iter().position(|byte| *byte == b'\n');
-    let (head, body) =
-        packed.split_at(end.ok_or_else(|| damaged("the newline before the body is missing"))?);
-    let body = str::from_utf8(&body[1..]).map_err(|_| damaged("the body is not valid UTF-8"))?;
+    let (head, body) = split_body(packed)?;
     Ok(Event {
         body: body.to_owned(),
         ..serde_json::from_slice(head)?
@@ -85,11 +86,9 @@ pub(super) fn read<'a, T>(
     name: &str,
     of: impl Fn(&'a AttributeValue) -> Option<T>,
 ) -> Result<T, ParkingError> {
-    item.get(name).and_then(of).ok_or_else(|| {
-        ParkingError::Record(serde::de::Error::custom(format!(
-            "`{name}` is missing or has the wrong type"
-        )))
-    })
+    item.get(name)
+        .and_then(of)
+        .ok_or_else(|| ParkingError::damaged(format!("`{name}` is missing or has the wrong type")))
 }
 
 pub(super) fn as_text(value: &AttributeValue) -> Option<&str> {
@@ -124,7 +123,7 @@ pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
 
 /// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
 pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
-    let reserved = ["#state", "#until", "#worker", "#rate"];
+    let reserved = ["#state", "#until", "#worker", "#rate", "#version"];
     let used = reserved
         .into_iter()
         .filter(|name| expressions.iter().any(|text| text.contains(name)));

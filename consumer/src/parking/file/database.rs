@@ -9,7 +9,9 @@ use std::sync::{OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use redb::backends::InMemoryBackend;
-use redb::{Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase};
+use redb::{
+    Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase, WriteTransaction,
+};
 
 use super::tables::Tables;
 use crate::parking::ParkingError;
@@ -187,10 +189,18 @@ impl ParkingFile {
         self.call(OpenFile::begin_read)
     }
 
-    /// Changes the tables in one durable transaction.
+    /// Changes the tables of parked keys in one durable transaction.
     pub fn write<T>(
         &self,
         change: impl FnOnce(&mut Tables<'_>) -> Result<T, ParkingError>,
+    ) -> Result<T, ParkingError> {
+        self.transact(|transaction| change(&mut Tables::open(transaction)?))
+    }
+
+    /// Runs one durable transaction.
+    pub fn transact<T>(
+        &self,
+        change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
         self.call(|opening| {
             let DatabaseHandle::Writable(database) = &opening.handle else {
@@ -199,7 +209,7 @@ impl ParkingFile {
                 ));
             };
             let transaction = database.begin_write()?;
-            let result = change(&mut Tables::open(&transaction)?)?;
+            let result = change(&transaction)?;
             transaction.commit()?;
             Ok(result)
         })

@@ -74,3 +74,60 @@ async fn a_table_that_is_not_there_is_named() {
     );
     assert!(error.contains("`parking.table`"), "{error}");
 }
+
+#[tokio::test]
+async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_their_partition() {
+    use aws_sdk_dynamodb::types::AttributeValue;
+
+    use crate::backlog::store::BacklogStore as _;
+    let table = Table::new().await;
+    let parking = table.parking();
+    let remove = async |pk: &str, sk: &str| {
+        let request = table.client.delete_item().table_name(NAME);
+        let request = request
+            .key("pk", AttributeValue::S(pk.into()))
+            .key("sk", AttributeValue::S(sk.into()));
+        request.send().await.unwrap();
+    };
+    fill(&parking, "a", 1).await;
+    // An earlier release writes no marker.
+    remove("key#a", "k#").await;
+    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
+
+    parking.put_setting("enabled", "true").await.unwrap();
+    parking.overview().await.unwrap();
+    assert!(
+        !parking.lookup("a", "").await.unwrap().may_be_parked,
+        "the partition `keys` is not read"
+    );
+    parking.add_markers(drop).await.unwrap();
+    assert!(parking.lookup("a", "").await.unwrap().may_be_parked);
+}
+
+#[tokio::test]
+async fn throttling_is_reported_as_throttling() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(crate::admin::serve(listener, async |_| {
+        let error = r#"{"__type":"com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException"}"#;
+        hookgate_process::admin::response(
+            http::StatusCode::BAD_REQUEST,
+            "application/x-amz-json-1.0",
+            error,
+        )
+    }));
+    let config = Table::none()
+        .await
+        .client
+        .config()
+        .to_builder()
+        .endpoint_url(endpoint);
+    let config = config.retry_config(aws_config::retry::RetryConfig::disabled());
+    let parking = DynamoParking::with(Client::from_conf(config.build()), NAME.to_owned());
+    let error = parking.check().await.unwrap_err().to_string();
+    assert!(
+        error.contains("DynamoDB is throttling requests")
+            && error.contains("raise the table's capacity"),
+        "{error}"
+    );
+}

@@ -148,3 +148,17 @@ fn what_no_consumer_could_use_is_refused() {
         assert!(problems.contains(expected), "{text}: {problems}");
     }
 }
+
+#[test]
+fn mistakes_in_limits_and_separate_queues_are_reported() {
+    let queue = |name| format!("url = 'https://sqs.eu-west-1.amazonaws.com/1/{name}'");
+    let text = format!(
+        "[queue]\nkind = 'sqs'\nsqs.{0}\n[queue.sqs.separate.again]\n{0}\ntenants = ['acme']\n\
+         [queue.sqs.separate.standard]\n{1}\ntenants = ['acme', 'acne']\n\
+         [limits]\nrate = 'fast'\nmax_body = '2MiB'\n[tenants.acme.limits]\nburst = 0\n\
+         [tenants.beta.limits]\nburst = 5\n[tenants.slow.limits]\nrate = '1/day'\nburst = 1000\n",
+        queue("events.fifo"),
+        queue("own")
+    );
+    insta::assert_snapshot!(World::of(&text).report());
+}

@@ -10,6 +10,7 @@ use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
 use crate::config::{Config, Redelivery, SecretRefs, Source};
 use crate::delivery::Name;
+use crate::tenants::TenantLimits;
 
 pub(super) fn sources(
     config: &Config,
@@ -38,7 +39,7 @@ pub(super) fn sources(
                     tenant.clone(),
                     name,
                     written,
-                    default_ttl,
+                    (default_ttl, of_tenant.limits.over(&config.limits)),
                     directory,
                 ));
             }
@@ -114,13 +115,14 @@ fn source_settings(
     tenant: Name,
     name: Name,
     source: &Source,
-    default_ttl: Ttl,
+    (default_ttl, limits): (Ttl, TenantLimits),
     directory: &Path,
 ) -> SourceSettings {
     let below = |refs: &SecretRefs| refs.0.iter().map(|at| at.below(directory)).collect();
     SourceSettings {
         tenant,
         name,
+        limits,
         plugin: source.plugin.clone().unwrap_or_default(),
         secrets: source
             .secrets

@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use hookgate_process::clock::millis;
 
+use crate::queue::TenantId;
 use crate::queue::consume::{ATTEMPT_KEPT, HandleError, ReceiptHandle};
 
 /// The in-memory state of a message, which is kept separately from its stored record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MessageState {
     pub group: Arc<str>,
+    pub tenant: TenantId,
     /// The size of the message's record, in bytes.
     pub bytes: u64,
     /// When the message entered this queue, in milliseconds since the Unix epoch.
@@ -33,6 +35,7 @@ pub struct MessageState {
 
 #[derive(Debug, Default)]
 struct MessageGroup {
+    tenant: TenantId,
     waiting: BTreeSet<u64>,
     in_flight: BTreeSet<u64>,
 }
@@ -75,8 +78,12 @@ impl ReceiveAttempt {
 pub(super) struct QueueIndex {
     pub(super) entries: BTreeMap<u64, MessageState>,
     groups: HashMap<Arc<str>, MessageGroup>,
-    /// The sequence number of the first receivable message of each group that has one.
-    ready: BTreeSet<u64>,
+    /// The tenant and the sequence number of the first receivable message of each group that has one.
+    ready: BTreeSet<(TenantId, u64)>,
+    /// The tenant that was served last.
+    pub(super) served: TenantId,
+    /// The number of messages of each tenant that has any.
+    pub(super) depths: HashMap<TenantId, u64>,
     /// The visibility deadlines of the hidden messages, as (deadline, sequence number).
     pub(super) deadlines: BTreeSet<(u64, u64)>,
     attempts: BTreeMap<String, ReceiveAttempt>,
@@ -90,13 +97,19 @@ pub(super) struct QueueIndex {
 }
 
 impl QueueIndex {
-    fn regroup(&mut self, name: &Arc<str>, change: impl FnOnce(&mut MessageGroup)) {
-        let group = self.groups.entry(Arc::clone(name)).or_default();
+    fn regroup(&mut self, entry: &MessageState, change: impl FnOnce(&mut MessageGroup)) {
+        let (name, tenant) = (&entry.group, entry.tenant);
+        let group = self.groups.entry(Arc::clone(name));
+        let group = group.or_insert_with(|| MessageGroup {
+            tenant,
+            ..MessageGroup::default()
+        });
         if let Some(first) = group.free().next() {
-            self.ready.remove(&first);
+            self.ready.remove(&(group.tenant, first));
         }
         change(group);
-        self.ready.extend(group.free().next());
+        self.ready
+            .extend(group.free().next().map(|first| (group.tenant, first)));
         if group.waiting.is_empty() && group.in_flight.is_empty() {
             self.groups.remove(name);
         }
@@ -107,20 +120,27 @@ impl QueueIndex {
         if entry.is_hidden {
             self.deadlines.insert((entry.hidden_until, sequence));
         }
-        self.regroup(&entry.group, |group| {
+        self.regroup(&entry, |group| {
             group.with(&entry).insert(sequence);
         });
         self.bytes += entry.bytes;
-        self.exempt += u64::from(sequence < self.counts_from);
+        match sequence < self.counts_from {
+            true => self.exempt += 1,
+            false => *self.depths.entry(entry.tenant).or_default() += 1,
+        }
         self.entries.insert(sequence, entry);
     }
 
     pub(super) fn remove(&mut self, sequence: u64) -> Option<MessageState> {
         let entry = self.entries.remove(&sequence)?;
         self.bytes -= entry.bytes;
-        self.exempt -= u64::from(sequence < self.counts_from);
+        match self.depths.get_mut(&entry.tenant) {
+            _ if sequence < self.counts_from => self.exempt -= 1,
+            Some(depth @ 2..) => *depth -= 1,
+            _ => drop(self.depths.remove(&entry.tenant)),
+        }
         self.deadlines.remove(&(entry.hidden_until, sequence));
-        self.regroup(&entry.group, |group| {
+        self.regroup(&entry, |group| {
             group.with(&entry).remove(&sequence);
         });
         Some(entry)
@@ -149,11 +169,15 @@ impl QueueIndex {
         }
     }
 
-    /// Returns the receivable messages of the group that has the oldest receivable message, or `None` if there are
-    /// none.
-    pub(super) fn next_group(&self) -> Option<impl Iterator<Item = u64>> {
-        let first = self.entries.get(self.ready.first()?)?;
-        Some(self.groups.get(&first.group)?.free())
+    /// Returns the next tenant in turn that has a receivable message, and the receivable messages of the group with its
+    /// oldest one.
+    pub(super) fn next_group(&self) -> Option<(TenantId, impl Iterator<Item = u64>)> {
+        let mut later = self.ready.range((self.served, u64::MAX)..);
+        let (tenant, first) = later.next().or(self.ready.first())?;
+        Some((
+            *tenant,
+            self.groups.get(&self.entries.get(first)?.group)?.free(),
+        ))
     }
 
     /// Returns the number of groups that have messages.

@@ -181,3 +181,26 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
         );
     }
 }
+
+#[test]
+fn tenants_take_turns_however_many_messages_each_has() {
+    let (mut index, [big, small, tiny]) = (index(), ["big", "small", "tiny"].map(TenantId::named));
+    let tenants = [[big; 100].as_slice(), &[small, small, tiny]].concat();
+    for (sequence, tenant) in (0..).zip(&tenants) {
+        let entry = MessageState {
+            group: sequence.to_string().into(),
+            tenant: *tenant,
+            ..MessageState::default()
+        };
+        index.add(QueueId::Events, sequence, entry, NOON);
+    }
+    let mut picked: Vec<_> = (0..6).flat_map(|_| pick(&mut index, 1, NOON)).collect();
+    picked.sort_by_key(|(sequence, _)| *sequence);
+    assert_eq!(sequences(&picked), [0, 1, 2, 100, 101, 102]);
+    assert_eq!(index.delete(picked[5].1, NOON), Ok(true));
+    let depths: BTreeSet<_> = index.depth_by_tenant().into_iter().collect();
+    assert_eq!(depths, [(big, 100), (small, 2)].into());
+    // Messages from before the limits began do not count.
+    index.begin_limits(u64::MAX);
+    assert_eq!(index.depth_by_tenant(), []);
+}

@@ -41,10 +41,15 @@ impl<B: Backend> Ingress<B> {
         };
         let left_out = line.left_out;
         match unread {
-            EarlyReject::TooLarge { size } => tracing::warn!(
+            EarlyReject::TooLarge { size, max_body } if *max_body < self.limits.max_body => {
+                tracing::warn!(
+                    target: INGRESS, size, max_body, left_out, "too large: refused with 413 (the tenant's `limits.max_body`)"
+                );
+            }
+            EarlyReject::TooLarge { size, max_body } => tracing::warn!(
                 target: INGRESS,
                 size,
-                max_body = self.limits.max_body,
+                max_body,
                 left_out,
                 "too large: refused with 413 (`server.max_body`; `queue.max_message` also applies)"
             ),
@@ -118,7 +123,7 @@ pub(super) enum EarlyReject {
     /// Sources do not accept this HTTP method.
     Method(String),
     /// The body exceeds the size limit. It has at least `size` bytes.
-    TooLarge { size: u64 },
+    TooLarge { size: u64, max_body: usize },
     /// The body did not arrive in time, or the sender disconnected.
     TooSlow { read: usize, announced: Option<u64> },
     /// Too many requests are in flight, either in total or for this source or connection.
@@ -135,9 +140,13 @@ impl EarlyReject {
     fn reason(&self, limits: &ConnectionLimits) -> String {
         match self {
             Self::Method(method) => format!("sources do not accept the method {method}"),
-            Self::TooLarge { size } => format!(
-                "the body has at least {size} bytes, but `server.max_body` allows {}",
-                limits.max_body
+            Self::TooLarge { size, max_body } => format!(
+                "the body has at least {size} bytes, but `{}.max_body` allows {max_body}",
+                if *max_body < limits.max_body {
+                    "limits"
+                } else {
+                    "server"
+                }
             ),
             Self::TooSlow { read, .. } => format!(
                 "only {read} bytes of the body arrived in time (`server.body_timeout`, `server.min_body_rate`)"

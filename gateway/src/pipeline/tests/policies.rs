@@ -5,8 +5,10 @@ use std::sync::atomic::AtomicBool;
 use hookgate_plugin_host::Manifest;
 
 use super::*;
+use crate::outcome::OverloadLimit;
 use crate::pressure::PressureLimits;
 use crate::queue::QueueDepth;
+use crate::store::StoreError;
 
 /// An in-memory backend whose claim store can be made unreachable and whose queue can throttle.
 struct Weak {
@@ -194,7 +196,7 @@ async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
     deepen(&rig, 100);
     let claims = rig.gateway.backend.claims.load(Ordering::SeqCst);
     let refused = rig.event("new").await;
-    let Outcome::Overloaded { retry_after } = refused else {
+    let Outcome::Overloaded { retry_after, .. } = refused else {
         panic!("{refused:?}")
     };
     assert!((5..=15).contains(&retry_after), "{retry_after}");
@@ -253,9 +255,17 @@ async fn a_lapsed_claim_within_the_window_goes_on_under_pressure_and_an_older_on
 async fn a_provider_that_takes_429_as_final_is_told_503() {
     let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
     let manifest = Manifest::parse(manifest).unwrap();
-    let answer = Outcome::Overloaded { retry_after: 7 }.answer(Some(&manifest));
+    let answer = Outcome::Overloaded {
+        retry_after: 7,
+        limit: OverloadLimit::Pressure,
+    }
+    .answer(Some(&manifest));
     assert_eq!(answer.status, 503);
-    let answer = Outcome::Overloaded { retry_after: 7 }.answer(None);
+    let answer = Outcome::Overloaded {
+        retry_after: 7,
+        limit: OverloadLimit::Pressure,
+    }
+    .answer(None);
     assert_eq!(answer.status, 429);
     assert!(answer.headers.contains(&("retry-after".into(), "7".into())));
 }

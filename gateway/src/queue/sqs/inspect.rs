@@ -8,6 +8,7 @@ use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_sqs::operation::get_queue_attributes::GetQueueAttributesError;
 use aws_sdk_sqs::types::{QueueAttributeName, SendMessageBatchRequestEntry};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use futures_util::future::join_all;
 use hookgate_net::aws::{self, CallFailure};
 use serde::Deserialize;
 
@@ -24,9 +25,30 @@ struct Redrive {
     dead_letters: String,
 }
 
-/// Reports the queue's limits, and every setting that could cause events to be lost, duplicated or delayed.
+/// Reports the queues' limits, and every setting that could cause events to be lost, duplicated or delayed. The limits
+/// are the longest retention and the smallest message size of all queues.
 impl Inspect for SqsQueue {
     async fn inspect(&self) -> Inspection {
+        let (mut all, separate) = tokio::join!(
+            self.inspect_one(),
+            join_all(self.separate.iter().map(Self::inspect_one))
+        );
+        for other in separate {
+            all.findings.extend(other.findings);
+            all.queue = all.queue.zip(other.queue).map(|(one, other)| QueueFacts {
+                retention: Retention {
+                    queue: one.retention.queue.max(other.retention.queue),
+                    dead_letters: one.retention.dead_letters.max(other.retention.dead_letters),
+                },
+                max_message: one.max_message.min(other.max_message),
+            });
+        }
+        all
+    }
+}
+
+impl SqsQueue {
+    async fn inspect_one(&self) -> Inspection {
         let attributes = match self.attributes(&self.url).await {
             Ok(attributes) => attributes,
             Err(error) => return vec![self.unreadable(&error)].into(),
@@ -68,9 +90,12 @@ impl Inspect for SqsQueue {
             queue: facts,
         }
     }
-}
 
-impl SqsQueue {
+    /// Returns the depth of each separate queue.
+    pub async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
+        join_all(self.separate.iter().map(Self::depth)).await
+    }
+
     /// Returns the approximate numbers of visible, in-flight and delayed messages.
     pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
         let attributes = self.attributes(&self.url).await;
@@ -201,9 +226,16 @@ impl SqsQueue {
 }
 
 impl SqsQueue {
-    /// Creates the queue and its dead-letter queue in an emulator, as Terraform does on AWS. Succeeds if they already
+    /// Creates the queues and their dead-letter queues in an emulator, as Terraform does on AWS. Succeeds if they already
     /// exist.
     pub async fn create_queues(&self) -> Result<(), String> {
+        for queue in self.all() {
+            queue.create_pair().await?;
+        }
+        Ok(())
+    }
+
+    async fn create_pair(&self) -> Result<(), String> {
         let name = self.url.rsplit('/').next().unwrap_or_default();
         let name = name.strip_suffix(".fifo").unwrap_or(name);
         let dead = self.create(&format!("{name}-dead.fifo"), None).await?;

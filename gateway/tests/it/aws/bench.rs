@@ -134,6 +134,7 @@ pub fn stand_in() -> &'static Aws {
 
 pub fn settings(endpoint: &str, url: &str) -> SqsSettings {
     SqsSettings {
+        separate: Vec::new(),
         aws: at(endpoint),
         url: url.into(),
         timeout: CALL,

@@ -325,6 +325,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
     let (tenant, name) = (Name::new("t").unwrap(), Name::new(name).unwrap());
     let manifest = Manifest::parse(r#"{"v":1,"name":"acme","version":"1"}"#).unwrap();
     Arc::new(Source {
+        quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
         tenant,
         name,

@@ -16,7 +16,10 @@ fn every_provider_is_told_to_come_again_by_a_status_that_it_retries() {
         for outcome in [
             Outcome::InFlight,
             Outcome::TooSlow,
-            Outcome::Overloaded { retry_after: 1 },
+            Outcome::Overloaded {
+                limit: hookgate::outcome::OverloadLimit::Pressure,
+                retry_after: 1,
+            },
             Outcome::Unavailable,
             Outcome::PluginSlow,
             Outcome::PluginFault,

@@ -25,7 +25,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
     send(&gateway, "acme", "b1").await;
     emptied(&gateway).await;
     send(&gateway, "t19", "c1").await;
-    site.logs("503 Service Unavailable").await;
+    dequeued(&gateway).await;
     until("the totals are read", async || {
         site.json("status").await["worker"]["parked"]["events"] == 2
     })
@@ -39,13 +39,18 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
         ),
         (&json!("acme/orders"), &json!(3))
     );
-    assert_eq!(status["queue"]["in_flight"], 1);
     let destinations = status["worker"]["destinations"].as_array().unwrap();
     assert_eq!(destinations.len(), 21);
     assert_eq!(
         destinations[0],
-        json!({ "name": "acme/app", "state": "active", "delivered": 1, "error": null })
+        json!({ "name": "acme/app", "state": "active", "delivered": 1, "error": null, "backlog": { "events": 0, "oldest_seconds": 0 } })
     );
+
+    let failing = destinations
+        .iter()
+        .find(|to| to["name"] == "t19/app")
+        .unwrap();
+    assert_eq!(failing["backlog"]["events"], 1);
 
     let screen = site.run("status", 0).await;
     assert!(screen.lines().count() <= 30, "{screen}");
@@ -59,7 +64,7 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
         "{screen}"
     );
     for part in [
-        "0 waiting, 1 in flight",
+        "0 waiting, 0 in flight",
         "1 key with 2 events",
         "and 13 more",
     ] {
@@ -68,6 +73,14 @@ async fn status_shows_sources_queue_destinations_and_parked_keys() {
 
     let metrics = page(&gateway, "/metrics").await;
     assert_contains(&metrics, "hookgate_queue_");
+    assert_contains(
+        &metrics,
+        "hookgate_worker_backlog_events{destination=\"t19/app\"} 1\n",
+    );
+    assert_contains(
+        &metrics,
+        "hookgate_worker_backlog_events{destination=\"acme/app\"} 0\n",
+    );
     assert_contains(&metrics, "hookgate_worker_parked_events 2\n");
     assert_eq!(
         (

@@ -166,7 +166,7 @@ async fn an_attempt_in_flight_finishes_although_its_destination_is_removed() {
 }
 
 #[tokio::test]
-async fn a_paused_destination_stays_paused_until_its_own_settings_change() {
+async fn a_paused_destination_stays_paused_when_its_settings_change() {
     let (gone, successor) = (Application::start().await, Application::start().await);
     gone.mock.refuse("/acme/orders a1", 410);
     let site = Site::new(&gone.tenant("acme", ""));
@@ -182,12 +182,17 @@ async fn a_paused_destination_stays_paused_until_its_own_settings_change() {
         )
         .await
     );
-    assert_eq!(
-        site.run("destinations list", 0).await,
-        "acme/app  paused\nbeta/app  active\n"
+    dequeued(&gateway).await;
+    let listed = site.run("destinations list", 0).await;
+    assert!(
+        listed.starts_with("acme/app  paused  2 in the backlog")
+            && listed.ends_with("\nbeta/app  active\n"),
+        "{listed}"
     );
 
     assert!(site.reload(&gateway, &successor.tenant("acme", "")).await);
+    assert_contains(&site.run("destinations list", 0).await, "acme/app  paused");
+    site.run("destinations resume acme/app", 0).await;
     successor.receives(&["acme a1", "acme a2"]).await;
 }
 

@@ -1,5 +1,7 @@
 //! Tests `--role`, which runs each half of one file in a process of its own.
 
+use hookgate_backends::aws::Aws;
+use hookgate_backends::postgres::Postgres;
 use hookgate_tests::worker::Worker;
 
 use super::*;
@@ -127,4 +129,70 @@ async fn the_worker_reads_sqs_in_the_gateways_process_and_in_its_own() {
         };
         until("the event arrives", async || application.mock.calls() == 1).await;
     }
+}
+
+#[tokio::test]
+async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlog_of_its_workers() {
+    let (aws, database) = (
+        Aws::start().unwrap(),
+        Postgres::shared().database().await.unwrap(),
+    );
+    let (at, application) = (aws.endpoint(), Application::start().await);
+    let site = Site::new(&format!(
+        "[aws]\nregion = 'eu-central-1'\nendpoint = '{at}'\n\
+         [queue]\nkind = 'sqs'\nsqs.url = '{at}/000000000000/events.fifo'\npressure.poll = '100ms'\n\
+         [queue.sqs.separate.large]\nurl = '{at}/000000000000/large.fifo'\ntenants = ['beta']\n\
+         [worker]\nadmin_listen = '127.0.0.1:{}'\n[parking]\ndatabase = 'main'\n[databases.main]\nurl = '{}'\n\
+         [limits]\nmax_backlog = 2\n{}{}",
+        world::port(),
+        database.url,
+        application.tenant("acme", ""),
+        application.tenant("beta", "")
+    ));
+    let command = |arguments: &str| {
+        let mut command = gateway::command(site.path());
+        let credentials = [
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+        ];
+        command
+            .args(arguments.split(' '))
+            .envs(ENVIRONMENT)
+            .envs(credentials);
+        command
+    };
+    for arguments in [
+        "dev create-tables",
+        "migrate",
+        "destinations pause beta/app",
+    ] {
+        let output = command(arguments).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    let gateway = Gateway::spawn(command("serve --role gateway"), site.path())
+        .await
+        .unwrap();
+    for (tenant, id) in [("acme", "a1"), ("beta", "b1"), ("beta", "b2")] {
+        send(&gateway, tenant, id).await;
+    }
+    let depths = [
+        "hookgate_separate_queue_depth{queue=\"large\"}",
+        "hookgate_queue_depth{state=\"visible\"}",
+    ];
+    for (name, depth) in depths.into_iter().zip([2, 1]) {
+        until(name, async || {
+            gateway.metric(name).await.ok() == Some(depth)
+        })
+        .await;
+    }
+
+    let _worker = Worker::spawn(command("serve --role worker"), site.path())
+        .await
+        .unwrap();
+    site.logs("a tenant has reached `max_backlog`").await;
+    application.receives(&["acme a1"]).await;
+    site.run("destinations resume beta/app", 0).await;
+    application
+        .receives(&["acme a1", "beta b1", "beta b2"])
+        .await;
 }

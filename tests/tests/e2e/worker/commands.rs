@@ -67,14 +67,16 @@ async fn check_compares_the_queues_count_of_receives() {
         (Consumed::start("").await, 5),
         (Consumed::at_stand_in("").await, 3),
     ] {
-        let site = Site::beside(consumed, Parking::File).await;
-        let told = said(site.path(), "check", 0).await;
+        let site = Site::beside(consumed, Parking::TableWithoutBacklog).await;
+        create_table(&stand_in().endpoint(), &site.account).await;
+        let told = site.run("check", 0).await;
         let expected = format!(
             "worker.toml:2: warning: queue: a message becomes a dead letter after {count} receives"
         );
         assert!(told.contains(&expected), "{told}");
     }
-    let site = Site::new("[queue.embedded]\nmax_receives = 100\n").await;
+    // With a backlog, waiting uses no receives.
+    let site = Site::new("").await;
     assert_eq!(said(site.path(), "check", 0).await, "ok\n");
     site.configure("dead_letters", "#");
     assert!(

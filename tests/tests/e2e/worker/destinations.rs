@@ -1,46 +1,82 @@
 //! Tests pausing and resuming a destination.
 
-use std::time::Duration;
-
 use super::*;
 
 #[tokio::test]
-async fn a_410_pauses_its_destination_and_events_stay_hidden_until_it_is_resumed() {
+async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
     for consumed in [Consumed::start("").await, Consumed::at_stand_in("").await] {
         let site = Site::beside(consumed, Parking::File).await;
-        site.configure("\"3s\"", "\"6s\"");
         site.destination.refuse(&format!("{SOURCE}a0"), 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;
         site.logs("a destination is paused").await;
+        site.dequeued().await;
+        site.destinations().await;
         site.destination.heal();
+        worker.kill().await.unwrap();
+
+        let worker = site.worker("").await;
         site.consumed.accept(&["b0", "a2"]).await;
-        tokio::time::sleep(Duration::from_secs(7)).await;
-        assert_eq!(site.destination.calls(), 0);
+        site.dequeued().await;
+        let listed = site.run("destinations list", 0).await;
+        assert!(
+            listed.starts_with("effects  paused  4 in the backlog, the oldest for "),
+            "{listed}"
+        );
         let metrics = page(&worker, "/metrics").await;
         for expected in [
             "destination_paused{destination=\"effects\"} 1",
             "circuit_open{destination=\"effects\"} 1",
-            "in_flight 3",
-            "receipts_lost_total 0",
+            "backlog_events{destination=\"effects\"} 4",
             "parked_keys 0",
         ] {
             assert!(metrics.contains(expected), "{expected}: {metrics}");
         }
-        assert_eq!(
-            said(site.path(), "destinations list", 0).await,
-            "effects  paused\n"
-        );
+        assert_eq!(site.destination.calls(), 0);
         assert!(
-            said(site.path(), "destinations resume efects", 1)
+            site.run("destinations resume efects", 1)
                 .await
                 .contains("did you mean `effects`?")
         );
-        said(site.path(), "destinations resume effects", 0).await;
+        site.run("destinations resume effects", 0).await;
         site.emptied().await;
         assert_eq!(
             (site.effects_of("a"), site.destination.calls()),
             (numbered("a", 3), 4)
         );
+    }
+}
+
+#[tokio::test]
+async fn a_pause_needs_no_running_worker_and_holds_for_all_workers() {
+    for parking in [Parking::Table, Parking::Database] {
+        let site = Site::parking(parking, "").await;
+        assert!(
+            site.run("destinations pause efects", 1)
+                .await
+                .contains("did you mean `effects`?")
+        );
+        assert_eq!(
+            site.run("destinations pause effects", 0).await,
+            "effects  paused\n"
+        );
+        let (first, second) = (site.worker("").await, site.second_worker("").await);
+        site.consumed.accept(&["a0", "a1", "b0"]).await;
+        site.dequeued().await;
+        for worker in [&first, &second] {
+            assert!(
+                page(worker, "/destinations")
+                    .await
+                    .starts_with("effects  paused  3 in the backlog")
+            );
+        }
+        assert_eq!(site.destination.calls(), 0);
+
+        site.run("destinations resume effects", 0).await;
+        site.emptied().await;
+        assert_eq!(site.effects_of("a"), numbered("a", 2));
+        assert_eq!(page(&second, "/destinations").await, "effects  active\n");
+        site.run("destinations pause effects", 0).await;
+        assert_eq!(page(&second, "/destinations").await, "effects  paused\n");
     }
 }

@@ -159,7 +159,12 @@ async fn a_deployment_that_responds_with_404_parks_nothing() {
 
 #[tokio::test]
 async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
-    for parking in [Parking::File, Parking::Table, Parking::Database] {
+    for parking in [
+        Parking::File,
+        Parking::Table,
+        Parking::TableWithoutBacklog,
+        Parking::Database,
+    ] {
         let site = Site::parking(parking, "").await;
         site.configure("attempts = 3", "max_age = '2m'");
         site.configure("allow_private", "breaker_failures = 1000\nallow_private");
@@ -172,21 +177,25 @@ async fn the_age_of_a_failing_event_survives_a_crash_in_each_store() {
         })
         .await;
         worker.kill().await.unwrap();
+        let failed_before = site.log().matches("an attempt failed").count();
         site.configure("'2m'", "'1s'");
         let _worker = site.worker("").await;
         site.emptied().await;
         let shown = site.json("parked list").await.to_string();
-        assert!(
-            shown.contains("still failing after 1s") && shown.contains("\"attempts\":1,"),
-            "{shown}"
+        assert!(shown.contains("still failing after 1s"), "{shown}");
+        assert_eq!(
+            site.log().matches("an attempt failed").count(),
+            failed_before + 1,
+            "{parking:?}"
         );
     }
 }
 
 #[tokio::test]
-async fn a_receive_limit_that_is_too_low_for_max_age_is_reported() {
-    let site = Site::new("[queue.embedded]\nmax_receives = 15\n").await;
-    let checked = said(site.path(), "check", 0).await;
+async fn without_a_backlog_a_receive_limit_that_is_too_low_for_max_age_is_reported() {
+    let queue = "[queue.embedded]\nmax_receives = 15\n";
+    let site = Site::parking(Parking::TableWithoutBacklog, queue).await;
+    let checked = site.run("check", 0).await;
     assert!(
         checked.contains("before `retry.max_age` (3days)"),
         "{checked}"
@@ -197,12 +206,13 @@ async fn a_receive_limit_that_is_too_low_for_max_age_is_reported() {
 }
 
 #[tokio::test]
-async fn a_paused_event_is_parked_before_the_queue_deletes_it() {
-    let site = Site::new("[queue.embedded]\nretention = '1m'\n").await;
+async fn without_a_backlog_a_paused_event_is_parked_before_the_queue_deletes_it() {
+    let queue = "[queue.embedded]\nretention = '1m'\n";
+    let site = Site::parking(Parking::TableWithoutBacklog, queue).await;
     site.destination.refuse(&format!("{SOURCE}a0"), 410);
     let _worker = site.worker("").await;
     assert!(
-        said(site.path(), "check", 0)
+        site.run("check", 0)
             .await
             .contains("the queue deletes messages after 1m")
     );
@@ -213,7 +223,7 @@ async fn a_paused_event_is_parked_before_the_queue_deletes_it() {
     };
     world::until_within(2 * world::DEADLINE, "the event is parked", is_parked).await;
     site.destination.heal();
-    said(site.path(), "destinations resume effects", 0).await;
-    said(site.path(), "replay --all", 0).await;
+    site.run("destinations resume effects", 0).await;
+    site.run("replay --all", 0).await;
     assert_eq!(site.effects_of("a"), ["a0"]);
 }

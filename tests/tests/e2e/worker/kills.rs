@@ -104,7 +104,7 @@ async fn a_worker_that_stalled_does_not_go_on_with_what_another_has_done_meanwhi
     site.configure(&stalled.admin.to_string(), "127.0.0.1:0");
     site.configure("[retry]", "[parking]\npath = 'second'\n[retry]");
     let _second = site.worker("").await;
-    site.emptied().await;
+    site.dequeued().await;
     stalled.signal(Signal::CONT).unwrap();
     site.logs("it will be redelivered").await;
     // Leave enough time for one more attempt under the rate limit.

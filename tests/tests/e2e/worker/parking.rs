@@ -7,10 +7,11 @@ use super::*;
 use crate::consume::client::Consumer;
 
 #[tokio::test]
-async fn an_event_that_kills_its_worker_each_time_is_parked_before_the_next_can_overtake_it() {
+async fn an_event_that_kills_its_worker_each_time_moves_to_the_backlog_and_is_parked_there() {
     let site = Site::new("").await;
     site.consumed.accept(&["a0"]).await;
-    for _ in 0..4 {
+    // The fifth receive is the last. The backlog then allows five attempts.
+    for _ in 0..4 + 5 {
         site.killed_at("before-effect", 0).await;
     }
     site.consumed.accept(&["a1", "b0"]).await;
@@ -19,11 +20,23 @@ async fn an_event_that_kills_its_worker_each_time_is_parked_before_the_next_can_
     assert_eq!(site.effects_of(""), ["b0"]);
     let listed = said(site.path(), "parked list", 0).await;
     assert!(
-        listed.contains("received 5 times and never acknowledged"),
+        listed.contains("5 attempts in a row were interrupted"),
         "{listed}"
     );
     site.json("replay --all").await;
     assert_eq!(site.effects_of("a"), ["a0", "a1"]);
+}
+
+#[tokio::test]
+async fn an_event_is_still_delivered_after_its_last_receive() {
+    let site = Site::new("").await;
+    site.consumed.accept(&["a0", "a1"]).await;
+    for _ in 0..4 {
+        site.killed_at("after-receive", 0).await;
+    }
+    let _worker = site.worker("").await;
+    site.emptied().await;
+    assert_eq!(site.effects_of(""), ["a0", "a1"]);
 }
 
 #[cfg(target_os = "linux")]
@@ -86,11 +99,7 @@ async fn a_full_file_acknowledges_nothing_says_why_and_goes_on_once_there_is_roo
     site.json("parked retry --all --rate 5").await;
 
     // An event that was delivered but cannot be removed from the parking store must not be sent again.
-    let failures = || {
-        site.log()
-            .matches("this key's events are not acknowledged")
-            .count()
-    };
+    let failures = || site.log().matches("the parking store failed").count();
     let (before, current) = (failures(), Some(64 << 10));
     prlimit(worker.pid(), Resource::Fsize, Rlimit { current, ..large }).unwrap();
     until("the retry fails", || async { failures() > before }).await;
@@ -163,7 +172,7 @@ async fn events_are_held_while_the_parking_is_away_and_use_up_no_receives() {
     site.configure("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;
     let _worker = site.worker("").await;
-    site.logs("this key's events are not acknowledged").await;
+    site.logs("the parking store failed").await;
     site.consumed.accept(&["a2"]).await;
     create_table(&stand_in().endpoint(), &site.account).await;
     until("all have their effect", || site.is_consumed(3)).await;

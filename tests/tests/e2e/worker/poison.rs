@@ -48,7 +48,7 @@ async fn deliver(site: &Site, numbers: Range<usize>) {
     }
 }
 
-/// Adds a destination that is called before the site's own, and returns it.
+/// Adds a destination that the route names before the site's own, and returns it.
 async fn earlier_destination(site: &Site) -> Destination {
     let earlier = Destination::default();
     let at = earlier.listen().await.expect("a destination");
@@ -116,7 +116,12 @@ async fn story(parking: Parking, seed: u64) {
     site.json(&retries.next().expect("a key")).await;
     site.killed_at(at::BEFORE_FAIL_AGAIN, 0).await;
     site.destination.heal();
-    for (place, retry) in WHILE_RETRYING.into_iter().zip(retries) {
+    // A backlog belongs to one destination, so its entries have no progress to record.
+    let places = WHILE_RETRYING.into_iter().filter(|place| {
+        parking == Parking::TableWithoutBacklog
+            || ![at::AFTER_EFFECT, at::AFTER_PROGRESS].contains(place)
+    });
+    for (place, retry) in places.zip(retries) {
         site.json(&retry).await;
         site.killed_at(place, random.usize(..20)).await;
     }
@@ -208,13 +213,24 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
     for parking in [Parking::File, Parking::Table, Parking::Database] {
         let site = Site::parking(parking, "").await;
         let earlier = earlier_destination(&site).await;
-        site.destination.refuse(&format!("{SOURCE}a0"), 422);
         site.consumed.accept(&["a0"]).await;
+        site.destination.fall_silent_after(Some(0));
         site.killed_at(at::AFTER_PROGRESS, 0).await;
+        site.destination.fall_silent_after(None);
+        site.destination.refuse(&format!("{SOURCE}a0"), 422);
         let _worker = site.worker("").await;
         site.emptied().await;
+        let unanswered = site.destination.calls();
         site.destination.heal();
         site.json("replay --all").await;
-        assert_eq!((earlier.calls(), site.destination.calls()), (1, 1));
+        assert_eq!(
+            (earlier.calls(), site.destination.calls()),
+            (1, unanswered + 1)
+        );
     }
+}
+
+#[tokio::test]
+async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_without_a_backlog() {
+    stories(Parking::TableWithoutBacklog).await;
 }

@@ -70,7 +70,7 @@ impl Shop {
         let told = said(self.path(), "migrate", 0).await;
         assert_eq!(
             told,
-            "shop: the schema `hookgate` was migrated from version 0 to 3\n"
+            "shop: the schema `hookgate` was migrated from version 0 to 4\n"
         );
         self.sql.ask(documented("CREATE TABLE wallets")).await;
     }
@@ -144,7 +144,7 @@ async fn one_command_takes_the_gateways_queue_into_an_empty_database() {
     assert_eq!(sql.ask(inbox).await, "app|a0|acme.orders.a|a|");
     assert_eq!(sql.ask(TOTALS).await, "2|100");
     let again = said(directory, &format!("migrate --to {}", sql.url), 0).await;
-    assert!(again.ends_with("is already at version 3\n"), "{again}");
+    assert!(again.ends_with("is already at version 4\n"), "{again}");
     let refused = said(
         directory,
         &format!("migrate --to {}", url.replace('@', ":hunter3@")),

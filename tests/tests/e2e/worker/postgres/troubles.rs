@@ -16,17 +16,15 @@ impl Shop {
                 .count()
         };
         until(told, || async { failed() > 10 }).await;
-        assert_eq!(
-            self.consumed
-                .gateway
-                .events()
-                .await
-                .expect("its events")
-                .len(),
-            2
-        );
+        self.expect_two_waiting().await;
         self.expect_nothing_parked().await;
         worker
+    }
+
+    async fn expect_two_waiting(&self) {
+        self.dequeued().await;
+        let listed = self.destinations().await;
+        assert!(listed.contains("  2 in the backlog"), "{listed}");
     }
 
     /// Asserts that both payments are credited exactly once.
@@ -51,14 +49,14 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     shop.expect_to_wait(old).await.terminate().await.unwrap();
     shop.migrate().await;
     shop.sql
-        .ask("INSERT INTO hookgate.schema_versions VALUES (4, 4)")
+        .ask("INSERT INTO hookgate.schema_versions VALUES (5, 5)")
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("is at version 4, which needs a worker that supports version 4")
+    shop.logs("is at version 5, which needs a worker that supports version 5")
         .await;
     assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
     shop.sql
-        .ask("DELETE FROM hookgate.schema_versions WHERE version = 4")
+        .ask("DELETE FROM hookgate.schema_versions WHERE version = 5")
         .await;
     shop.expect_to_go_on().await;
 }
@@ -126,7 +124,7 @@ async fn events_wait_while_the_primary_is_read_only() {
         shop.log().matches("does not allow writes").count() > 10
     })
     .await;
-    assert_eq!(shop.consumed.gateway.events().await.unwrap().len(), 2);
+    shop.expect_two_waiting().await;
     read_only("off").await;
     shop.expect_to_go_on().await;
     drop(worker);

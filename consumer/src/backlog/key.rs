@@ -1,0 +1,542 @@
+//! The state transitions of one key at one destination.
+//!
+//! Each transition computes the new record from the one that was read last, and writes it on the condition that the
+//! stored record has not changed. After a conflict it starts again with the stored record. Every transition is safe to
+//! cancel and to repeat.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::record::{
+    BacklogEntry, BacklogId, BacklogState, FailureHistory, KeyRecord, LeaseRecord, PlacedEntry,
+    RetryRate,
+};
+use super::store::{BacklogStore, BacklogWrite, KeyChange, after_position};
+use super::writer::BatchWriter;
+use crate::clock::{milliseconds, wall_ms};
+use crate::guard;
+use crate::parking::{FailureRecord, NEXT_PLACE, ParkingError, TAKEN};
+
+/// The number of interrupted attempts after which a key is parked.
+pub(crate) const MAX_INTERRUPTIONS: u32 = 5;
+
+/// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
+const MAX_EARLIER_ROUTES: usize = 15;
+
+/// The maximum number of entries that one write removes. A DynamoDB transaction has at most 100 items, and an entry at
+/// most four.
+const MAX_REMOVED: usize = 20;
+
+/// The total size of the removed entries, in bytes, at which a write is full. A DynamoDB transaction is limited to 4 MB.
+const MAX_REMOVED_BYTES: usize = 2 << 20;
+
+/// Why an event is added, which determines the state of a new key record.
+#[derive(Debug, Clone)]
+pub(crate) enum AddReason {
+    /// The event may be attempted after this delay.
+    Waiting(Duration, Option<FailureHistory>),
+    /// The caller is attempting the event, and leases a new record.
+    InAttempt,
+    /// The event has failed for good. A waiting key is parked once the event is its first entry.
+    Failed(FailureRecord),
+    /// An operator is retrying the event, which may have failed before.
+    Retry(RetryRate, Option<FailureRecord>),
+}
+
+/// An event to add.
+#[derive(Debug, Clone)]
+pub(crate) struct NewEntry {
+    pub entry: BacklogEntry,
+    pub position: String,
+    /// Whether the destination enforces the provider's sequence. A parked key is then retried when an entry is added
+    /// before all others.
+    pub is_guarded: bool,
+    pub reason: AddReason,
+}
+
+/// The result of an attempt, or of a wait, that did not remove the entry.
+#[derive(Debug, Clone)]
+pub(crate) enum Release {
+    /// Nothing was learned about the entry.
+    Unchanged,
+    /// The entry may be attempted again after this delay.
+    Later(Duration, Option<FailureHistory>),
+    /// The entry has failed for good.
+    Parked(FailureRecord),
+}
+
+/// The result of a request for the lease.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LeaseResult {
+    Granted,
+    /// Another task has the lease, or the record has changed so that the entry is not to be attempted now.
+    Denied,
+    /// The key was parked instead, because too many attempts were interrupted.
+    Parked(FailureRecord),
+}
+
+/// The backlog of one key at one destination, as one task sees it.
+pub(crate) struct KeyBacklog {
+    writer: Arc<BatchWriter>,
+    worker: u64,
+    token: u64,
+    id: BacklogId,
+    record: Option<KeyRecord>,
+}
+
+impl KeyBacklog {
+    pub(super) fn new(
+        writer: Arc<BatchWriter>,
+        worker: u64,
+        id: BacklogId,
+        record: Option<KeyRecord>,
+    ) -> Self {
+        Self {
+            writer,
+            worker,
+            token: fastrand::u64(..),
+            id,
+            record,
+        }
+    }
+
+    fn store(&self) -> &dyn BacklogStore {
+        &*self.writer.store
+    }
+
+    pub fn id(&self) -> &BacklogId {
+        &self.id
+    }
+
+    /// Returns the record as it was last read or written.
+    pub fn record(&self) -> Option<&KeyRecord> {
+        self.record.as_ref()
+    }
+
+    pub fn state(&self) -> Option<BacklogState> {
+        self.record.as_ref().map(|record| record.state)
+    }
+
+    /// Returns whether the record names this task as the holder of its lease.
+    pub fn is_leased(&self) -> bool {
+        let lease = self.record.as_ref().and_then(|record| record.lease);
+        lease.is_some_and(|lease| lease.token == self.token)
+    }
+
+    /// Returns the time since this task's lease was written, or `None` without the lease.
+    pub fn lease_age(&self) -> Option<Duration> {
+        let lease = self.record.as_ref()?.lease.filter(|_| self.is_leased())?;
+        Some(TAKEN.saturating_sub(Duration::from_millis(lease.until.saturating_sub(wall_ms()))))
+    }
+
+    /// Returns whether another task holds a valid lease. In a store for one worker, the leases of an earlier process
+    /// end with that process.
+    pub fn is_leased_elsewhere(&self, now: u64) -> bool {
+        let lease = self.record.as_ref().and_then(|record| record.lease);
+        lease.is_some_and(|lease| {
+            lease.token != self.token
+                && lease.until > now
+                && (lease.worker == self.worker || self.store().is_shared())
+        })
+    }
+
+    pub async fn refresh(&mut self) -> Result<(), ParkingError> {
+        self.record = self.store().record(&self.id).await?;
+        Ok(())
+    }
+
+    /// Returns the entry at `position` or, if there is none, the next one.
+    async fn entry_from(&self, position: &str) -> Result<Option<PlacedEntry>, ParkingError> {
+        Ok(self.store().entries(&self.id, position, 1).await?.pop())
+    }
+
+    /// Returns the first entry, or `None` if there is no record.
+    pub async fn first(&mut self) -> Result<Option<PlacedEntry>, ParkingError> {
+        while let Some(record) = &self.record {
+            let (found, version) = (self.entry_from(&record.first).await?, record.version);
+            if found
+                .as_ref()
+                .is_some_and(|found| found.position == record.first)
+            {
+                return Ok(found);
+            }
+            self.refresh().await?;
+            if self
+                .record
+                .as_ref()
+                .is_some_and(|record| record.version == version)
+            {
+                return Err(self.missing_entry());
+            }
+        }
+        Ok(None)
+    }
+
+    fn missing_entry(&self) -> ParkingError {
+        let BacklogId { key, destination } = &self.id;
+        ParkingError::damaged(format!(
+            "an event of the key {key} is missing from the backlog of {destination}"
+        ))
+    }
+
+    /// Returns a change that replaces the record with `after`, and leaves the entries as they are.
+    fn change(&self, after: Option<KeyRecord>) -> KeyChange {
+        KeyChange {
+            id: self.id.clone(),
+            before: self.record.clone(),
+            after: after.map(|after| KeyRecord {
+                version: fastrand::i64(..),
+                ..after
+            }),
+            add: None,
+            remove: Vec::new(),
+        }
+    }
+
+    /// Applies a change. After a conflict, reads the stored record and returns `false`.
+    async fn apply(
+        &mut self,
+        change: KeyChange,
+        progress: Option<(String, Vec<String>)>,
+    ) -> Result<bool, ParkingError> {
+        let (after, change) = (change.after.clone(), Some(change));
+        let is_applied = self.writer.write(BacklogWrite { change, progress }).await?;
+        match is_applied {
+            true => self.record = after,
+            false => self.refresh().await?,
+        }
+        Ok(is_applied)
+    }
+
+    fn grant_lease(&self, record: &mut KeyRecord, now: u64) {
+        let until = now + milliseconds(TAKEN);
+        record.lease = Some(LeaseRecord {
+            worker: self.worker,
+            token: self.token,
+            until,
+        });
+        // Hide the key from the other workers' searches for due keys.
+        if self.store().is_shared() {
+            record.due = until;
+        }
+    }
+
+    /// Returns the position for an event, skipping positions occupied by other events, and whether the event is already
+    /// stored there.
+    async fn place(&self, new: &NewEntry) -> Result<(String, bool), ParkingError> {
+        let mut position = new.position.clone();
+        // A replayed event can carry the provider's sequence, which must not overtake entries in the order of the queue.
+        if let Some(record) = self.record.as_ref().filter(|_| !new.is_guarded)
+            && position.starts_with(guard::PLACE_PREFIX)
+        {
+            let queued = record.last.split(guard::PLACE_PREFIX).next();
+            position.insert_str(0, queued.unwrap_or_default());
+        }
+        while self
+            .record
+            .as_ref()
+            .is_some_and(|record| position <= record.last)
+        {
+            match self.entry_from(&position).await? {
+                Some(other) if other.position != position => break,
+                Some(other) if other.entry.event.effect == new.entry.event.effect => {
+                    return Ok((position, true));
+                }
+                Some(_) => position.push(NEXT_PLACE),
+                None => break,
+            }
+        }
+        Ok((position, false))
+    }
+
+    /// Returns whether an event is already stored, and the key has a lease that has not been released.
+    pub async fn is_stored_under_lease(&self, new: &NewEntry) -> Result<bool, ParkingError> {
+        let has_lease = self
+            .record
+            .as_ref()
+            .is_some_and(|record| record.lease.is_some());
+        Ok(has_lease && self.place(new).await?.1)
+    }
+
+    /// Adds an event unless it is already stored, and sets its progress record to `done` in the same write.
+    pub async fn add(
+        &mut self,
+        new: &mut NewEntry,
+        done: Option<&[String]>,
+    ) -> Result<(), ParkingError> {
+        loop {
+            let change = match self.place(new).await? {
+                (_, true) => self.change(self.record.clone()),
+                (position, false) => {
+                    let bytes = new.entry.encode()?;
+                    let after = self.with_entry(new, &position, bytes.len());
+                    KeyChange {
+                        add: Some((position, bytes)),
+                        ..self.change(Some(after))
+                    }
+                }
+            };
+            let progress = done.map(|done| (new.entry.event.effect.clone(), done.to_vec()));
+            if self.apply(change, progress).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns whether `new` is the missing predecessor of a parked key, so that adding it starts a retry.
+    pub fn is_released_by(&self, new: &NewEntry) -> bool {
+        new.is_guarded
+            && !matches!(new.reason, AddReason::Failed(_))
+            && self.record.as_ref().is_some_and(|record| {
+                record.state == BacklogState::Parked && new.position < record.first
+            })
+    }
+
+    fn with_entry(&self, new: &NewEntry, position: &str, size: usize) -> KeyRecord {
+        let (now, is_new) = (wall_ms(), self.record.is_none());
+        let mut record = self.record.clone().unwrap_or_else(|| KeyRecord {
+            id: self.id.clone(),
+            due: now,
+            ..KeyRecord::default()
+        });
+        let is_first = is_new || *position < *record.first;
+        if is_first {
+            (record.first, record.oldest, record.interrupted) =
+                (position.to_owned(), new.entry.added_at, 0);
+        }
+        record.events += 1;
+        record.last = record.last.max(position.to_owned());
+        record.largest = record.largest.max(size);
+        let previous = std::mem::replace(&mut record.route, new.entry.route.clone());
+        let routes = &mut record.earlier_routes;
+        if !is_new
+            && previous != record.route
+            && routes.len() < MAX_EARLIER_ROUTES
+            && !routes.contains(&previous)
+        {
+            routes.push(previous);
+        }
+        match &new.reason {
+            AddReason::Failed(failed) => {
+                if is_first {
+                    record.failure = Some((position.to_owned(), failed.clone().into()));
+                }
+                if is_first || !record.is_waiting() {
+                    set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
+                }
+            }
+            AddReason::Waiting(delay, history) if is_new => {
+                record.due = now + milliseconds(*delay);
+                record.failure = history
+                    .clone()
+                    .map(|history| (position.to_owned(), history));
+            }
+            AddReason::InAttempt if is_new => self.grant_lease(&mut record, now),
+            AddReason::Retry(rate, failed) if is_new => {
+                record.failure = failed
+                    .clone()
+                    .map(|failed| (position.to_owned(), failed.into()));
+                set_state(&mut record, BacklogState::Retry, *rate, now);
+            }
+            _ if self.is_released_by(new) => {
+                set_state(&mut record, BacklogState::Retry, RetryRate::default(), now);
+            }
+            _ => {}
+        }
+        record
+    }
+
+    /// Acquires or renews the lease, in order to attempt the entry at `position` of a key that is in `state`.
+    pub async fn lease(
+        &mut self,
+        position: &str,
+        state: BacklogState,
+    ) -> Result<LeaseResult, ParkingError> {
+        while let Some(mut record) = self.record.clone() {
+            let (now, is_renewal) = (wall_ms(), self.is_leased());
+            let is_next = record.first == position && record.state == state;
+            let is_due = !record.is_waiting() || record.due <= now;
+            if !is_renewal && (!is_next || !is_due || self.is_leased_elsewhere(now)) {
+                break;
+            }
+            let is_abandoned = record
+                .lease
+                .is_some_and(|lease| lease.worker != self.worker);
+            record.interrupted += u32::from(is_abandoned);
+            let result = if is_abandoned && record.interrupted >= MAX_INTERRUPTIONS {
+                let failed = interrupted(&record, now);
+                (record.lease, record.interrupted) = (None, 0);
+                record.failure = Some((position.to_owned(), failed.clone().into()));
+                set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
+                LeaseResult::Parked(failed)
+            } else {
+                // An attempt in progress keeps its lease even if its entry is no longer the next one.
+                self.grant_lease(&mut record, now);
+                if is_next {
+                    LeaseResult::Granted
+                } else {
+                    LeaseResult::Denied
+                }
+            };
+            if self.apply(self.change(Some(record)), None).await? {
+                return Ok(result);
+            }
+        }
+        Ok(LeaseResult::Denied)
+    }
+
+    /// Records the result for the entry at `position`, and releases the lease. Does nothing without the lease.
+    pub async fn release(&mut self, position: &str, result: &Release) -> Result<(), ParkingError> {
+        while let Some(mut record) = self.record.clone().filter(|_| self.is_leased()) {
+            let (now, is_first) = (wall_ms(), record.first == position);
+            (record.lease, record.due) = (None, now);
+            match result {
+                Release::Later(delay, history) if is_first => {
+                    record.due = now + milliseconds(*delay);
+                    if let Some(history) = history {
+                        record.failure = Some((position.to_owned(), history.clone()));
+                        record.interrupted = 0;
+                    }
+                }
+                Release::Parked(failed) if is_first => {
+                    record.failure = Some((position.to_owned(), failed.clone().into()));
+                    record.interrupted = 0;
+                    set_state(&mut record, BacklogState::Parked, RetryRate::default(), now);
+                }
+                _ => {}
+            }
+            self.apply(self.change(Some(record)), None).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes an entry. Without the lease, does so only if it `is_delivered`. With `continues_in`, keeps the lease if
+    /// the key is still in that state, and returns the next entry. Otherwise releases the lease.
+    pub async fn finish(
+        &mut self,
+        entry: &PlacedEntry,
+        is_delivered: bool,
+        continues_in: Option<BacklogState>,
+    ) -> Result<Option<PlacedEntry>, ParkingError> {
+        let (position, size) = (&*entry.position, entry.size);
+        while let Some(mut record) = self
+            .record
+            .clone()
+            .filter(|_| is_delivered || self.is_leased())
+        {
+            let (now, is_first) = (wall_ms(), record.first == position);
+            let is_stored = is_first
+                || self
+                    .entry_from(position)
+                    .await?
+                    .is_some_and(|found| found.position == position);
+            let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
+            let continues = self.is_leased() && is_first && continues_in == Some(record.state);
+            if continues {
+                self.grant_lease(&mut record, now);
+            } else if self.is_leased() {
+                (record.lease, record.due) = (None, now);
+            }
+            if let Some(next) = self.remove_from(record, removed).await? {
+                return Ok(next.filter(|_| continues));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Removes stored entries and writes `record` with its new count. Returns `None` after a conflict, and otherwise the
+    /// new first entry if the first one has changed.
+    async fn remove_from(
+        &mut self,
+        mut record: KeyRecord,
+        remove: Vec<(String, usize)>,
+    ) -> Result<Option<Option<PlacedEntry>>, ParkingError> {
+        let is_removed = |position: &str| remove.iter().any(|(removed, _)| removed == position);
+        let mut next = None;
+        record.events = record.events.saturating_sub(remove.len() as u64);
+        record.failure.take_if(|(position, _)| is_removed(position));
+        while record.events > 0 && is_removed(&record.first) {
+            let Some(found) = self.entry_from(&after_position(&record.first)).await? else {
+                self.refresh().await?;
+                return match self
+                    .record
+                    .as_ref()
+                    .is_some_and(|stored| stored.version == record.version)
+                {
+                    true => Err(self.missing_entry()),
+                    false => Ok(None),
+                };
+            };
+            (record.oldest, record.interrupted) = (found.entry.added_at, 0);
+            record.first.clone_from(&found.position);
+            next = Some(found);
+        }
+        let change = KeyChange {
+            remove,
+            ..self.change((record.events > 0).then_some(record))
+        };
+        Ok(self.apply(change, None).await?.then_some(next))
+    }
+
+    /// Applies an operator's change to a key that is parked or being retried: removes the entries at `positions`, and
+    /// then sets the state. A worker that has the lease keeps it.
+    pub async fn change_parked(
+        &mut self,
+        mut positions: &[String],
+        state: BacklogState,
+        rate: RetryRate,
+    ) -> Result<(), ParkingError> {
+        while let Some(mut record) = self.record.clone().filter(|record| !record.is_waiting()) {
+            let (mut remove, mut bytes, mut examined) = (Vec::new(), 0, 0);
+            while examined < positions.len()
+                && remove.len() < MAX_REMOVED
+                && bytes < MAX_REMOVED_BYTES
+            {
+                let position = &positions[examined];
+                examined += 1;
+                if let Some(found) = self
+                    .entry_from(position)
+                    .await?
+                    .filter(|found| found.position == *position)
+                {
+                    bytes += found.size;
+                    remove.push((found.position, found.size));
+                }
+            }
+            // Until the last removal, a retry could deliver the entries that are about to be removed.
+            let is_last = examined == positions.len();
+            set_state(
+                &mut record,
+                if is_last { state } else { BacklogState::Parked },
+                rate,
+                wall_ms(),
+            );
+            if self.remove_from(record, remove).await?.is_some() {
+                positions = &positions[examined..];
+                if is_last {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn set_state(record: &mut KeyRecord, state: BacklogState, rate: RetryRate, now: u64) {
+    if record.is_waiting() {
+        record.parked_at = now;
+    }
+    (record.state, record.rate) = (state, rate);
+}
+
+fn interrupted(record: &KeyRecord, now: u64) -> FailureRecord {
+    FailureRecord {
+        error: format!(
+            "{MAX_INTERRUPTIONS} attempts in a row were interrupted: the worker crashed or was killed each time"
+        ),
+        destination: record.id.destination.clone(),
+        attempts: record.interrupted,
+        first_at: record.oldest,
+        last_at: now,
+    }
+}

@@ -1,0 +1,94 @@
+//! The settings that all workers share through the store: whether the backlog is on, and which destinations are paused.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::store::{BacklogStore, StoreOverview};
+use crate::parking::ParkingError;
+
+/// The setting that `migrate` writes: `true` or `false`.
+pub(crate) const ENABLED: &str = "enabled";
+
+/// The setting that applies if [`ENABLED`] is missing. Whoever creates a store sets it to `true`, because no older
+/// worker can be using a new store.
+pub(crate) const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
+
+/// The prefix of a destination's [`PauseRecord`].
+const PAUSE: &str = "pause:";
+
+/// The pauses of one destination, in milliseconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PauseRecord {
+    /// The start of the current pause, since the Unix epoch.
+    pub since: Option<u64>,
+    /// The total length of the pauses that have ended.
+    pub ended: u64,
+}
+
+impl PauseRecord {
+    /// Returns the total time for which the destination has been paused.
+    pub fn total(self, now: u64) -> u64 {
+        self.ended + self.since.map_or(0, |since| now.saturating_sub(since))
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct BacklogSettings {
+    /// False if the store needs a migration before it can hold settings.
+    pub is_supported: bool,
+    pub is_enabled: bool,
+    pauses: BTreeMap<String, PauseRecord>,
+}
+
+impl BacklogSettings {
+    pub async fn read(store: &dyn BacklogStore) -> Result<Self, ParkingError> {
+        Self::of(&store.overview().await?)
+    }
+
+    pub fn of(overview: &StoreOverview) -> Result<Self, ParkingError> {
+        let Some(stored) = &overview.settings else {
+            return Ok(Self::default());
+        };
+        let mut pauses = BTreeMap::new();
+        for (name, value) in stored {
+            if let Some(destination) = name.strip_prefix(PAUSE) {
+                pauses.insert(destination.to_owned(), serde_json::from_str(value)?);
+            }
+        }
+        let enabled = stored.get(ENABLED).or(stored.get(ENABLED_BY_DEFAULT));
+        Ok(Self {
+            is_supported: true,
+            is_enabled: enabled.is_some_and(|value| value == "true"),
+            pauses,
+        })
+    }
+
+    pub fn pause(&self, destination: &str) -> PauseRecord {
+        self.pauses.get(destination).copied().unwrap_or_default()
+    }
+
+    /// Pauses or resumes a destination, in the store and in this copy of its settings.
+    pub async fn set_paused(
+        &mut self,
+        store: &dyn BacklogStore,
+        destination: &str,
+        is_paused: bool,
+        now: u64,
+    ) -> Result<(), ParkingError> {
+        let before = self.pause(destination);
+        if before.since.is_some() == is_paused {
+            return Ok(());
+        }
+        let after = PauseRecord {
+            since: is_paused.then_some(now),
+            ended: before.total(now),
+        };
+        let name = format!("{PAUSE}{destination}");
+        store
+            .put_setting(&name, &serde_json::to_string(&after)?)
+            .await?;
+        self.pauses.insert(destination.to_owned(), after);
+        Ok(())
+    }
+}

@@ -1,0 +1,98 @@
+//! The errors of the parking store.
+
+use std::path::PathBuf;
+
+use crate::outcome::Failure;
+
+/// The error returned when an operation on the parking store fails.
+#[derive(Debug, thiserror::Error)]
+pub enum ParkingError {
+    /// Another process has the database file open.
+    #[error(
+        "{} is open in another process\nhint: stop the other worker, or give this one its own `parking.path`",
+        _0.display()
+    )]
+    InUse(PathBuf),
+    /// The directory cannot be created, or the file is not writable.
+    #[error("cannot use {}: {reason}\nhint: check `parking.path`, and that this user may write there", path.display())]
+    Unusable {
+        /// The path of the directory or the file.
+        path: PathBuf,
+        /// The underlying I/O error.
+        reason: std::io::Error,
+    },
+    /// Reading or writing the database file failed.
+    #[error(
+        "the parking database failed: {0}\nhint: nothing is acknowledged until it works again; check the disk of \
+         `parking.path` and its free space"
+    )]
+    Database(String),
+    /// The database file is corrupt.
+    #[error(
+        "the parking database is damaged: {0}\nhint: keep a copy of `parking.path`, and restore it from a backup"
+    )]
+    Damaged(String),
+    /// The database file was removed or replaced while the worker had it open.
+    #[error(
+        "{} is no longer the file that this worker opened\n\
+         hint: put the original file back; a worker that restarts without that file has no record of the parked \
+         events",
+        _0.display()
+    )]
+    Gone(PathBuf),
+    /// The DynamoDB table is unreachable or rejected a request.
+    #[error(
+        "the parking table {table} failed: {reason}\nhint: nothing is acknowledged until it works again; {}",
+        table_hint(reason)
+    )]
+    Table {
+        /// The table's name.
+        table: String,
+        /// A description of the failure.
+        reason: String,
+    },
+    /// The PostgreSQL database is unreachable or rejected a statement.
+    #[error("the parking store in PostgreSQL failed: {0}")]
+    Postgres(#[from] Failure),
+    /// A stored record cannot be deserialized.
+    #[error("a record in the parking store is damaged: {0}")]
+    Record(#[from] serde_json::Error),
+}
+
+/// The start of the reason in a [`ParkingError::Table`] that throttling has caused.
+pub(super) const THROTTLED: &str = "DynamoDB is throttling requests";
+
+fn table_hint(reason: &str) -> &'static str {
+    match reason.starts_with(THROTTLED) {
+        true => {
+            "raise the table's capacity, its maximum on-demand throughput, or the account's quota"
+        }
+        false => "check `parking.table`, the region, and that this worker may use it",
+    }
+}
+
+impl ParkingError {
+    pub(crate) fn damaged(reason: impl std::fmt::Display) -> Self {
+        Self::Record(serde::de::Error::custom(reason))
+    }
+
+    /// Returns an error with the same message, for another caller whose write was in the same batch.
+    pub(crate) fn duplicate(&self) -> Self {
+        match self {
+            Self::InUse(path) => Self::InUse(path.clone()),
+            Self::Unusable { path, reason } => Self::Unusable {
+                path: path.clone(),
+                reason: std::io::Error::new(reason.kind(), reason.to_string()),
+            },
+            Self::Database(reason) => Self::Database(reason.clone()),
+            Self::Damaged(reason) => Self::Damaged(reason.clone()),
+            Self::Gone(path) => Self::Gone(path.clone()),
+            Self::Table { table, reason } => Self::Table {
+                table: table.clone(),
+                reason: reason.clone(),
+            },
+            Self::Postgres(failure) => Self::Postgres(failure.clone()),
+            Self::Record(error) => Self::damaged(error),
+        }
+    }
+}

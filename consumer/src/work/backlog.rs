@@ -1,0 +1,130 @@
+//! Moves events to their destinations' backlogs, and delivers them from there.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | [`dispatch`] | Passes an event from the queue to all of its destinations or their backlogs |
+//! | [`patience`] | Decides when an event has waited too long for a destination |
+//! | [`reroute`] | Moves an entry whose destination the routes no longer select |
+//! | [`scheduler`] | Finds a destination's due keys, and limits how many are in progress |
+//! | [`drain`] | Delivers the entries of one key |
+//! | [`lease`] | Holds the lease on a key during an attempt |
+//! | [`monitor`] | Polls the store for pauses and for backlogs that other workers have started |
+//! | [`pause`] | Keeps the circuit breakers and the stored pauses in step |
+
+pub(crate) mod dispatch;
+pub(crate) mod drain;
+mod lease;
+mod monitor;
+pub(crate) mod patience;
+pub(crate) mod pause;
+mod reroute;
+mod scheduler;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::ArcSwap;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::backlog::Backlog;
+use crate::backlog::record::BacklogId;
+use crate::engine::Limits;
+use crate::parking::{KEYS_PAGE, Parking};
+use scheduler::DestinationDrain;
+
+/// A worker's backlog, with the state of the tasks that fill and drain it.
+pub(crate) struct BacklogRuntime {
+    pub backlog: Backlog,
+    limits: Limits,
+    /// The tasks that deliver entries. The worker waits for them at shutdown.
+    tasks: TaskTracker,
+    /// Cancelled, and replaced, to abort those tasks.
+    abort: ArcSwap<CancellationToken>,
+    /// Cancelled when the shutdown grace period expires, which aborts attempts in progress.
+    pub cut: CancellationToken,
+    /// Cancelled once the store's settings have been read. No event is attempted before, because its destination may be
+    /// paused.
+    pub loaded: CancellationToken,
+    /// Notified to read the settings and totals now.
+    pub refresh: Notify,
+    /// The keys whose retry this worker has started itself.
+    pub retries: (
+        mpsc::Sender<BacklogId>,
+        tokio::sync::Mutex<mpsc::Receiver<BacklogId>>,
+    ),
+    /// Each of these is dropped when the next poll has ended.
+    poll_requests: tokio::sync::Mutex<Vec<oneshot::Sender<()>>>,
+    /// Held while the snapshot is replaced, so that an older reading cannot replace a newer one.
+    refreshing: tokio::sync::Mutex<()>,
+    /// The destinations whose backlogs are being drained. Any other destination has no task and no state.
+    drains: Mutex<HashMap<String, Arc<DestinationDrain>>>,
+    /// The total size of the events whose attempts have outlasted their messages.
+    detached_bytes: AtomicUsize,
+    load: patience::WorkerLoad,
+}
+
+impl BacklogRuntime {
+    /// Returns `None` if the store has no backlog.
+    pub fn of(parking: &impl Parking, limits: &Limits) -> Option<Arc<Self>> {
+        let (sender, receiver) = mpsc::channel(KEYS_PAGE);
+        Some(Arc::new(Self {
+            retries: (sender, receiver.into()),
+            backlog: Backlog::new(parking.backlog()?.0),
+            limits: limits.clone(),
+            tasks: TaskTracker::new(),
+            abort: ArcSwap::default(),
+            cut: CancellationToken::new(),
+            loaded: CancellationToken::new(),
+            refresh: Notify::new(),
+            poll_requests: tokio::sync::Mutex::default(),
+            refreshing: tokio::sync::Mutex::default(),
+            drains: Mutex::default(),
+            detached_bytes: AtomicUsize::new(0),
+            load: patience::WorkerLoad::new(limits.max_in_flight),
+        }))
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let abort = CancellationToken::clone(&self.abort.load());
+        self.tasks.spawn(abort.run_until_cancelled_owned(task));
+    }
+
+    /// Waits for the tasks, which end after the worker has been told to stop.
+    pub async fn join(&self) {
+        self.tasks.close();
+        self.tasks.wait().await;
+    }
+}
+
+/// Aborts the backlog's tasks when it is dropped, so that they do not outlive an engine's future.
+pub(crate) struct AbortTasks<'a>(pub &'a BacklogRuntime);
+
+impl Drop for AbortTasks<'_> {
+    fn drop(&mut self) {
+        self.0.abort.swap(Arc::default()).cancel();
+        self.0
+            .drains
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
+        self.0.detached_bytes.store(0, Relaxed);
+    }
+}
+
+/// A worker that has a backlog.
+pub(crate) struct BacklogWorker<D, P> {
+    pub work: Arc<super::Processor<D, P>>,
+    pub runtime: Arc<BacklogRuntime>,
+}
+
+impl<D, P> Clone for BacklogWorker<D, P> {
+    fn clone(&self) -> Self {
+        Self {
+            work: Arc::clone(&self.work),
+            runtime: Arc::clone(&self.runtime),
+        }
+    }
+}

@@ -1,0 +1,481 @@
+//! Passes an event to all of its destinations concurrently. Each of them receives the event, or gets an entry in its
+//! backlog.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use hookgate_message::{Message, Received};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::BacklogWorker;
+use super::patience::{CHECK_INTERVAL, MovableLease, Patience, PendingMessages};
+use super::reroute::is_rerouted_to;
+use crate::backlog::key::{AddReason, KeyBacklog, NewEntry};
+use crate::backlog::record::{
+    BacklogEntry, BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
+};
+use crate::backlog::store::KeyLookup;
+use crate::clock::wall_ms;
+use crate::destination::Deliver;
+use crate::event::Event;
+use crate::parking::command::Change;
+use crate::parking::{FailureRecord, Parking, ParkingError};
+use crate::routing::{ActiveDestination, Routing};
+use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
+use crate::work::delivery::{NO_ROUTE, unattempted};
+use crate::work::{WorkError, WorkLease, log_parked};
+use crate::{failpoint, guard};
+
+/// What happens at the destinations at which an event's key has no backlog yet.
+#[derive(Debug, Clone)]
+pub(crate) enum DispatchMode {
+    /// The event is attempted, and moves if it waits too long.
+    Attempt(Origin, PendingMessages),
+    /// The event is added without an attempt.
+    Add(AddReason),
+    /// The destinations are left to the caller.
+    ExistingOnly,
+}
+
+/// What became of an event at one destination. For several destinations, the greatest value is reported.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DispatchOutcome {
+    #[default]
+    Done,
+    Backlogged,
+    Followed,
+    Parked,
+}
+
+/// The progress of an event at its destinations.
+#[derive(Debug, Default)]
+pub(crate) struct DispatchProgress {
+    /// The destinations that have received the event or have an entry for it.
+    pub done: Vec<String>,
+    /// Whether a progress record was written.
+    pub is_noted: bool,
+    pub outcome: DispatchOutcome,
+    /// The number of destinations that are not done.
+    remaining: usize,
+}
+
+impl DispatchProgress {
+    /// Returns the value of the `outcome` label.
+    pub fn label(&self) -> &'static str {
+        match self.outcome {
+            DispatchOutcome::Done if self.done.is_empty() => "dropped",
+            DispatchOutcome::Done => "done",
+            DispatchOutcome::Backlogged => "backlogged",
+            DispatchOutcome::Followed => "followed",
+            DispatchOutcome::Parked => "parked",
+        }
+    }
+}
+
+/// One backlog, and the destinations for which the event may be added to it.
+struct Target<'a> {
+    destination: &'a str,
+    record: Option<&'a KeyRecord>,
+    /// Only `destination`, unless a reload has routed the backlog's entries to other destinations.
+    serves: Vec<&'a str>,
+}
+
+/// Returns a target for each of the destinations `pending`. `selected` are all destinations of the event.
+fn targets<'a, D: Deliver>(
+    routing: &Routing<D>,
+    selected: &[&'a str],
+    pending: impl Iterator<Item = &'a str>,
+    records: &'a [KeyRecord],
+) -> Vec<Target<'a>> {
+    let mut targets = Vec::<Target<'_>>::new();
+    for name in pending {
+        let rerouted = records.iter().find(|record| {
+            !selected.contains(&&*record.id.destination) && is_rerouted_to(routing, record, name)
+        });
+        let record =
+            rerouted.or_else(|| records.iter().find(|record| record.id.destination == name));
+        let destination = record.map_or(name, |record| &record.id.destination);
+        match targets
+            .iter_mut()
+            .find(|target| target.destination == destination)
+        {
+            Some(target) => target.serves.push(name),
+            None => targets.push(Target {
+                destination,
+                record,
+                serves: vec![name],
+            }),
+        }
+    }
+    targets
+}
+
+/// The dispatch of one event.
+struct Dispatch<'a, D, P, H> {
+    worker: &'a BacklogWorker<D, P>,
+    routing: &'a Routing<D>,
+    event: &'a Event,
+    message: &'a Arc<Message>,
+    received: &'a Received<'a>,
+    selected: &'a [&'a str],
+    hold: &'a H,
+    /// Held while the progress record is written, because each write replaces the whole record.
+    progress: Mutex<DispatchProgress>,
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Passes an event to each of its destinations that is not in `lookup.done`. The inner error is the reason why the
+    /// event has no destination.
+    pub(crate) async fn dispatch<H: WorkLease + Send + 'static>(
+        &self,
+        event: &Event,
+        lookup: &KeyLookup,
+        mode: &DispatchMode,
+        hold: &Arc<H>,
+    ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
+        let (message, routing) = (Arc::new(event.whole()), self.work.routing.load_full());
+        let received = match Event::read(&message) {
+            Ok(received) => received,
+            Err(error) => return Ok(Err(unattempted(error.to_string()))),
+        };
+        let Some(selected) = routing.route(&received) else {
+            return Ok(Err(unattempted(NO_ROUTE.into())));
+        };
+        let pending = selected
+            .iter()
+            .copied()
+            .filter(|name| !lookup.done.iter().any(|done| done == name));
+        let mut targets = targets(&routing, &selected, pending, &lookup.records);
+        targets.retain(|target| {
+            target.record.is_some() || !matches!(mode, DispatchMode::ExistingOnly)
+        });
+        let dispatch = Dispatch {
+            worker: self,
+            routing: &routing,
+            event,
+            message: &message,
+            received: &received,
+            selected: &selected,
+            hold,
+            progress: Mutex::new(DispatchProgress {
+                done: lookup.done.clone(),
+                remaining: targets.len(),
+                ..DispatchProgress::default()
+            }),
+        };
+        // Every attempt runs to its end, even if another destination has been cancelled.
+        let results = join_all(targets.iter().map(|target| dispatch.run(target, mode))).await;
+        results.into_iter().collect::<Result<(), _>>()?;
+        Ok(Ok(dispatch.progress.into_inner()))
+    }
+
+    /// Starts the delivery of a key to which an entry was added, without waiting for the next poll.
+    pub(crate) fn notify_of(&self, key: &KeyBacklog) {
+        match key
+            .state()
+            .filter(|_| key.record().is_some_and(|record| record.lease.is_none()))
+        {
+            Some(BacklogState::Waiting) => self.wake(&key.id().destination),
+            // If the channel is full, the next poll finds the key.
+            Some(BacklogState::Retry) => drop(self.runtime.retries.0.try_send(key.id().clone())),
+            Some(BacklogState::Parked) | None => {}
+        }
+    }
+
+    /// Prepares the entry of an event for a destination. `others` are the event's other destinations.
+    pub(crate) fn new_entry(
+        &self,
+        (event, received): (&Event, &Received<'_>),
+        destination: &str,
+        others: Vec<String>,
+        reason: AddReason,
+    ) -> NewEntry {
+        let routing = self.work.routing.load();
+        let guards = routing
+            .get(destination)
+            .is_some_and(|to| to.destination.call.guards_sequence());
+        let guarded = guards
+            .then(|| guard::sequence(received).ok())
+            .flatten()
+            .map(guard::place);
+        let route = EntryRoute {
+            tenant: received.tenant.to_owned(),
+            source: received.source.to_owned(),
+            kind: received.kind.to_owned(),
+            others,
+        };
+        let failed = match &reason {
+            AddReason::Failed(failed) => Some(failed.clone()),
+            AddReason::Waiting(..) | AddReason::InAttempt | AddReason::Retry(..) => None,
+        };
+        NewEntry {
+            is_guarded: guarded.is_some(),
+            position: guarded.unwrap_or_else(|| event.sequence.clone()),
+            entry: BacklogEntry {
+                event: event.clone(),
+                added_at: wall_ms(),
+                route,
+                moved_from: None,
+                failed,
+            },
+            reason,
+        }
+    }
+}
+
+impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, Arc<H>> {
+    async fn run(&self, target: &Target<'_>, mode: &DispatchMode) -> Result<(), WorkError> {
+        let active = self
+            .routing
+            .get(target.destination)
+            .filter(|_| target.record.is_none());
+        let reason = match (mode, active) {
+            (DispatchMode::Attempt(origin, pending), Some(active))
+                if !active.load.is_slow() && !active.destination.breaker.is_open() =>
+            {
+                match self.attempt(target, active, *origin, *pending).await? {
+                    Some(reason) => reason,
+                    None => return Ok(()),
+                }
+            }
+            (DispatchMode::Add(reason), _) => reason.clone(),
+            _ => AddReason::Waiting(Duration::ZERO, None),
+        };
+        Box::pin(self.add(target, reason)).await?;
+        Ok(())
+    }
+
+    /// Attempts the event until it is delivered or must move. Returns the reason if it has yet to be added.
+    async fn attempt(
+        &self,
+        target: &Target<'_>,
+        active: &ActiveDestination<D>,
+        origin: Origin,
+        pending: PendingMessages,
+    ) -> Result<Option<AddReason>, WorkError> {
+        let runtime = &self.worker.runtime;
+        let lease = Arc::new(MovableLease::new(
+            Arc::clone(self.hold),
+            runtime.load.is_crowded(),
+        ));
+        let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease));
+        let mut patience = Patience::new(
+            active,
+            &runtime.load,
+            pending,
+            self.received.context.received_at,
+        );
+        let result = loop {
+            if let Ok(result) = timeout(CHECK_INTERVAL, &mut attempts).await {
+                break result;
+            }
+            // A slow destination that is the worker's only one delays nobody else.
+            let is_slow = !lease.has_failed() && !active.destination.breaker.is_open();
+            let may_move = !is_slow || self.worker.work.routing.load().has_several_destinations();
+            let is_due = active.destination.breaker.is_open() || patience.has_ended();
+            if !(may_move && is_due && self.hold.lasts().await) {
+                continue;
+            }
+            if is_slow {
+                active.load.set_slow(true);
+            }
+            lease.moving.cancel();
+            if let Some(result) = (&mut attempts).now_or_never() {
+                break result;
+            }
+            if runtime.detached_bytes.load(Relaxed) < runtime.limits.max_bytes {
+                return Box::pin(self.detach(target, attempts)).await.map(|()| None);
+            }
+        };
+        drop(patience);
+        match result {
+            Ok(()) => self.delivered(target.destination).await.map(|()| None),
+            Err(Undelivered::Cancelled) => Err(WorkError::Stopping),
+            Err(Undelivered::Failed(failed)) => Ok(Some(AddReason::Failed(failed))),
+            Err(Undelivered::Deferred(delay, history)) => {
+                Ok(Some(AddReason::Waiting(delay, history)))
+            }
+            // The entry is routed again when it is due.
+            Err(Undelivered::Deselected) => Ok(Some(AddReason::Waiting(Duration::ZERO, None))),
+        }
+    }
+
+    /// Returns the attempts as a future that borrows nothing, so that it can outlast the message.
+    fn attempts(
+        &self,
+        name: &str,
+        origin: Origin,
+        lease: Arc<MovableLease<H>>,
+    ) -> BoxFuture<'static, AttemptResult> {
+        let (work, message) = (Arc::clone(&self.worker.work), Arc::clone(self.message));
+        let (name, version) = (name.to_owned(), self.routing.version);
+        Box::pin(async move {
+            let received = Event::read(&message);
+            let received =
+                received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
+            let selection = Selection {
+                name: &name,
+                version,
+                history: None,
+            };
+            work.attempts(selection, &received, origin, &*lease).await
+        })
+    }
+
+    /// Adds an event whose attempt is in progress, and passes the attempt on to the backlog's tasks.
+    async fn detach(
+        &self,
+        target: &Target<'_>,
+        attempts: BoxFuture<'static, AttemptResult>,
+    ) -> Result<(), WorkError> {
+        let attempt = AbortOnDropHandle::new(tokio::spawn(attempts));
+        let added = self.add(target, AddReason::InAttempt).await;
+        match added {
+            Ok((key, mut new)) if key.is_leased() => {
+                let (size, position) = (new.entry.encode()?.len(), new.position);
+                self.worker.adopt(
+                    key,
+                    PlacedEntry {
+                        position,
+                        size,
+                        entry: new.entry,
+                    },
+                    attempt,
+                );
+                Ok(())
+            }
+            // Without the lease, only the message keeps the key's next event from starting during the attempt.
+            added => {
+                let _ = attempt.await;
+                added.map(drop)
+            }
+        }
+    }
+
+    async fn delivered(&self, name: &str) -> Result<(), WorkError> {
+        failpoint::here(failpoint::AFTER_EFFECT);
+        let mut progress = self.progress.lock().await;
+        progress.done.push(name.to_owned());
+        progress.remaining -= 1;
+        // The last destination needs no progress record, because the message is acknowledged next.
+        if progress.remaining > 0 {
+            let (work, backlog) = (&self.worker.work, &self.worker.runtime.backlog);
+            let write = || backlog.progress(self.event.known_by(), &progress.done);
+            Box::pin(work.insist(self.event.group(), &**self.hold, write)).await?;
+            progress.is_noted = true;
+            failpoint::here(failpoint::AFTER_PROGRESS);
+        }
+        Ok(())
+    }
+
+    /// Adds the event to the target's backlog.
+    async fn add(
+        &self,
+        target: &Target<'_>,
+        reason: AddReason,
+    ) -> Result<(KeyBacklog, NewEntry), WorkError> {
+        let BacklogWorker { work, runtime } = self.worker;
+        let others = self
+            .selected
+            .iter()
+            .filter(|name| !target.serves.contains(name));
+        let others = others.map(|name| (*name).to_owned()).collect();
+        let mut new = self.worker.new_entry(
+            (self.event, self.received),
+            target.destination,
+            others,
+            reason,
+        );
+        let id = BacklogId::new(self.event.group(), target.destination);
+        let mut key = runtime.backlog.key(id, target.record.cloned());
+        self.check_enabled(&key)?;
+        let was_parked = key.state() == Some(BacklogState::Parked);
+        let is_parking = was_parked || matches!(new.reason, AddReason::Failed(_));
+        failpoint::here(if is_parking {
+            failpoint::BEFORE_PARK
+        } else {
+            failpoint::BEFORE_BACKLOG
+        });
+
+        // The audit record is written first, so that a crash can repeat it but cannot lose it.
+        let is_audited = key.is_released_by(&new);
+        if is_audited {
+            self.audit_retry().await?;
+        }
+
+        let mut progress = self.progress.lock().await;
+        let mut done = progress.done.clone();
+        done.extend(target.serves.iter().map(|name| (*name).to_owned()));
+        let mut result = key.add(&mut new, Some(&done)).await;
+        while let Err(error) = result {
+            work.parking_failed(self.event.group(), &**self.hold, error)
+                .await?;
+            self.check_enabled(&key)?;
+            result = self.add_again(&mut key, &mut new, &done).await;
+        }
+        work.parking_succeeded();
+        let outcome = match (&new.reason, key.state()) {
+            (AddReason::Failed(failed), _) => {
+                log_parked(self.event, failed);
+                DispatchOutcome::Parked
+            }
+            (_, Some(BacklogState::Parked | BacklogState::Retry)) => DispatchOutcome::Followed,
+            _ => DispatchOutcome::Backlogged,
+        };
+        (progress.done, progress.is_noted) = (done, true);
+        (progress.remaining, progress.outcome) =
+            (progress.remaining - 1, progress.outcome.max(outcome));
+        drop(progress);
+
+        failpoint::here(if is_parking {
+            failpoint::AFTER_PARK
+        } else {
+            failpoint::AFTER_BACKLOG
+        });
+        if was_parked && !is_audited && key.state() == Some(BacklogState::Retry) {
+            self.audit_retry().await?;
+        }
+        self.worker.notify_of(&key);
+        Ok((key, new))
+    }
+
+    /// Fails if the key has no backlog yet, and `migrate --revert` has turned the backlog off since the event's dispatch
+    /// began. The event then stays in the queue.
+    fn check_enabled(&self, key: &KeyBacklog) -> Result<(), WorkError> {
+        match key.record().is_some() || self.worker.runtime.backlog.is_enabled() {
+            true => Ok(()),
+            false => Err(WorkError::Stopping),
+        }
+    }
+
+    /// Repeats a write that failed. The write may have been applied, and its entry may even have been delivered since.
+    async fn add_again(
+        &self,
+        key: &mut KeyBacklog,
+        new: &mut NewEntry,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        key.refresh().await?;
+        let stored = self.worker.work.parking.done(self.event.known_by()).await?;
+        match done.iter().all(|name| stored.contains(name)) {
+            true => Ok(()),
+            false => key.add(new, Some(done)).await,
+        }
+    }
+
+    /// Writes the audit record for a retry that the arrival of this event starts.
+    async fn audit_retry(&self) -> Result<(), ParkingError> {
+        let mut change = Change::retry_for(self.event, wall_ms());
+        change.steps.clear();
+        let write = || self.worker.runtime.backlog.store.change_for_all(&change);
+        self.worker
+            .work
+            .insist(self.event.group(), &**self.hold, write)
+            .await
+    }
+}

@@ -1,0 +1,354 @@
+//! Delivers the entries of one key at one destination, in order.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::BacklogWorker;
+use super::lease::EntryLease;
+use super::scheduler::DestinationDrain;
+use crate::backlog::key::{KeyBacklog, Release};
+use crate::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
+use crate::broker::REST;
+use crate::clock::wall_ms;
+use crate::destination::Deliver;
+use crate::engine::retry::RateSchedule;
+use crate::event::Event;
+use crate::failpoint;
+use crate::parking::{FailureRecord, Parking, ParkingError};
+use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered, removal_message};
+use crate::work::delivery::{NO_ROUTE, unattempted};
+use crate::work::{LOG_TARGET, WorkLease as _, log_failed_again, log_parked};
+
+/// How long a waiting key may keep its place while other keys of its destination are due.
+const TIME_SLICE: Duration = Duration::from_secs(1);
+
+/// How long a key that another task has leased keeps its place.
+const LEASED_DELAY: Duration = Duration::from_millis(100);
+
+/// The number of interruptions after which an entry is not attempted together with other such entries.
+const SUSPECT: u32 = 2;
+
+/// Who asked for a key's entries to be delivered.
+#[derive(Clone, Copy)]
+pub(crate) enum DrainReason<'a> {
+    /// The key is waiting and due.
+    Due(&'a DestinationDrain),
+    /// An operator is retrying the key. Keys with a shared rate limit use this schedule.
+    Retry(&'a RateSchedule),
+}
+
+impl DrainReason<'_> {
+    fn state(self) -> BacklogState {
+        match self {
+            Self::Due(_) => BacklogState::Waiting,
+            Self::Retry(_) => BacklogState::Retry,
+        }
+    }
+}
+
+/// What an entry's turn has led to.
+pub(super) enum EntryResult {
+    Delivered,
+    /// The entry was added to the backlogs of the destinations to which it is now routed.
+    Rerouted,
+    /// No destination to which the entry is now routed is still waiting for the event.
+    Dropped,
+    Kept(Release),
+}
+
+impl From<AttemptResult> for EntryResult {
+    fn from(result: AttemptResult) -> Self {
+        match result {
+            Ok(()) => Self::Delivered,
+            Err(Undelivered::Failed(failed)) => Self::Kept(Release::Parked(failed)),
+            Err(Undelivered::Deferred(delay, history)) => {
+                Self::Kept(Release::Later(delay, history))
+            }
+            Err(Undelivered::Cancelled | Undelivered::Deselected) => Self::Kept(Release::Unchanged),
+        }
+    }
+}
+
+impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
+    /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
+    pub(crate) async fn drain_key(&self, id: BacklogId, reason: DrainReason<'_>) {
+        let mut key = self.runtime.backlog.key(id, None);
+        if let Err(error) = self.drain_entries(&mut key, reason).await {
+            self.log_failure(key.id(), &error);
+            self.work.stop.run_until_cancelled(sleep(REST)).await;
+        }
+    }
+
+    fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
+        if let Some(line) = self.work.telemetry.parking_line("backlog") {
+            tracing::error!(
+                target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.left_out,
+                "the parking store failed: this key's backlog waits until it recovers"
+            );
+        }
+    }
+
+    async fn drain_entries(
+        &self,
+        key: &mut KeyBacklog,
+        reason: DrainReason<'_>,
+    ) -> Result<(), ParkingError> {
+        key.refresh().await?;
+        let (now, state) = (wall_ms(), reason.state());
+        let record = key
+            .record()
+            .filter(|record| record.state == state && (!record.is_waiting() || record.due <= now));
+        let Some(record) = record else {
+            return Ok(());
+        };
+        if key.is_leased_elsewhere(now) {
+            // The next search may find the key again.
+            self.work
+                .stop
+                .run_until_cancelled(sleep(LEASED_DELAY))
+                .await;
+            return Ok(());
+        }
+        let _resources = match reason {
+            DrainReason::Due(drain) => {
+                let is_suspect = record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT;
+                let reserved = self.work.stop.run_until_cancelled(drain.reserve(
+                    &self.runtime,
+                    record.largest,
+                    is_suspect,
+                ));
+                let Some(reserved) = reserved.await else {
+                    return Ok(());
+                };
+                Some(reserved)
+            }
+            DrainReason::Retry(_) => None,
+        };
+        let (started, own_rate, mut next) =
+            (Instant::now(), RateSchedule::default(), key.first().await?);
+        while let (Some(entry), Some(record)) = (next, key.record().cloned()) {
+            let lease = EntryLease::new(key, &entry, state, &self.work.stop, &self.work.telemetry);
+            let (turn, began) = (
+                Box::pin(self.turn(&record, &entry, &lease, reason, &own_rate)),
+                Instant::now(),
+            );
+            let result = self
+                .runtime
+                .cut
+                .run_until_cancelled(lease.during(turn))
+                .await;
+            let result = result.unwrap_or(Ok(EntryResult::Kept(Release::Unchanged)));
+            let mut continues = !self.work.stop.is_cancelled();
+            if let DrainReason::Due(drain) = reason {
+                continues &= started.elapsed() < TIME_SLICE || !drain.is_saturated();
+                if let (Ok(EntryResult::Delivered), Some(active)) = (
+                    &result,
+                    self.work.routing.load().get(&record.id.destination),
+                ) {
+                    active.load.drained(began.elapsed(), drain.is_saturated());
+                }
+            }
+            // A lease that could not be written ends the turn in the same way as one that was denied.
+            let is_unleased = !lease.over().is_cancelled() && !key.is_leased();
+            let (result, failure) = match result {
+                Ok(result) => (result, None),
+                Err(error) => (EntryResult::Kept(Release::Unchanged), Some(error)),
+            };
+            next = self
+                .settle(key, &entry, &result, continues.then_some(state))
+                .await?;
+            failure.map_or(Ok(()), Err)?;
+            if is_unleased && matches!(result, EntryResult::Kept(_)) {
+                self.work.stop.run_until_cancelled(sleep(REST)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Attempts an entry, or does what the current routes say instead.
+    async fn turn(
+        &self,
+        record: &KeyRecord,
+        entry: &PlacedEntry,
+        lease: &EntryLease<'_>,
+        reason: DrainReason<'_>,
+        own_rate: &RateSchedule,
+    ) -> Result<EntryResult, ParkingError> {
+        let (name, message) = (&*record.id.destination, entry.entry.event.whole());
+        let history = record.failure_at(&entry.position);
+        let park = async |failed: FailureRecord| {
+            let failed = FailureRecord {
+                destination: name.to_owned(),
+                ..failed
+            };
+            Ok(EntryResult::Kept(if lease.is_acquired().await {
+                Release::Parked(failed)
+            } else {
+                Release::Unchanged
+            }))
+        };
+        let received = match (Event::read(&message), &entry.entry.failed) {
+            (Err(error), _) => return park(unattempted(error.to_string())).await,
+            (_, Some(failed)) if record.is_waiting() => return park(failed.clone()).await,
+            (Ok(received), _) => received,
+        };
+        let routing = self.work.routing.load_full();
+        let active = routing.get(name);
+        if active.is_none() && record.is_waiting() {
+            let latest = history.map_or_else(
+                || unattempted(String::new()),
+                |history| history.latest.clone(),
+            );
+            return park(FailureRecord {
+                error: removal_message(name, &latest.error),
+                ..latest
+            })
+            .await;
+        }
+        let Some(selected) = routing.route(&received) else {
+            return park(unattempted(NO_ROUTE.into())).await;
+        };
+        let Some(active) = active.filter(|_| selected.contains(&name)) else {
+            return match lease.lasts().await {
+                true => self.reroute(record, entry, &received, &selected).await,
+                false => Ok(EntryResult::Kept(Release::Unchanged)),
+            };
+        };
+        // Taking the lease before the destination's turn keeps the destination busy during the write. It is postponed if
+        // the wait may be long, or must not count as an interrupted attempt.
+        let is_eager = !active.destination.breaker.is_open()
+            && record.interrupted == 0
+            && record.lease.is_none();
+        let selection = Selection {
+            name,
+            version: routing.version,
+            history,
+        };
+        let origin = match reason {
+            DrainReason::Due(_) if is_eager && !lease.lasts().await => {
+                return Ok(EntryResult::Kept(Release::Unchanged));
+            }
+            DrainReason::Due(_) => Origin::Backlog,
+            DrainReason::Retry(shared) => {
+                let schedule = if record.rate.is_shared {
+                    shared
+                } else {
+                    own_rate
+                };
+                lease
+                    .over()
+                    .run_until_cancelled(schedule.turn(record.rate.per_second))
+                    .await;
+                Origin::Replay
+            }
+        };
+        // Holding the old routing during a long wait would keep all of its destinations alive after a reload.
+        drop(routing);
+        match Box::pin(self.work.attempts(selection, &received, origin, lease)).await {
+            // The event may have expired while it was waiting without the lease.
+            Err(Undelivered::Failed(failed)) => park(failed).await,
+            result => Ok(result.into()),
+        }
+    }
+
+    /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.
+    async fn settle(
+        &self,
+        key: &mut KeyBacklog,
+        entry: &PlacedEntry,
+        result: &EntryResult,
+        continues_in: Option<BacklogState>,
+    ) -> Result<Option<PlacedEntry>, ParkingError> {
+        let is_retry = key.record().is_some_and(|record| !record.is_waiting());
+        let by_state = |waiting, retry| if is_retry { retry } else { waiting };
+        let earlier = key
+            .record()
+            .and_then(|record| record.failure_at(&entry.position));
+        let release = match result {
+            EntryResult::Kept(Release::Parked(failed)) if is_retry => {
+                let earlier = earlier
+                    .map(|history| &history.latest)
+                    .or(entry.entry.failed.as_ref());
+                Some(Release::Parked(failed.clone().after(earlier)))
+            }
+            EntryResult::Kept(release) => Some(release.clone()),
+            EntryResult::Delivered | EntryResult::Rerouted | EntryResult::Dropped => None,
+        };
+        match &release {
+            None => failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY)),
+            Some(Release::Unchanged) => {}
+            Some(_) => failpoint::here(by_state(
+                failpoint::BEFORE_RELEASE,
+                failpoint::BEFORE_FAIL_AGAIN,
+            )),
+        }
+        let is_delivered = matches!(result, EntryResult::Delivered);
+        let next = loop {
+            let stored = match &release {
+                Some(release) => key.release(&entry.position, release).await.map(|()| None),
+                None => key.finish(entry, is_delivered, continues_in).await,
+            };
+            match stored {
+                Ok(next) => break next,
+                Err(error) => {
+                    self.log_failure(key.id(), &error);
+                    self.work
+                        .stop
+                        .run_until_cancelled(sleep(REST))
+                        .await
+                        .ok_or(error)?;
+                }
+            }
+        };
+        self.work.parking_succeeded();
+        let event = &entry.entry.event;
+        match (result, &release) {
+            (EntryResult::Delivered, _) => {
+                failpoint::here(by_state(failpoint::AFTER_REMOVE, failpoint::AFTER_FINISH));
+                self.work.telemetry.event(by_state("drained", "retried"));
+            }
+            (EntryResult::Dropped, _) => self.work.telemetry.event("dropped"),
+            (_, Some(Release::Parked(failed))) if is_retry => {
+                log_failed_again(event, failed);
+            }
+            (_, Some(Release::Parked(failed))) if key.state() == Some(BacklogState::Parked) => {
+                log_parked(event, failed);
+                self.work.telemetry.event("parked");
+            }
+            _ => {}
+        }
+        Ok(next)
+    }
+
+    /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased.
+    pub(super) fn adopt(
+        &self,
+        mut key: KeyBacklog,
+        entry: PlacedEntry,
+        attempt: AbortOnDropHandle<AttemptResult>,
+    ) {
+        let (worker, running) = (self.clone(), self.register(key.id()));
+        self.runtime.detached_bytes.fetch_add(entry.size, Relaxed);
+        self.runtime.spawn(async move {
+            let BacklogWorker { work, runtime } = &worker;
+            let lease = EntryLease::new(
+                &mut key,
+                &entry,
+                BacklogState::Waiting,
+                &work.stop,
+                &work.telemetry,
+            );
+            let result = runtime.cut.run_until_cancelled(lease.during(attempt)).await;
+            let result = result
+                .and_then(Result::ok)
+                .unwrap_or(Err(Undelivered::Cancelled));
+            // A failure has been logged. The entry is then sent again.
+            let _ = worker.settle(&mut key, &entry, &result.into(), None).await;
+            runtime.detached_bytes.fetch_sub(entry.size, Relaxed);
+            drop(running);
+        });
+    }
+}

@@ -1,0 +1,199 @@
+//! Processes an event from the queue, and updates its progress record after the message has been acknowledged.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::attempts::Origin;
+use super::backlog::dispatch::{DispatchMode, DispatchProgress};
+use super::backlog::patience::PendingMessages;
+use super::delivery::DeliveryResult;
+use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park};
+use crate::backlog::key::AddReason;
+use crate::backlog::store::KeyLookup;
+use crate::clock::wall_ms;
+use crate::destination::Deliver;
+use crate::event::Event;
+use crate::failpoint;
+use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Delivers or stores an event, after which its message may be acknowledged. `last_receive` is set if the queue will
+    /// not deliver the message again. The event is then stored without an attempt: in the backlog, or else parked with
+    /// that failure.
+    pub(crate) async fn event<H: WorkLease + Send + 'static>(
+        self: &Arc<Self>,
+        event: &Event,
+        last_receive: Option<FailureRecord>,
+        pending: PendingMessages,
+        hold: &Arc<H>,
+    ) -> Result<WorkOutcome, WorkError> {
+        let Some(mut lookup) = self.look_up_or_follow(event, &**hold).await? else {
+            return Ok(WorkOutcome::Parked);
+        };
+        let mut was_noted = !lookup.done.is_empty();
+        let origin = if event.receives > 1 {
+            Origin::Redelivery
+        } else {
+            Origin::Queue
+        };
+        if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
+            let mode = match (worker.runtime.backlog.is_enabled(), &last_receive) {
+                (true, None) => Some(DispatchMode::Attempt(origin, pending)),
+                (true, Some(_)) => {
+                    Some(DispatchMode::Add(AddReason::Waiting(Duration::ZERO, None)))
+                }
+                (false, _) => (!lookup.records.is_empty()).then_some(DispatchMode::ExistingOnly),
+            };
+            if let Some(mode) = mode {
+                let progress = match worker.dispatch(event, &lookup, &mode, hold).await? {
+                    Ok(progress) => progress,
+                    Err(failed) => {
+                        return Box::pin(self.park_for_all(event, failed, lookup.done, &**hold))
+                            .await;
+                    }
+                };
+                let (label, DispatchProgress { done, is_noted, .. }) = (progress.label(), progress);
+                (lookup.done, was_noted) = (done, was_noted || is_noted);
+                if !matches!(mode, DispatchMode::ExistingOnly) {
+                    self.telemetry.event(label);
+                    return Ok(WorkOutcome::Done {
+                        at: lookup.done,
+                        is_noted: was_noted,
+                    });
+                }
+            }
+        }
+        let delivered = match last_receive {
+            Some(failed) if !is_finished(&lookup.done) => DeliveryResult::Dead(failed, lookup.done),
+            _ => Box::pin(self.deliver(event, lookup.done, origin, &**hold)).await?,
+        };
+        match delivered {
+            DeliveryResult::Done { at, is_noted } => {
+                self.telemetry
+                    .event(if at.is_empty() { "dropped" } else { "done" });
+                Ok(WorkOutcome::Done {
+                    at,
+                    is_noted: was_noted || is_noted,
+                })
+            }
+            DeliveryResult::Dead(failed, done) => {
+                Box::pin(self.park_for_all(event, failed, done, &**hold)).await
+            }
+        }
+    }
+
+    /// Reads what the store has about an event and its key. If the key is parked for all destinations, stores the event
+    /// behind the key's other events and returns `None`.
+    async fn look_up_or_follow(
+        &self,
+        event: &Event,
+        hold: &impl WorkLease,
+    ) -> Result<Option<KeyLookup>, WorkError> {
+        let (key, mut lookup) = (event.group(), None);
+        if let Some(runtime) = &self.backlog {
+            if !runtime.loaded.is_cancelled() {
+                let loaded = hold.over().run_until_cancelled(runtime.loaded.cancelled());
+                loaded.await.ok_or(WorkError::Stopping)?;
+            }
+            let read = || runtime.backlog.store.lookup(key, event.known_by());
+            lookup = Some(self.insist(key, hold, read).await?);
+        }
+        if let Some(lookup) = lookup.filter(|lookup| !lookup.may_be_parked) {
+            return Ok(Some(lookup));
+        }
+        if Box::pin(self.follow(event, hold)).await? {
+            return Ok(None);
+        }
+        // The retry of the key has just ended, and may have added its events to backlogs.
+        Ok(Some(
+            Box::pin(self.insist(key, hold, || self.look_up(event))).await?,
+        ))
+    }
+
+    /// Reads an event's progress record, and its key's records in the backlog if the store has one.
+    pub(super) async fn look_up(&self, event: &Event) -> Result<KeyLookup, ParkingError> {
+        match &self.backlog {
+            Some(runtime) => {
+                runtime
+                    .backlog
+                    .store
+                    .lookup(event.group(), event.known_by())
+                    .await
+            }
+            None => Ok(KeyLookup {
+                done: self.parking.done(event.known_by()).await?,
+                ..KeyLookup::default()
+            }),
+        }
+    }
+
+    /// Stores an event and returns `true` if its key is parked for all destinations.
+    async fn follow(&self, event: &Event, hold: &impl WorkLease) -> Result<bool, ParkingError> {
+        let (key, event) = (event.group(), &*self.placed(event));
+        if !self
+            .insist(key, hold, || self.parking.follow(event, wall_ms()))
+            .await?
+        {
+            return Ok(false);
+        }
+        failpoint::here(failpoint::AFTER_PARK);
+        let is_itself = |first: &Event| first.known_by() == event.known_by();
+        self.insist(key, hold, || self.resume(event, is_itself))
+            .await?;
+        self.telemetry.event("followed");
+        Ok(true)
+    }
+
+    async fn park_for_all(
+        &self,
+        event: &Event,
+        failed: FailureRecord,
+        done: Vec<String>,
+        hold: &impl WorkLease,
+    ) -> Result<WorkOutcome, WorkError> {
+        let event = &*self.placed(event);
+        let store = || {
+            park(
+                &*self.parking,
+                &self.telemetry,
+                event,
+                failed.clone(),
+                done.clone(),
+            )
+        };
+        self.insist(event.group(), hold, store).await?;
+        Ok(WorkOutcome::Parked)
+    }
+
+    /// Updates the parking store after an attempt to delete the event's message. The event's progress record is kept
+    /// only while the message may still be redelivered.
+    pub(crate) async fn note(&self, event: &Event, ended: WorkOutcome, is_deleted: bool) {
+        let (parking, known_by) = (&self.parking, event.known_by());
+        let batched = self.backlog.as_ref().filter(|_| self.is_backlog_enabled());
+        let noted = match (ended, batched) {
+            (WorkOutcome::Parked, _) if is_deleted => {
+                let acknowledged = parking.acknowledged(&self.placed(event)).await;
+                match event.receives {
+                    // An event that is parked without an attempt may have a stored age from an earlier receive.
+                    2.. => acknowledged.and(parking.forget(&age_record::key(known_by)).await),
+                    _ => acknowledged,
+                }
+            }
+            (WorkOutcome::Done { at, .. }, _) if !is_deleted => {
+                parking.progress(known_by, &at).await
+            }
+            (WorkOutcome::Done { is_noted: true, .. }, Some(runtime)) => {
+                runtime.backlog.progress(known_by, &[]).await
+            }
+            (WorkOutcome::Done { is_noted: true, .. }, None) => parking.forget(known_by).await,
+            (WorkOutcome::Parked | WorkOutcome::Done { .. }, _) => Ok(()),
+        };
+        if let Err(error) = noted
+            && let Some(line) = self.telemetry.parking_line("progress")
+        {
+            tracing::warn!(
+                target: LOG_TARGET, %error, left_out = line.left_out, "an event's delivery progress could not be recorded"
+            );
+        }
+    }
+}

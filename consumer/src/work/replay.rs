@@ -1,0 +1,94 @@
+//! Retries an event that is parked for all destinations.
+//!
+//! With a backlog, the event is routed and added to the backlog of each of its destinations, where the retry continues.
+//! A new failure then parks the key only for the destination that failed.
+
+use std::sync::Arc;
+
+use super::attempts::Origin;
+use super::backlog::dispatch::DispatchMode;
+use super::delivery::DeliveryResult;
+use super::{Processor, WorkError, WorkLease, log_failed_again};
+use crate::backlog::key::AddReason;
+use crate::backlog::record::RetryRate;
+use crate::destination::Deliver;
+use crate::event::Event;
+use crate::failpoint;
+use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Retries a parked event. Returns whether to continue with the key's next event.
+    pub(crate) async fn again<H: WorkLease + Send + 'static>(
+        self: &Arc<Self>,
+        parked: ParkedEvent,
+        rate: RetryRate,
+        hold: &Arc<H>,
+    ) -> Result<bool, WorkError> {
+        // An earlier retry that crashed may have reached more destinations than the parked record lists.
+        let (event, mut lookup) = (&parked.event, self.look_up(&parked.event).await?);
+        lookup.done.extend(parked.done.iter().cloned());
+        lookup.done.sort_unstable();
+        lookup.done.dedup();
+        let is_enabled = self.is_backlog_enabled();
+        if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
+            let mode = if is_enabled {
+                DispatchMode::Add(AddReason::Retry(rate, parked.failed.clone()))
+            } else {
+                DispatchMode::ExistingOnly
+            };
+            match worker.dispatch(event, &lookup, &mode, hold).await? {
+                Ok(_) if is_enabled => return self.unpark(event, &**hold).await,
+                Ok(progress) => lookup.done = progress.done,
+                Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
+            }
+        }
+        match self
+            .deliver(event, lookup.done, Origin::Replay, &**hold)
+            .await?
+        {
+            DeliveryResult::Done { .. } => {
+                let continues = self.unpark(event, &**hold).await?;
+                self.telemetry.event("retried");
+                Ok(continues)
+            }
+            DeliveryResult::Dead(failed, done) => {
+                self.fail_again(parked, failed, done, &**hold).await
+            }
+        }
+    }
+
+    /// Removes an event. Returns whether its key has more events.
+    async fn unpark(&self, event: &Event, hold: &impl WorkLease) -> Result<bool, WorkError> {
+        failpoint::here(failpoint::AFTER_RETRY);
+        let finish = || self.parking.finish(event.group(), &event.sequence);
+        let is_unparked = self.insist(event.group(), hold, finish).await?;
+        failpoint::here(failpoint::AFTER_FINISH);
+        Ok(!is_unparked)
+    }
+
+    async fn fail_again(
+        &self,
+        parked: ParkedEvent,
+        failed: FailureRecord,
+        done: Vec<String>,
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        log_failed_again(&parked.event, &failed);
+        let failed = Some(failed.after(parked.failed.as_ref()));
+        let parked = ParkedEvent {
+            failed,
+            done,
+            ..parked
+        };
+        let event = &parked.event;
+        failpoint::here(failpoint::BEFORE_FAIL_AGAIN);
+        self.insist(event.group(), hold, || self.parking.fail_again(&parked))
+            .await?;
+        // If an earlier event arrived during this attempt, the retry must continue with it. The built-in stores ensure
+        // that atomically, but another implementation of `fail_again` may have stopped it.
+        let is_before = |first: &Event| first.sequence < event.sequence;
+        self.insist(event.group(), hold, || self.resume(event, is_before))
+            .await?;
+        Ok(false)
+    }
+}

@@ -1,0 +1,86 @@
+//! Tests that one tenant's outage does not hold back another tenant's events. `ladder isolation` measures the delay.
+
+use super::*;
+
+/// More events than the worker holds in memory.
+const EVENTS: usize = 250;
+
+/// Sends events whose ids are also their keys, over one connection.
+pub(super) async fn send_distinct(
+    gateway: &Gateway,
+    tenant: &str,
+    ids: impl Iterator<Item = String>,
+) -> Vec<u16> {
+    let (mut connection, mut statuses) = (Connection::to(gateway.ingress), Vec::new());
+    for id in ids {
+        let order = world::order(&format!("{tenant}/orders"), SECRET, &id, &id, "");
+        statuses.push(connection.deliver(&order).await.unwrap().status);
+    }
+    statuses
+}
+
+#[tokio::test]
+async fn a_destination_that_is_down_gone_or_silent_holds_back_no_other_tenant() {
+    for status in [Some(503), Some(410), None] {
+        let (failing, healthy) = (Application::start().await, Application::start().await);
+        let ids = || (0..EVENTS).map(|n| format!("a{n}"));
+        match status {
+            Some(status) => {
+                ids().for_each(|id| failing.mock.refuse(&format!("/acme/orders {id}"), status));
+            }
+            None => failing.mock.fall_silent_after(Some(0)),
+        }
+        let tenants = |more| failing.tenant("acme", more) + &healthy.tenant("beta", "");
+        let site = Site::new(&format!(
+            "[worker]\ndrain = '1s'\n{}",
+            tenants("timeout = '1h'")
+        ));
+        let gateway = site.serve().await;
+        assert_eq!(send_distinct(&gateway, "acme", ids()).await, [202; EVENTS]);
+        send(&gateway, "beta", "b1").await;
+        healthy.receives(&["beta b1"]).await;
+        dequeued(&gateway).await;
+        assert_contains(
+            &site.run("destinations list", 0).await,
+            &format!("  {EVENTS} in the backlog"),
+        );
+
+        // A restart loses nothing, and counts as no failure.
+        assert!(gateway.terminate().await.unwrap().success());
+        failing.mock.heal();
+        failing.mock.fall_silent_after(None);
+        let gateway = site.serve().await;
+        if status == Some(410) {
+            site.run("destinations resume acme/app", 0).await;
+        }
+        emptied(&gateway).await;
+        assert_eq!(failing.mock.effects().len(), EVENTS, "{status:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_changed_route_takes_the_backlog_along_in_order() {
+    let (old, new) = (Application::start().await, Application::start().await);
+    old.mock.refuse("/acme/orders a1", 410);
+    let both = format!(
+        "{}[tenants.acme.destinations.new]\nurl = '{}'\nallow_private = true\n\
+         [[tenants.acme.routes]]\ntype = 'unused'\nto = ['app', 'new']\n",
+        old.tenant("acme", ""),
+        new.url
+    );
+    let site = Site::new(&both);
+    let gateway = site.serve().await;
+    for id in ["a1", "a2", "a3"] {
+        send(&gateway, "acme", id).await;
+    }
+    dequeued(&gateway).await;
+    assert!(
+        site.reload(&gateway, &both.replace("['app']", "['new']"))
+            .await
+    );
+    send(&gateway, "acme", "a4").await;
+    new.receives(&["acme a1", "acme a2", "acme a3", "acme a4"])
+        .await;
+    emptied(&gateway).await;
+    assert_eq!(old.mock.calls(), 0);
+}

@@ -1,0 +1,123 @@
+//! Tests the limits of tenants.
+
+use super::isolation::send_distinct;
+use super::*;
+
+async fn statuses(gateway: &Gateway, tenant: &str, ids: &[&str]) -> Vec<u16> {
+    send_distinct(gateway, tenant, ids.iter().map(|id| (*id).to_owned())).await
+}
+
+fn two_tenants() -> String {
+    world::orders("acme", "orders", "SECRET") + &world::orders("beta", "orders", "SECRET")
+}
+
+#[tokio::test]
+async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps_the_count() {
+    let limits = |own: &str| {
+        format!(
+            "[limits]\nrate = '1/h'\nburst = 2\n{}[tenants.beta.limits]\n{own}\n",
+            two_tenants()
+        )
+    };
+    let site = Site::new(&limits("rate = 0"));
+    let gateway = site.serve().await;
+    let mut connection = Connection::to(gateway.ingress);
+    for n in 0..5 {
+        let forged = world::order(
+            "acme/orders",
+            "not the secret of the provider",
+            &format!("f{n}"),
+            "f",
+            "",
+        );
+        assert_eq!(connection.deliver(&forged).await.unwrap().status, 401);
+    }
+    assert_eq!(
+        statuses(&gateway, "acme", &["a", "a", "a", "b", "c", "a"]).await,
+        [202, 200, 200, 202, 429, 200]
+    );
+    assert_eq!(statuses(&gateway, "beta", &["a", "b", "c"]).await, [202; 3]);
+    assert_contains(&site.run("rejects list", 0).await, "`limits.rate`");
+    assert_eq!(
+        gateway
+            .metric("hookgate_limited_total{tenant=\"acme\",limit=\"rate\"}")
+            .await
+            .unwrap(),
+        1
+    );
+
+    assert!(site.reload(&gateway, &limits("burst = 1")).await);
+    assert_eq!(statuses(&gateway, "acme", &["c"]).await, [429]);
+    assert_eq!(statuses(&gateway, "beta", &["d", "e"]).await, [202, 429]);
+    assert!(site.reload(&gateway, &two_tenants()).await);
+    assert_eq!(statuses(&gateway, "acme", &["c"]).await, [202]);
+}
+
+#[tokio::test]
+async fn a_tenants_max_body_applies_to_it_alone() {
+    let site = Site::new(&format!(
+        "{}[tenants.acme.limits]\nmax_body = '1KiB'\n",
+        two_tenants()
+    ));
+    let gateway = site.serve().await;
+    for (tenant, size, status) in [
+        ("acme", 500, 202),
+        ("acme", 2_000, 413),
+        ("beta", 2_000, 202),
+    ] {
+        let order = world::order(
+            &format!("{tenant}/orders"),
+            SECRET,
+            &size.to_string(),
+            "a",
+            &"x".repeat(size),
+        );
+        assert_eq!(
+            Connection::to(gateway.ingress)
+                .deliver(&order)
+                .await
+                .unwrap()
+                .status,
+            status
+        );
+    }
+    assert_contains(
+        &site.run("rejects list", 0).await,
+        "`limits.max_body` allows 1024",
+    );
+}
+
+#[tokio::test]
+async fn a_full_backlog_rejects_only_that_tenants_new_events_until_it_drains() {
+    let application = Application::start().await;
+    let site = Site::new(&format!(
+        "[limits]\nmax_backlog = 3\n{}{}",
+        application.tenant("acme", ""),
+        application.tenant("beta", "")
+    ));
+    let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
+    assert_eq!(statuses(&gateway, "acme", &["a", "b", "c"]).await, [202; 3]);
+    site.logs("a tenant has reached `max_backlog`").await;
+    assert_eq!(statuses(&gateway, "acme", &["d", "a"]).await, [429, 200]);
+    assert_eq!(statuses(&gateway, "beta", &["d"]).await, [202]);
+    assert_eq!(gateway.metric("hookgate_backlogs_full").await.unwrap(), 1);
+    site.run("destinations resume acme/app", 0).await;
+    site.logs("`max_backlog` no longer limits a tenant").await;
+    assert_eq!(statuses(&gateway, "acme", &["d"]).await, [202]);
+}
+
+#[tokio::test]
+async fn a_deep_queue_rejects_the_tenant_that_filled_it_and_accepts_the_others() {
+    let queue = "[queue.embedded]\nlimits_from = 'start'\n[queue.pressure]\nhigh_water = 20\npoll = '100ms'\n";
+    let site = Site::new(&format!("{queue}{}", two_tenants()));
+    let gateway = site.serve().await;
+    let next = std::cell::Cell::new(0);
+    until("the queue is too deep", async || {
+        let ids = (0..10).map(|_| format!("a{}", next.replace(next.get() + 1)));
+        send_distinct(&gateway, "acme", ids).await.contains(&429)
+    })
+    .await;
+    assert_eq!(statuses(&gateway, "beta", &["a", "b"]).await, [202; 2]);
+    assert_eq!(statuses(&gateway, "acme", &["z", "a0"]).await, [429, 200]);
+}

@@ -1,0 +1,246 @@
+//! Tests the backlog with real workers and stores: kills at each of its fail points, and the upgrade and rollback of a
+//! shared store. `make chaos` runs more seeds.
+
+use hookgate_consumer::failpoint as at;
+
+use super::*;
+
+const KEYS: usize = 12;
+
+/// The number of events that each key gets before each kill.
+const ROUND: usize = 3;
+
+/// A site whose events go to `healthy` and to the site's own destination.
+struct FanOut {
+    site: Site,
+    healthy: Destination,
+    sent: usize,
+}
+
+fn key(n: usize) -> String {
+    format!("k{n}-")
+}
+
+impl FanOut {
+    async fn new(site: Site) -> Self {
+        let healthy = Destination::default();
+        let address = healthy.listen().await.expect("a destination");
+        site.configure("attempts = 3\n", "");
+        site.configure(
+            "to = [\"effects\"]",
+            &format!("to = ['effects', 'healthy']\n[destinations.healthy]\nurl = 'http://{address}'\nallow_private = true"),
+        );
+        site.configure(
+            "[destinations.effects]",
+            "[destinations.effects]\nbreaker_rest = '100ms'",
+        );
+        Self {
+            site,
+            healthy,
+            sent: 0,
+        }
+    }
+
+    /// Sends a round of events. The site's own destination answers 503 to the first event of each key.
+    async fn send_round(&mut self) {
+        for number in self.sent..self.sent + ROUND {
+            for key in (0..KEYS).map(key) {
+                let id = format!("{key}{number}");
+                if number == self.sent {
+                    self.site.destination.refuse(&format!("{SOURCE}{id}"), 503);
+                }
+                assert_eq!(self.site.consumed.deliver(&id, &key).await, 202);
+            }
+        }
+        self.sent += ROUND;
+    }
+
+    /// Asserts that both destinations have received every event in order. A kill may repeat a request back to back.
+    async fn expect_everything_in_order(&self) {
+        self.site.destination.heal();
+        let total = KEYS * self.sent;
+        for count in (0..=total).step_by(KEYS) {
+            until("more events arrive", || async {
+                self.site.destination.effects().len() >= count
+            })
+            .await;
+        }
+        self.site.emptied().await;
+        for destination in [&self.site.destination, &self.healthy] {
+            for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
+                let mut called = destination.called();
+                called.retain(|event| event.starts_with(&key));
+                called.dedup();
+                assert_eq!(called, numbered(&key, self.sent), "{}", self.site.log());
+            }
+        }
+        assert_eq!(
+            self.site.json("parked list").await["keys"],
+            Value::Array(vec![])
+        );
+        world::tell(&format!("effects {} 0 0 0", 2 * total));
+    }
+}
+
+/// Kills a worker at each fail point. With a shared store, a second worker runs beside it until each kill is due.
+async fn kill_everywhere(parking: Parking, seed: u64) {
+    let site = Site::parking(parking, "[queue.embedded]\nmax_receives = 100\n").await;
+    let (mut all, mut random) = (FanOut::new(site).await, fastrand::Rng::with_seed(seed));
+    for place in at::BACKLOG.iter().copied() {
+        let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&place);
+        if place == at::AFTER_REROUTE {
+            // The same application becomes the successor of the failing destination.
+            let successor = format!(
+                "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
+                all.site.url
+            );
+            all.site.configure(
+                "[destinations.effects]",
+                &format!("{successor}[destinations.effects]"),
+            );
+            let unused = "[[routes]]\ntype = 'unused'\nto = ['effects']\n[[routes]]";
+            all.site.configure("['effects',", "['next',");
+            all.site.configure("[[routes]]", unused);
+        }
+        all.send_round().await;
+        let failpoint = format!("{place}={}*off->return", random.usize(..3));
+        let doomed = std::cell::RefCell::new(all.site.worker(&failpoint).await);
+        let other = match parking {
+            Parking::File => None,
+            _ => Some(all.site.second_worker(&failpoint).await),
+        };
+        let other = std::cell::RefCell::new(other);
+        if is_draining {
+            all.site.destination.heal();
+        }
+        let has_ended = || {
+            doomed.borrow_mut().has_ended()
+                || other.borrow_mut().as_mut().is_some_and(Worker::has_ended)
+        };
+        world::until_within(BACKLOG_DEADLINE, place, || async { has_ended() }).await;
+        for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
+            survivor.terminate().await.expect("it ends");
+        }
+    }
+    let _worker = all.site.worker("").await;
+    let _other = match parking {
+        Parking::File => None,
+        _ => Some(all.site.second_worker("").await),
+    };
+    all.expect_everything_in_order().await;
+}
+
+#[allow(clippy::print_stdout, reason = "the seed of a run that fails")]
+async fn kill_with_each_seed(parking: Parking) {
+    let seeds =
+        std::env::var("CHAOS_BACKLOG_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
+    for seed in 1..=seeds {
+        println!("{parking:?}: seed {seed} of {seeds}");
+        Box::pin(kill_everywhere(parking, seed)).await;
+    }
+}
+
+#[tokio::test]
+async fn no_kill_loses_or_reorders_an_event_with_a_file() {
+    kill_with_each_seed(Parking::File).await;
+}
+
+#[tokio::test]
+async fn no_kill_loses_or_reorders_an_event_with_a_table_and_two_workers() {
+    kill_with_each_seed(Parking::Table).await;
+}
+
+#[tokio::test]
+async fn no_kill_loses_or_reorders_an_event_with_a_database_and_two_workers() {
+    kill_with_each_seed(Parking::Database).await;
+}
+
+#[tokio::test]
+async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_rollback() {
+    let site = Site::parking(Parking::TableWithoutBacklog, "").await;
+    let mut all = FanOut::new(site).await;
+    assert!(
+        all.site
+            .run("check", 0)
+            .await
+            .contains("the backlog is off")
+    );
+    let worker = all.site.worker("").await;
+    all.site.destination.refuse(&format!("{SOURCE}p0"), 422);
+    all.site.consumed.accept(&["p0"]).await;
+    all.site.dequeued().await;
+    all.send_round().await;
+    all.site.logs("503 Service Unavailable").await;
+    assert!(!all.site.destinations().await.contains("in the backlog"));
+
+    assert_eq!(
+        all.site.run("migrate", 0).await,
+        "parking: the backlog was turned on\n"
+    );
+    assert!(
+        !all.site
+            .run("check", 0)
+            .await
+            .contains("the backlog is off")
+    );
+    worker.terminate().await.unwrap();
+    let _worker = all.site.worker("").await;
+    all.site.consumed.accept(&["p1"]).await;
+    all.site.dequeued().await;
+    let parked = all.site.json("parked list").await;
+    assert_eq!(
+        (&parked["keys"][0]["first"], &parked["keys"][0]["events"]),
+        (&"p0".into(), &2.into())
+    );
+
+    let refused = all.site.run("migrate --revert", 1).await;
+    assert!(
+        refused.contains("the backlog was turned off") && refused.contains("the backlog still has"),
+        "{refused}"
+    );
+    // New events of these keys still go behind their backlogs.
+    all.send_round().await;
+    all.site.dequeued().await;
+    all.site.run("parked drop --all", 0).await;
+    all.expect_everything_in_order().await;
+    assert_eq!(
+        all.site.run("migrate --revert", 0).await,
+        "parking: the backlog is empty\n"
+    );
+}
+
+#[tokio::test]
+async fn a_key_is_parked_replayed_and_dropped_for_one_destination_alone() {
+    let all = FanOut::new(Site::new("").await).await;
+    let (site, healthy) = (&all.site, &all.healthy);
+    site.destination.refuse(&format!("{SOURCE}a0"), 422);
+    healthy.refuse(&format!("{SOURCE}a1"), 422);
+    site.consumed.accept(&["a0", "a1", "a2"]).await;
+    let _worker = site.worker("").await;
+    site.emptied().await;
+    for (filter, first, events) in [
+        ("", "a0", 5),
+        (" --destination effects", "a0", 3),
+        (" --destination healthy", "a1", 2),
+    ] {
+        let listed = site.json(&format!("parked list{filter}")).await;
+        assert_eq!(listed["keys"].as_array().unwrap().len(), 1);
+        assert_eq!(
+            (&listed["keys"][0]["first"], &listed["keys"][0]["events"]),
+            (&first.into(), &events.into())
+        );
+    }
+    site.destination.heal();
+    site.run("replay --destination effects", 0).await;
+    assert_eq!(site.effects_of("a"), numbered("a", 3));
+    site.run("parked drop --destination healthy", 0).await;
+    assert!(
+        site.run("parked audit", 0)
+            .await
+            .contains("(only at healthy)")
+    );
+    assert_eq!(
+        (healthy.calls(), site.run("parked list", 0).await),
+        (1, "0 keys\n".to_owned())
+    );
+}
