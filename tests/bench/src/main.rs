@@ -13,6 +13,8 @@
 //! | `queue` | consumes the embedded queue with the AWS SDK (see [`queue`]) |
 //! | `worker` | consumes the embedded queue with the worker (see [`worker`]) |
 //! | `single` | measures the path from provider to application in one and two processes (see [`single`]) |
+//! | `builds` | compares builds of the single program on that path |
+//! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
 //! | `postgres` | measures delivery into a database (see [`postgres`]) |
 //! | `hot-row` | measures concurrent writers of one row (see [`hot_row`]) |
@@ -22,10 +24,12 @@
 mod crowd;
 mod decision;
 mod hot_row;
+mod isolation;
 mod open_loop;
 mod parking;
 mod plot;
 mod postgres;
+mod program;
 mod queue;
 mod single;
 mod stand_in;
@@ -93,6 +97,11 @@ fn main() {
             worker::speed(gateway, workers).expect("a measurement");
         }
         ["single", gateway, worker] => single::compare(gateway, worker).expect("a measurement"),
+        ["builds", ref gateways @ ..] => single::compare_builds(gateways).expect("a measurement"),
+        ["isolation", gateway] => isolation::outages(gateway).expect("a measurement"),
+        ["drain", gateway, events] => {
+            isolation::large_backlog(gateway, number(events)).expect("a measurement");
+        }
         ["backlog", gateway, worker, depth] => {
             worker::backlog(gateway, worker, number(depth)).expect("a measurement");
         }
@@ -118,7 +127,8 @@ fn main() {
              ladder silent, ladder endless-plugin FILE, ladder fsync DIRECTORY, ladder queue HOOKGATE DEPTH, \
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
              ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
-             ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER"
+             ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
+             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS"
         ),
     }
 }

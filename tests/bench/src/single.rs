@@ -10,10 +10,8 @@
 )]
 
 use std::fmt::Write as _;
-use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -27,21 +25,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::decision::{SECRET, SIGNATURE, signature};
 use crate::open_loop::{attempt, connect};
+use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
 use crate::queue::{Result, memory};
 use crate::{median, worker};
 
 const KEYS: u32 = 100;
 const EVENTS: u32 = 30_000;
 const ROUNDS: u32 = 7;
-
-/// The unit of CPU time in `/proc`.
-const TICK: Duration = Duration::from_millis(10);
-
-const HEAD: &str =
-    "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n";
-const SOURCE: &str = "sources.gh = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n";
 
 /// A way to run Hookgate.
 #[derive(Clone, Copy)]
@@ -52,58 +43,6 @@ enum Setup<'a> {
     OneProcess(u32),
 }
 
-/// A running program, which is killed when this value is dropped.
-struct Program {
-    process: Child,
-    /// The addresses in its `ready:` line.
-    addresses: Vec<SocketAddr>,
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
-    }
-}
-
-impl Program {
-    fn start(program: &str, command: &str, config: &Path, text: &str) -> Result<Self> {
-        std::fs::write(config, text)?;
-        let mut process = Command::new(program)
-            .args([command, "--config"])
-            .arg(config)
-            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut ready = String::new();
-        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
-        let addresses: Vec<_> = ready
-            .trim()
-            .split([' ', '/'])
-            .filter_map(|word| word.parse().ok())
-            .collect();
-        match addresses.is_empty() {
-            true => Err(format!("{program} did not start").into()),
-            false => Ok(Self { process, addresses }),
-        }
-    }
-
-    fn cpu_time(&self) -> Result<Duration> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.process.id()))?;
-        // The user and system times are the 12th and 13th fields after the program's name.
-        let fields = stat
-            .rsplit_once(") ")
-            .ok_or("no name")?
-            .1
-            .split(' ')
-            .skip(11)
-            .take(2);
-        Ok(TICK
-            * fields
-                .map(str::parse::<u32>)
-                .sum::<std::result::Result<u32, _>>()?)
-    }
-}
-
 impl Setup<'_> {
     /// Starts the programs. The first one is the gateway.
     fn start(
@@ -112,11 +51,6 @@ impl Setup<'_> {
         directory: &Path,
         application: SocketAddr,
     ) -> Result<Vec<Program>> {
-        let destination = |url: &str| {
-            format!(
-                "destinations.app = {{ url = '{url}', allow_private = true, secrets = ['env:SECRET'] }}\nroutes = [{{ to = ['app'] }}]\n"
-            )
-        };
         let (config, own) = (
             directory.join("hookgate.toml"),
             destination(&format!("http://{application}")),
@@ -165,20 +99,9 @@ impl Setup<'_> {
 }
 
 fn requests(key: u32) -> Vec<Request<Full<Bytes>>> {
-    let request = |n| {
-        let body = format!(
-            r#"{{"action":"opened","repository":{{"id":{key}}},"n":{n},"text":"{}"}}"#,
-            "x".repeat(1990)
-        );
-        let request = Request::post("/in/t/gh")
-            .header("host", "ladder")
-            .header("content-type", "application/json")
-            .header("x-github-event", "issues")
-            .header("x-github-delivery", format!("{key}-{n}"))
-            .header(SIGNATURE, signature(body.as_bytes()));
-        request.body(Full::from(body)).expect("a request")
-    };
-    (0..EVENTS / KEYS).map(request).collect()
+    (0..EVENTS / KEYS)
+        .map(|n| github_event("t", key, n))
+        .collect()
 }
 
 /// The results of one round.
@@ -207,11 +130,7 @@ async fn round(setup: Setup<'_>, gateway: &str) -> Result<Round> {
     let (expected, calls) = (Arc::clone(&next), Arc::new(Semaphore::new(0)));
     // An event that is repeated or out of order is rejected, and its key then stays incomplete.
     let is_next = move |headers: &http::HeaderMap| {
-        let id = headers
-            .get("x-github-delivery")
-            .and_then(|id| id.to_str().ok()?.split_once('-'));
-        let id = id.and_then(|(key, n)| Some((key.parse::<usize>().ok()?, n.parse::<u32>().ok()?)));
-        id.is_some_and(|(key, n)| {
+        event_id(headers).is_some_and(|(key, n)| {
             expected[key]
                 .compare_exchange(n, n + 1, Relaxed, Relaxed)
                 .is_ok()
@@ -266,24 +185,37 @@ async fn round(setup: Setup<'_>, gateway: &str) -> Result<Round> {
 }
 
 /// Compares one process with two, and one tenant with 10,000.
-#[tokio::main]
-pub async fn compare(gateway: &str, worker: &str) -> Result<()> {
+pub fn compare(gateway: &str, worker: &str) -> Result<()> {
     let setups = [
         Setup::TwoProcesses(worker),
         Setup::OneProcess(1),
         Setup::OneProcess(10_000),
     ];
-    let mut rounds = setups.map(|_| Vec::new());
+    measure(&setups.map(|setup| (setup.name(), setup, gateway)))
+}
+
+/// Compares builds of `hookgate`. Each has a second tenant, so that events may move to the backlog.
+pub fn compare_builds(gateways: &[&str]) -> Result<()> {
+    let setups = gateways
+        .iter()
+        .map(|gateway| ((*gateway).to_owned(), Setup::OneProcess(2), *gateway));
+    measure(&setups.collect::<Vec<_>>())
+}
+
+/// Measures each named setup with its gateway program.
+#[tokio::main]
+async fn measure(setups: &[(String, Setup<'_>, &str)]) -> Result<()> {
+    let mut rounds: Vec<_> = setups.iter().map(|_| Vec::new()).collect();
     for turn in 1..=ROUNDS {
         eprintln!("round {turn} of {ROUNDS}");
-        for (setup, rounds) in setups.iter().zip(&mut rounds) {
+        for ((_, setup, gateway), rounds) in setups.iter().zip(&mut rounds) {
             rounds.push(round(*setup, gateway).await?);
         }
     }
     println!(
         "| setup | events/s | slowest and fastest round | CPU us per event | start s | idle MiB |\n|---|---|---|---|---|---|"
     );
-    for (setup, rounds) in setups.iter().zip(&rounds) {
+    for ((name, ..), rounds) in setups.iter().zip(&rounds) {
         let all = |part: fn(&Round) -> Duration| rounds.iter().map(part).collect::<Vec<_>>();
         let rate = |elapsed: Option<&Duration>| {
             elapsed.map_or(0.0, |elapsed| f64::from(EVENTS) / elapsed.as_secs_f64())
@@ -291,7 +223,7 @@ pub async fn compare(gateway: &str, worker: &str) -> Result<()> {
         let elapsed = all(|round| round.elapsed);
         println!(
             "| {} | {:.0} | {:.0}, {:.0} | {} | {:.1} | {} |",
-            setup.name(),
+            name,
             rate(Some(&median(elapsed.clone()))),
             rate(elapsed.iter().max()),
             rate(elapsed.iter().min()),

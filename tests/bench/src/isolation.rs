@@ -1,0 +1,367 @@
+//! Measures how one tenant's outage affects another tenant, and the cost of a large backlog.
+//!
+//! Both use `hookgate serve` with default settings, and 2 KiB GitHub events on distinct keys.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http_body_util::BodyExt as _;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tempfile::TempDir;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::open_loop::{attempt, connect};
+use crate::program::{HEAD, Program, SOURCE, destination, event_id, github_event};
+use crate::queue::{Result, memory};
+
+/// The number of events of the failing tenants.
+const BURST: u32 = 10_000;
+
+/// The number of connections over which a burst is sent.
+const CONNECTIONS: u32 = 32;
+
+/// The time between the healthy tenant's events.
+const INTERVAL: Duration = Duration::from_millis(10);
+
+const ROUNDS: u32 = 3;
+
+/// How the failing tenants' application behaves until it recovers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Behavior {
+    Healthy,
+    Down,
+    Slow,
+    Silent,
+    Gone,
+}
+
+/// Each case with its name and its number of failing tenants. With 100 of them, there are 1,000 tenants.
+const CASES: [(&str, Behavior, u32); 7] = [
+    ("healthy", Behavior::Healthy, 1),
+    ("down", Behavior::Down, 1),
+    ("10 s per request", Behavior::Slow, 1),
+    ("never answers", Behavior::Silent, 1),
+    ("answers 410", Behavior::Gone, 1),
+    ("100 of 1,000 are down", Behavior::Down, 100),
+    ("100 of 1,000 never answer", Behavior::Silent, 100),
+];
+
+/// An application, and the key and arrival time of each event that it has accepted.
+#[derive(Default)]
+struct Application {
+    accepted: Mutex<Vec<(usize, Instant)>>,
+    has_recovered: AtomicBool,
+}
+
+impl Application {
+    fn serve(self: &Arc<Self>, listener: TcpListener, behavior: Behavior) -> AbortOnDropHandle<()> {
+        let application = Arc::clone(self);
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                let application = Arc::clone(&application);
+                let service =
+                    service_fn(move |request| Arc::clone(&application).answer(request, behavior));
+                connections
+                    .spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+            }
+        }))
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: http::Request<hyper::body::Incoming>,
+        behavior: Behavior,
+    ) -> std::result::Result<http::Response<String>, Infallible> {
+        let (key, mut response) = (
+            event_id(request.headers()).unwrap_or_default().0,
+            http::Response::default(),
+        );
+        let _ = request.collect().await;
+        match Some(behavior).filter(|_| !self.has_recovered.load(Relaxed)) {
+            Some(Behavior::Slow) => sleep(Duration::from_secs(10)).await,
+            Some(Behavior::Silent) => std::future::pending().await,
+            Some(Behavior::Gone) => *response.status_mut() = http::StatusCode::GONE,
+            Some(Behavior::Healthy | Behavior::Down) | None => {}
+        }
+        if response.status().is_success() {
+            self.accepted
+                .lock()
+                .expect("no panic")
+                .push((key, Instant::now()));
+        }
+        Ok(response)
+    }
+
+    /// Waits until the events of `count` distinct keys have arrived.
+    async fn receives(&self, count: u32, within: Duration) -> Result<()> {
+        let (mut keys, count) = (HashSet::new(), count as usize);
+        let all = async {
+            let mut seen = 0;
+            while keys.len() < count {
+                sleep(INTERVAL).await;
+                let accepted = self.accepted.lock().expect("no panic");
+                keys.extend(accepted[seen..].iter().map(|(key, _)| *key));
+                seen = accepted.len();
+            }
+        };
+        timeout(within, all)
+            .await
+            .map_err(|_| format!("{} of {count} events arrived", keys.len()).into())
+    }
+}
+
+/// A running `hookgate serve`. The tenant `b` and the idle tenants have one application, and the tenants `a0`, `a1` and
+/// so on have another.
+struct Site<'a> {
+    program: Program,
+    gateway: &'a str,
+    directory: TempDir,
+}
+
+impl<'a> Site<'a> {
+    fn start(
+        gateway: &'a str,
+        more: &str,
+        (failing, a): (u32, SocketAddr),
+        b: SocketAddr,
+    ) -> Result<Self> {
+        let (mut text, directory) = (format!("{HEAD}{more}"), tempfile::tempdir()?);
+        let idle = if failing == 1 { 0 } else { failing * 9 - 1 };
+        let tenants = (0..failing)
+            .map(|n| (format!("a{n}"), a))
+            .chain((0..idle).map(|n| (format!("idle-{n}"), b)));
+        for (name, address) in tenants.chain([("b".to_owned(), b)]) {
+            write!(
+                text,
+                "[tenants.{name}]\n{SOURCE}{}",
+                destination(&format!("http://{address}"))
+            )?;
+        }
+        let program = Program::start(
+            gateway,
+            "serve",
+            &directory.path().join("hookgate.toml"),
+            &text,
+        )?;
+        Ok(Self {
+            program,
+            gateway,
+            directory,
+        })
+    }
+
+    /// Runs `destinations pause` or `destinations resume` for the tenant `a0`.
+    fn switch(&self, command: &str) -> Result<()> {
+        let mut run = Command::new(self.gateway);
+        run.args(["destinations", command, "a0/app"])
+            .current_dir(self.directory.path());
+        match run.stdout(Stdio::null()).status()?.success() {
+            true => Ok(()),
+            false => Err(format!("`destinations {command}` failed").into()),
+        }
+    }
+
+    /// Sends an event for each key as fast as possible. Each of the failing tenants gets `each` consecutive keys.
+    async fn burst(&self, keys: Range<u32>, each: u32) -> Result<()> {
+        let mut senders = JoinSet::new();
+        for offset in 0..CONNECTIONS {
+            let (mut connection, keys) = (connect(self.program.addresses[0]).await?, keys.clone());
+            senders.spawn(async move {
+                for key in keys.skip(offset as usize).step_by(CONNECTIONS as usize) {
+                    while !attempt(
+                        &mut connection,
+                        github_event(&format!("a{}", key / each), key, 0),
+                    )
+                    .await
+                    {
+                        sleep(INTERVAL * 10).await;
+                    }
+                }
+            });
+        }
+        senders.join_all().await;
+        Ok(())
+    }
+}
+
+/// Sends the healthy tenant's events on a fixed schedule until `is_over`. Returns the time at which each was due.
+async fn trickle(address: SocketAddr, is_over: &AtomicBool) -> Result<Vec<Instant>> {
+    let (mut due, mut senders, began) = (Vec::new(), JoinSet::new(), Instant::now());
+    for key in (0..).take_while(|_| !is_over.load(Relaxed)) {
+        due.push(began + INTERVAL * key);
+        sleep_until(began + INTERVAL * key).await;
+        senders.spawn(async move {
+            let connection = connect(address).await;
+            attempt(&mut connection.ok()?, github_event("b", key, 0))
+                .await
+                .then_some(())
+        });
+    }
+    match senders.join_all().await.contains(&None) {
+        true => Err("an event of the healthy tenant was not accepted".into()),
+        false => Ok(due),
+    }
+}
+
+/// Returns the delays of the healthy tenant's events during the burst, and the time that the recovery took.
+async fn round(
+    gateway: &str,
+    behavior: Behavior,
+    failing: u32,
+) -> Result<(Vec<Duration>, Duration)> {
+    let (socket, listener) = (
+        TcpSocket::new_v4()?,
+        TcpListener::bind("127.0.0.1:0").await?,
+    );
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    let site = Site::start(
+        gateway,
+        "",
+        (failing, socket.local_addr()?),
+        listener.local_addr()?,
+    )?;
+    let (a, b, mut socket) = (
+        Arc::<Application>::default(),
+        Arc::<Application>::default(),
+        Some(socket),
+    );
+    let mut servers = vec![b.serve(listener, Behavior::Healthy)];
+    if let Some(socket) = socket.take_if(|_| behavior != Behavior::Down) {
+        servers.push(a.serve(socket.listen(4096)?, behavior));
+    }
+    let is_over = AtomicBool::new(false);
+    let burst = async {
+        let sent = site.burst(0..BURST, BURST / failing).await;
+        is_over.store(true, Relaxed);
+        sent
+    };
+    let ((), due) = tokio::try_join!(burst, trickle(site.program.addresses[0], &is_over))?;
+    b.receives(u32::try_from(due.len())?, Duration::from_secs(30))
+        .await?;
+    let arrived = b.accepted.lock().expect("no panic").clone();
+
+    let recovered = Instant::now();
+    a.has_recovered.store(true, Relaxed);
+    if let Some(socket) = socket {
+        servers.push(a.serve(socket.listen(4096)?, behavior));
+    }
+    if behavior == Behavior::Gone {
+        site.switch("resume")?;
+    }
+    a.receives(BURST, Duration::from_mins(5)).await?;
+    Ok((
+        arrived.into_iter().map(|(key, at)| at - due[key]).collect(),
+        recovered.elapsed(),
+    ))
+}
+
+/// Measures the delay of a healthy tenant's events while other tenants send a burst to a failing application.
+#[tokio::main]
+pub async fn outages(gateway: &str) -> Result<()> {
+    hookgate_process::limits::raise_open_files();
+    println!(
+        "| the other destination | events of B | p50 ms | p99 ms | maximum ms | recovery s |\n|---|---|---|---|---|---|"
+    );
+    for (name, behavior, failing) in CASES {
+        let (mut delays, mut recovery) = (Vec::new(), Duration::ZERO);
+        for _ in 0..ROUNDS {
+            let (more, recovered) = round(gateway, behavior, failing).await?;
+            delays.extend(more);
+            recovery = recovery.max(recovered);
+        }
+        delays.sort_unstable();
+        let [p50, p99, max] =
+            [50, 99, 100].map(|percent| delays[(delays.len() - 1) * percent / 100].as_millis());
+        println!(
+            "| {name} | {} | {p50} | {p99} | {max} | {:.1} |",
+            delays.len(),
+            recovery.as_secs_f64()
+        );
+    }
+    Ok(())
+}
+
+/// Measures the live rate, and then the memory and the rates of a backlog of `events` events.
+#[tokio::main]
+pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
+    let (listener, application, live) = (
+        TcpListener::bind("127.0.0.1:0").await?,
+        Arc::<Application>::default(),
+        events / 5,
+    );
+    let address = listener.local_addr()?;
+    let site = Site::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
+    let _server = application.serve(listener, Behavior::Healthy);
+    println!(
+        "| phase | events | events/s | highest MiB | parking file MiB |\n|---|---|---|---|---|"
+    );
+    let phase =
+        async |name: &str, count: u32, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
+            let (began, mut highest) = (Instant::now(), 0);
+            eprintln!("{name}");
+            while timeout(Duration::from_secs(1), &mut *work)
+                .await
+                .ok()
+                .transpose()?
+                .is_none()
+            {
+                highest = highest.max(memory(&site.program.process)?);
+            }
+            let rate = f64::from(count) / began.elapsed().as_secs_f64();
+            let file = site
+                .directory
+                .path()
+                .join("parking/parking.redb")
+                .metadata()?
+                .len()
+                >> 20;
+            println!("| {name} | {count} | {rate:.0} | {highest} | {file} |");
+            Result::Ok(())
+        };
+    let hour = Duration::from_hours(1);
+    let deliver = async {
+        site.burst(0..live, u32::MAX).await?;
+        application.receives(live, hour).await
+    };
+    phase("provider to application", live, &mut Box::pin(deliver)).await?;
+    site.switch("pause")?;
+    let fill = async {
+        site.burst(live..live + events, u32::MAX).await?;
+        let admin = site.program.addresses[1];
+        while !hookgate::http::client::get(admin, "/destinations")
+            .await?
+            .1
+            .starts_with(format!("a0/app  paused  {events} ").as_bytes())
+        {
+            sleep(INTERVAL * 10).await;
+        }
+        Ok(())
+    };
+    phase("provider to backlog", events, &mut Box::pin(fill)).await?;
+    site.switch("resume")?;
+    phase(
+        "backlog to application",
+        events,
+        &mut Box::pin(application.receives(live + events, hour)),
+    )
+    .await
+}

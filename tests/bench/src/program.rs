@@ -1,0 +1,105 @@
+//! Starts Hookgate's programs from a configuration, and creates the events that they accept.
+
+use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Full;
+
+use crate::decision::{SECRET, SIGNATURE, signature};
+use crate::queue::Result;
+
+/// The unit of CPU time in `/proc`.
+const TICK: Duration = Duration::from_millis(10);
+
+pub const HEAD: &str =
+    "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n";
+pub const SOURCE: &str = "sources.gh = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n";
+
+/// A running program, which is killed when this value is dropped.
+pub struct Program {
+    pub process: Child,
+    /// The addresses in its `ready:` line.
+    pub addresses: Vec<SocketAddr>,
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+impl Program {
+    pub fn start(program: &str, command: &str, config: &Path, text: &str) -> Result<Self> {
+        std::fs::write(config, text)?;
+        let mut process = Command::new(program)
+            .args([command, "--config"])
+            .arg(config)
+            .envs([("SECRET", SECRET), ("RUST_LOG", "error")])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut ready = String::new();
+        BufReader::new(process.stdout.as_mut().ok_or("no output")?).read_line(&mut ready)?;
+        let addresses: Vec<_> = ready
+            .trim()
+            .split([' ', '/'])
+            .filter_map(|word| word.parse().ok())
+            .collect();
+        match addresses.is_empty() {
+            true => Err(format!("{program} did not start").into()),
+            false => Ok(Self { process, addresses }),
+        }
+    }
+
+    pub fn cpu_time(&self) -> Result<Duration> {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.process.id()))?;
+        // The user and system times are the 12th and 13th fields after the program's name.
+        let fields = stat
+            .rsplit_once(") ")
+            .ok_or("no name")?
+            .1
+            .split(' ')
+            .skip(11)
+            .take(2);
+        Ok(TICK
+            * fields
+                .map(str::parse::<u32>)
+                .sum::<std::result::Result<u32, _>>()?)
+    }
+}
+
+/// Returns a tenant's destination `app` and its route.
+pub fn destination(url: &str) -> String {
+    format!(
+        "destinations.app = {{ url = '{url}', allow_private = true, secrets = ['env:SECRET'] }}\nroutes = [{{ to = ['app'] }}]\n"
+    )
+}
+
+/// Returns a signed GitHub event of 2 KiB for a tenant's [`SOURCE`]. Its id is `KEY-N`.
+pub fn github_event(tenant: &str, key: u32, n: u32) -> Request<Full<Bytes>> {
+    let body = format!(
+        r#"{{"action":"opened","repository":{{"id":{key}}},"n":{n},"text":"{}"}}"#,
+        "x".repeat(1990)
+    );
+    let request = Request::post(format!("/in/{tenant}/gh"))
+        .header("host", "ladder")
+        .header("content-type", "application/json")
+        .header("x-github-event", "issues")
+        .header("x-github-delivery", format!("{key}-{n}"))
+        .header(SIGNATURE, signature(body.as_bytes()));
+    request.body(Full::from(body)).expect("a request")
+}
+
+/// Returns the key and the number of the [`github_event`] that an application has received.
+pub fn event_id(headers: &http::HeaderMap) -> Option<(usize, u32)> {
+    let (key, n) = headers
+        .get("x-github-delivery")?
+        .to_str()
+        .ok()?
+        .split_once('-')?;
+    Some((key.parse().ok()?, n.parse().ok()?))
+}
