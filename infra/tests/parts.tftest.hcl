@@ -186,3 +186,28 @@ run "a_depth_alarm_that_rings_too_late_is_refused" {
 
   expect_failures = [var.thresholds]
 }
+
+# plans.py tests existing tables with the real provider.
+run "a_new_parking_table_starts_with_the_backlog_on" {
+  command = apply
+
+  module {
+    source = "./modules/parking"
+  }
+
+  variables {
+    name        = "hookgate-parking"
+    kms_key_arn = "arn:aws:kms:eu-central-1:123456789012:key/1"
+    tags        = { team = "payments" }
+  }
+
+  assert {
+    condition     = jsondecode(aws_dynamodb_table_item.backlog_default.item) == { pk = { S = "settings" }, sk = { S = "enabled-by-default" }, setting = { S = "true" } }
+    error_message = aws_dynamodb_table_item.backlog_default.item
+  }
+
+  assert {
+    condition     = aws_dynamodb_table.this.tags["team"] == "payments"
+    error_message = "The table lacks the given tags."
+  }
+}

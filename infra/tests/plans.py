@@ -199,6 +199,60 @@ Plan("minimal", fails=True, arguments="""
 """).says("The configuration is too large.*hint: use patterns in routes")
 print("a worker's configuration that is too large is rejected by the first plan")
 
+
+class ParkingTable:
+    """A parking table in the emulator, with its own state. The states of 0.1.0 have no worker."""
+
+    MODULE = INFRA / "modules/parking"
+
+    def __init__(self, name):
+        shutil.rmtree(work, ignore_errors=True)
+        work.mkdir()
+        self.name = name
+        # The module of the releases without a backlog: the same table, without the tag and the item.
+        old = shutil.copytree(self.MODULE, work / "old")
+        (old / "outputs.tf").unlink()
+        table = re.search(r'^resource "aws_dynamodb_table" .*?(?=^  lifecycle)', (old / "main.tf").read_text(), re.M | re.S)[0]
+        (old / "main.tf").write_text(re.sub(r"merge\(var\.tags, .*", "var.tags", table) + "}\n")
+
+    def configure(self, tags, source=MODULE):
+        key = "arn:aws:kms:eu-central-1:123456789012:key/11111111-2222-3333-4444-555555555555"
+        module = {"source": str(source), "name": self.name, "kms_key_arn": key, "tags": tags, "deletion_protection": False}
+        (work / "main.tf.json").write_text(json.dumps({"provider": {"aws": {"region": "eu-central-1"}}, "module": {"parking": module}}))
+        terraform("get")
+
+    def apply(self, *options):
+        """Returns the action for each type of resource that changed."""
+        lines = map(json.loads, terraform("apply", "-json", "-auto-approve", *options).splitlines())
+        return {line["change"]["resource"]["resource_type"]: line["change"]["action"] for line in lines if line["type"] == "planned_change"}
+
+    def backlog_default(self):
+        key = json.dumps({"pk": {"S": "settings"}, "sk": {"S": "enabled-by-default"}})
+        aws = [Path(os.environ.get("CARGO_TARGET_DIR", "target")) / "venv/bin/aws", "--endpoint-url", endpoint, "--region", "eu-central-1"]
+        item = subprocess.check_output([*aws, "dynamodb", "get-item", "--table-name", self.name, "--key", key, "--output", "json"])
+        return json.loads(item)["Item"]["setting"]["S"]
+
+
+ITEM = "aws_dynamodb_table_item"
+for tags in [{}, {"team": "payments"}]:
+    table = ParkingTable(f"parking-{os.getpid()}-{len(tags)}")
+    table.configure(tags, source="./old")
+    table.apply()
+    table.configure(tags)
+    assert (actions := table.apply()) == {ITEM: "create"}, actions
+    assert table.backlog_default() == "false"
+    table.configure(tags | {"stage": "test"})
+    assert (actions := table.apply()) == {"aws_dynamodb_table": "update"}, actions
+    assert "hookgate:backlog-default" not in (work / "terraform.tfstate").read_text()
+print("an existing parking table keeps the backlog off, with or without tags, and when its tags change")
+
+table = ParkingTable(f"parking-{os.getpid()}-new")
+table.configure({})
+table.apply()
+assert table.backlog_default() == "true"
+assert (actions := table.apply()) == {}, actions
+print("a new parking table starts with the backlog on, and the next plan is empty")
+
 # The commands for the cache's token, with `aws` and `terraform` only saying how they were called.
 commands = re.search(r"```sh\n(.*?)```", (INFRA / "modules/cache/README.md").read_text(), re.S)[1]
 called = subprocess.check_output(["bash", "-ec", f'aws() {{ echo "$*"; }}; terraform() {{ echo "$*"; }}\n{commands}'], text=True)

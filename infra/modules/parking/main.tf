@@ -1,5 +1,5 @@
-# The table for events that have not been delivered yet. It stores parked keys with their events, the progress of partly
-# delivered events, and the audit log of operator actions.
+# The table for events that have not been delivered yet. It stores the destinations' backlogs and pauses, parked keys with
+# their events, the progress of partly delivered events, and the audit log of operator actions.
 #
 # Time to live only removes the records of completed events. Parked events stay until an operator acts on them.
 
@@ -11,7 +11,7 @@ resource "aws_dynamodb_table" "this" {
   hash_key                    = "pk"
   range_key                   = "sk"
   deletion_protection_enabled = var.deletion_protection
-  tags                        = var.tags
+  tags                        = merge(var.tags, { "hookgate:backlog-default" = "on" })
 
   attribute {
     name = "pk"
@@ -35,6 +35,31 @@ resource "aws_dynamodb_table" "this" {
   server_side_encryption {
     enabled     = true
     kms_key_arn = var.kms_key_arn
+  }
+
+  lifecycle {
+    # Only a table that this resource creates gets the tag. It is never added to an existing or imported table.
+    ignore_changes = [tags["hookgate:backlog-default"]]
+  }
+}
+
+# Turns the backlog on in a new table. An existing table may still be used by workers of a release without a backlog, so
+# it gets "false". `hookgate-worker migrate` writes another item, `enabled`, which takes precedence over this one.
+resource "aws_dynamodb_table_item" "backlog_default" {
+  # Unlike `name`, `id` is unknown while the table is being replaced, so the item is replaced with it.
+  table_name = aws_dynamodb_table.this.id
+  hash_key   = aws_dynamodb_table.this.hash_key
+  range_key  = aws_dynamodb_table.this.range_key
+
+  item = jsonencode({
+    pk      = { S = "settings" }
+    sk      = { S = "enabled-by-default" }
+    setting = { S = tostring(try(aws_dynamodb_table.this.tags["hookgate:backlog-default"], null) == "on") }
+  })
+
+  lifecycle {
+    # Adding or removing the tag later must not turn the backlog on or off.
+    ignore_changes = [item]
   }
 }
 

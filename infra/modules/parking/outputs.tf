@@ -1,6 +1,9 @@
 output "table" {
   description = "The table's name, for `parking.table`."
   value       = aws_dynamodb_table.this.name
+
+  # The first workers must find the setting when they start.
+  depends_on = [aws_dynamodb_table_item.backlog_default]
 }
 
 output "arn" {

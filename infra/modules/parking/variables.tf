@@ -9,7 +9,7 @@ variable "kms_key_arn" {
 }
 
 variable "deletion_protection" {
-  description = "Enables deletion protection. Deleting the table loses all parked events, because their messages are no longer in the queue."
+  description = "Enables deletion protection. Deleting the table loses all backlogs and parked events, because their messages are no longer in the queue."
   type        = bool
   default     = true
 }
