@@ -331,7 +331,7 @@ run "the_workers_http_settings_and_max_age_are_passed_on" {
   }
 }
 
-run "a_max_age_as_long_as_the_retention_is_rejected" {
+run "a_max_age_as_long_as_the_retention_is_only_a_warning" {
   command = plan
 
   variables {
@@ -343,10 +343,10 @@ run "a_max_age_as_long_as_the_retention_is_rejected" {
     }
   }
 
-  expect_failures = [terraform_data.max_age]
+  expect_failures = [check.max_age]
 }
 
-run "too_few_receives_for_max_age_are_rejected" {
+run "too_few_receives_for_max_age_are_only_a_warning" {
   command = plan
 
   variables {
@@ -360,7 +360,7 @@ run "too_few_receives_for_max_age_are_rejected" {
     }
   }
 
-  expect_failures = [terraform_data.max_age]
+  expect_failures = [check.max_age]
 }
 
 run "a_retention_below_the_default_max_age_is_only_a_warning" {
@@ -376,7 +376,7 @@ run "a_retention_below_the_default_max_age_is_only_a_warning" {
     }
   }
 
-  expect_failures = [check.default_max_age]
+  expect_failures = [check.max_age]
 }
 
 run "too_few_receives_for_the_default_max_age_are_only_a_warning" {
@@ -392,5 +392,5 @@ run "too_few_receives_for_the_default_max_age_are_only_a_warning" {
     }
   }
 
-  expect_failures = [check.default_max_age]
+  expect_failures = [check.max_age]
 }
