@@ -74,12 +74,12 @@ output "worker_configuration" {
 }
 
 output "worker_parked_configuration" {
-  description = "The worker configuration without secrets, which is sufficient for `hookgate-worker parked` and `replay`."
+  description = "The worker configuration without secrets, which is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = one(module.worker[*].parked_toml)
 }
 
 output "worker_operator_policy" {
-  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked` and `replay`."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = one(module.worker[*].operator_policy)
 }
 
@@ -104,7 +104,7 @@ output "worker_security_group_id" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and `relay`. A service without a database has no entry."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
   value       = merge({}, module.worker[*].migrate_tasks...)
 }
 

@@ -154,7 +154,7 @@ variable "redis" {
 }
 
 variable "retention_seconds" {
-  description = "How long the queue retains a message that has not been consumed. With the worker, it must be longer than `worker.retry.max_age` (3 days by default)."
+  description = "How long the queue retains a message that has not been consumed. While the worker's backlog is off, it should be longer than `worker.retry.max_age` (3 days by default)."
   type        = number
   default     = 345600
 }
@@ -166,7 +166,7 @@ variable "dead_letter_retention_seconds" {
 }
 
 variable "max_receive_count" {
-  description = "Number of receives before a message moves to the dead-letter queue. Default: 3, or 100 with the worker. The worker counts attempts itself, and receives a waiting message again after each restart and every 12 hours, so it needs one receive per 12 hours of `worker.retry.max_age`, plus 10."
+  description = "Number of receives before a message moves to the dead-letter queue. Default: 3, or 100 with the worker. The worker counts attempts itself. While its backlog is off, it receives a waiting message again after each restart and every 12 hours, so it needs one receive per 12 hours of `worker.retry.max_age`, plus 10."
   type        = number
   default     = null
 }
@@ -470,6 +470,7 @@ variable "worker" {
       oldest_message_seconds = optional(number, 300)
       lag_messages           = optional(number, 1000)
       circuit_open_minutes   = optional(number, 5)
+      backlog_oldest_seconds = optional(number, 300)
       parked_events          = optional(number, 0)
       parked_oldest_seconds  = optional(number, 0)
     }), {})

@@ -41,15 +41,17 @@ labels_of = {
     name: set(re.findall(r"^    (\w+):", body, re.M))
     for name, body in re.findall(r"^struct (\w+Labels) \{\n(.*?)^\}", worker_telemetry, re.M | re.S)
 }
-types = dict(re.findall(r"^    (\w+): ((?:Family<.*>|Counter|Gauge)),$", worker_telemetry, re.M))
 worker_metrics = {}
-for name, unit, field in re.findall(
-    r'to\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)\.clone\(\),?\s*\)', worker_telemetry
-):
-    name = "_".join(filter(None, [prefix, name, unit.lower()])) + ("_total" if "Counter" in types[field] else "")
-    worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in types[field]), set())
-if len(worker_metrics) != worker_telemetry.count("to.register"):
-    sys.exit("consumer/src/telemetry.rs registers metrics that cannot be read\nhint: compare this script with it")
+for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs"]:
+    types = dict(re.findall(r"^    (\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
+    registered = re.findall(
+        r'to\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)\.clone\(\),?\s*\)', text(file)
+    )
+    if len(registered) != text(file).count("to.register"):
+        sys.exit(f"{file} registers metrics that cannot be read\nhint: compare this script with it")
+    for name, unit, field in registered:
+        name = "_".join(filter(None, [prefix, name, unit.lower()])) + ("_total" if "Counter" in types[field] else "")
+        worker_metrics[name] = next((labels for of, labels in labels_of.items() if of in types[field]), set())
 
 used = set()
 for file in (root / "infra").rglob("*.tf"):

@@ -352,6 +352,7 @@ run "there_is_an_alarm_for_each_destination_and_for_each_thing_that_can_go_wrong
       for name in [
         "worker-parked", "worker-oldest-message", "worker-lag", "worker-pull-failures", "worker-stopped", "worker-no-metrics",
         "worker-parked-events", "worker-parked-oldest", "worker-parking-failures", "worker-circuit-open-billing", "worker-circuit-open-builds",
+        "worker-backlog-oldest-billing", "worker-backlog-oldest-builds",
       ] : name => "hookgate-${name}"
     }
     error_message = jsonencode(output.alarm_names)
@@ -370,6 +371,9 @@ run "there_is_an_alarm_for_each_destination_and_for_each_thing_that_can_go_wrong
       worker-no-metrics           = "Hookgate hookgate_worker_in_flight {\"service\":\"hookgate-worker\"}"
       worker-circuit-open-billing = "Hookgate hookgate_worker_circuit_open {\"destination\":\"billing\",\"service\":\"hookgate-worker\"}"
       worker-circuit-open-builds  = "Hookgate hookgate_worker_circuit_open {\"destination\":\"builds\",\"service\":\"hookgate-worker\"}"
+
+      worker-backlog-oldest-billing = "Hookgate hookgate_worker_backlog_oldest_seconds {\"destination\":\"billing\",\"service\":\"hookgate-worker\"}"
+      worker-backlog-oldest-builds  = "Hookgate hookgate_worker_backlog_oldest_seconds {\"destination\":\"builds\",\"service\":\"hookgate-worker\"}"
     }
     error_message = "An alarm watches an unexpected metric."
   }
@@ -405,6 +409,43 @@ run "raised_thresholds_leave_the_alarm_on_the_first_parked_key" {
   }
 }
 
+run "each_backlog_has_an_alarm_on_its_age" {
+  command = apply
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    thresholds = { backlog_oldest_seconds = 3600 }
+  }
+
+  # Every task reports the same age, so a sum would multiply it.
+  assert {
+    condition = alltrue([
+      for alarm in [for name in ["billing", "builds"] : aws_cloudwatch_metric_alarm.this["worker-backlog-oldest-${name}"]] :
+      alarm.threshold == 3600 && flatten([for query in alarm.metric_query : query.metric[*].stat]) == ["Maximum"]
+    ])
+    error_message = "A backlog's alarm ignores the threshold, or does not use the maximum."
+  }
+}
+
+run "a_worker_without_a_database_has_a_migrate_task" {
+  command = apply
+
+  module {
+    source = "./modules/worker"
+  }
+
+  assert {
+    condition = (
+      keys(output.migrate_tasks) == ["worker"] &&
+      jsondecode(output.migrate_tasks.worker).overrides.containerOverrides == [{ name = "worker", command = ["migrate", "--config", "env:WORKER_CONFIG"] }]
+    )
+    error_message = jsonencode(output.migrate_tasks)
+  }
+}
+
 run "the_collector_reads_the_loopback_interface_and_keeps_what_alarms_are_made_of" {
   command = apply
 
@@ -420,7 +461,9 @@ run "the_collector_reads_the_loopback_interface_and_keeps_what_alarms_are_made_o
   assert {
     condition = anytrue([
       for declaration in yamldecode(jsondecode(aws_ecs_task_definition.this.container_definitions)[1].environment[0].value).exporters.awsemf.metric_declarations :
-      declaration.dimensions == [["service", "destination"]] && declaration.metric_name_selectors == ["^hookgate_worker_circuit_open$", "^hookgate_worker_destination_paused$"]
+      declaration.dimensions == [["service", "destination"]] && declaration.metric_name_selectors == [
+        for name in ["circuit_open", "destination_paused", "backlog_events", "backlog_oldest_seconds"] : "^hookgate_worker_${name}$"
+      ]
     ])
     error_message = jsondecode(aws_ecs_task_definition.this.container_definitions)[1].environment[0].value
   }

@@ -44,3 +44,9 @@ output "task_policy" {
   description = "IAM policy of the gateways' task role. An operator needs the same permissions to run `hookgate claims`."
   value       = module.hookgate.task_policy
 }
+
+# The upgrade steps in docs/operations/aws.md use this output.
+output "migrate_tasks" {
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`."
+  value       = module.hookgate.migrate_tasks
+}

@@ -5,7 +5,7 @@ locals {
   queue   = { QueueName = var.queue_name }
   service = { service = local.service_name }
 
-  alarms = merge(local.worker_alarms, local.circuit_alarms, local.relay_alarms...)
+  alarms = merge(local.worker_alarms, local.circuit_alarms, local.backlog_alarms, local.relay_alarms...)
 
   # An alarm fires when `expression`, computed from `metrics`, exceeds `above` for `minutes` minutes. `page` is its
   # heading in docs/operations/alarms.md, `what` is the description, and `missing` says how to treat missing data.
@@ -48,7 +48,7 @@ locals {
     }
     worker-oldest-message = {
       page       = "worker-oldest-message"
-      what       = "The oldest message has been waiting for more than ${var.thresholds.oldest_message_seconds} s. A destination is down or slow, or there are too few workers."
+      what       = "The oldest message has been waiting for more than ${var.thresholds.oldest_message_seconds} s. There are too few workers, the only destination is slow, or the backlog is off and a destination is down or slow."
       above      = var.thresholds.oldest_message_seconds
       minutes    = 5
       missing    = "notBreaching"
@@ -86,7 +86,7 @@ locals {
     }
     worker-no-metrics = {
       page       = "worker-no-metrics"
-      what       = "The workers are not reporting metrics, so the alarms on parked keys and circuit breakers cannot fire."
+      what       = "The workers are not reporting metrics, so the alarms on parked keys, backlogs and circuit breakers cannot fire."
       above      = 0
       minutes    = 5
       missing    = "breaching"
@@ -105,6 +105,19 @@ locals {
       missing    = "notBreaching"
       expression = "open"
       metrics    = { open = [var.metrics_namespace, "hookgate_worker_circuit_open", "Maximum", merge(local.service, { destination = name })] }
+    }
+  }
+
+  # The queue alarms do not see events that have moved to a backlog.
+  backlog_alarms = {
+    for name in local.destinations_of.worker : "worker-backlog-oldest-${name}" => {
+      page       = "worker-backlog-oldest"
+      what       = "An event has been in the backlog of the destination ${name} for more than ${var.thresholds.backlog_oldest_seconds} s. The destination is down, slow or paused, or an event keeps failing."
+      above      = var.thresholds.backlog_oldest_seconds
+      minutes    = 5
+      missing    = "notBreaching"
+      expression = "age"
+      metrics    = { age = [var.metrics_namespace, "hookgate_worker_backlog_oldest_seconds", "Maximum", merge(local.service, { destination = name })] }
     }
   }
 

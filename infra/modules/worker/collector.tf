@@ -8,13 +8,19 @@
 locals {
   # Exported metrics, grouped by the label that they keep in addition to `service`.
   metrics = {
-    "outcome"     = ["hookgate_worker_events_total"]
-    "destination" = ["hookgate_worker_circuit_open", "hookgate_worker_destination_paused"]
+    "outcome" = ["hookgate_worker_events_total"]
+    "destination" = [
+      "hookgate_worker_circuit_open",
+      "hookgate_worker_destination_paused",
+      "hookgate_worker_backlog_events",
+      "hookgate_worker_backlog_oldest_seconds",
+    ]
     "" = [
       "hookgate_worker_pull_failures_total",
       "hookgate_worker_parking_failures_total",
       "hookgate_worker_receipts_lost_total",
       "hookgate_worker_in_flight",
+      "hookgate_worker_backlog_enabled",
       "hookgate_worker_parked_keys",
       "hookgate_worker_parked_events",
       "hookgate_worker_parked_oldest_seconds",

@@ -1,4 +1,4 @@
-# Access to existing PostgreSQL databases, and the one-off tasks that migrate them.
+# Access to existing PostgreSQL databases, and the one-off tasks that migrate them and the parking table.
 #
 # The services do not migrate at startup. Their database role need not own the schema, and a database outage must not
 # keep new tasks from delivering to the other destinations.
@@ -18,6 +18,7 @@ locals {
 
   task_definitions = { worker = aws_ecs_task_definition.this.arn, relay = one(aws_ecs_task_definition.relay[*].arn) }
 
+  # The worker always has a task, because `migrate` also turns the backlog on.
   migrate_tasks = {
     for service, names in local.databases_of : service => jsonencode({
       cluster         = var.cluster_arn
@@ -28,7 +29,7 @@ locals {
         awsvpcConfiguration = { subnets = var.task_subnet_ids, securityGroups = [aws_security_group.worker.id], assignPublicIp = "DISABLED" }
       }
       overrides = { containerOverrides = [{ name = service, command = ["migrate", "--config", "env:WORKER_CONFIG"] }] }
-    }) if length(names) > 0
+    }) if service == "worker" || length(names) > 0
   }
 }
 

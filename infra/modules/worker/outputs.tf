@@ -4,7 +4,7 @@ output "toml" {
 }
 
 output "parked_toml" {
-  description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate-worker parked` and `replay`."
+  description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = local.parked_toml
 }
 
@@ -39,7 +39,7 @@ output "task_policy" {
 }
 
 output "operator_policy" {
-  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked` and `replay`."
+  description = "IAM policy (JSON) that an operator needs to run `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = jsonencode({ Version = "2012-10-17", Statement = module.parking.statements })
 }
 
@@ -64,7 +64,7 @@ output "relay_task_policy" {
 }
 
 output "migrate_tasks" {
-  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and `relay`. A service without a database has no entry."
+  description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`, keyed by `worker` and, with a relay, `relay`. The worker's task also turns the backlog on."
   value       = local.migrate_tasks
 }
 
@@ -79,7 +79,7 @@ output "alarm_names" {
 }
 
 output "max_age_seconds" {
-  description = "`retry.max_age` in seconds. The queue must retain messages for longer than this."
+  description = "`retry.max_age` in seconds. While the backlog is off, the queue must retain messages for longer than this."
   value       = module.max_age.seconds
 
   precondition {

@@ -404,7 +404,7 @@ variable "queue" {
 }
 
 variable "retry" {
-  description = "Retry settings (see `[retry]` in docs/reference/worker.md). The queue must retain messages for longer than `max_age`, which is 3 days by default."
+  description = "Retry settings (see `[retry]` in docs/reference/worker.md). While the backlog is off, the queue must retain messages for longer than `max_age`, which is 3 days by default."
   type = object({
     attempts = optional(number)
     first    = optional(string)
@@ -444,7 +444,7 @@ variable "table_name" {
 }
 
 variable "deletion_protection" {
-  description = "Enables deletion protection for the parking table. Deleting the table loses all parked events, because their messages are no longer in the queue."
+  description = "Enables deletion protection for the parking table. Deleting the table loses all backlogs and parked events, because their messages are no longer in the queue."
   type        = bool
   default     = true
 }
@@ -489,11 +489,12 @@ variable "alarm_actions" {
 }
 
 variable "thresholds" {
-  description = "Alarm thresholds. `circuit_open_minutes` is how long a destination's circuit breaker must stay open. Raise `parked_events` and `parked_oldest_seconds` above 0 to get a second notification when parked events pile up or are forgotten."
+  description = "Alarm thresholds. `circuit_open_minutes` is how long a destination's circuit breaker must stay open. `backlog_oldest_seconds` is how long an event may wait in a destination's backlog. Raise `parked_events` and `parked_oldest_seconds` above 0 to get a second notification when parked events pile up or are forgotten."
   type = object({
     oldest_message_seconds = optional(number, 300)
     lag_messages           = optional(number, 1000)
     circuit_open_minutes   = optional(number, 5)
+    backlog_oldest_seconds = optional(number, 300)
     parked_events          = optional(number, 0)
     parked_oldest_seconds  = optional(number, 0)
   })
