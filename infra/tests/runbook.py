@@ -115,6 +115,14 @@ def until_parked(events):
     until(f"{events} events are parked", lambda: set(workers.values("hookgate_worker_parked_events")[1:]) == {events})
 
 
+def until_backlog(events):
+    until(f"the backlog has {events} events", lambda: set(workers.values("hookgate_worker_backlog_events", destination="shop")[1:]) == {events})
+
+
+def until_paused():
+    until("all workers have paused", lambda: set(workers.values("hookgate_worker_destination_paused", destination="shop")[1:]) == {1})
+
+
 def ended(*outcomes):
     return sum(sum(workers.values("hookgate_worker_events_total", outcome=outcome)) for outcome in outcomes)
 
@@ -122,7 +130,7 @@ def ended(*outcomes):
 def until_counted():
     """Waits until the workers have counted as many effects as the destination, and returns that number."""
     effects = sum(map(len, shop.taken.values()))
-    until(f"{effects} effects are counted", lambda: ended("done", "retried") == effects)
+    until(f"{effects} effects are counted", lambda: ended("done", "drained", "retried") == effects)
     return effects
 
 
@@ -149,32 +157,32 @@ def a_destination_is_down_for_a_day():
     shop.answer = lambda event: 503
     sent = {customer: orders(customer, 3) for customer in ["cat", "dan"]}
     alarms.expect("worker-circuit-open-shop")
-    told = json.loads(book.type("get-queue-attributes"))["Attributes"]
-    assert told.pop("MessageRetentionPeriod") == "345600" and sum(map(int, told.values())) == 6, told
+    until_backlog(6)
+    shop.repair()
+    for customer, ids in sent.items():
+        shop.expect(customer, ids)
+    return "events wait in the backlog through 503, and drain in order"
+
+
+def a_destination_is_paused():
     shop.answer = lambda event: 410
-    until("it is paused", lambda: max(workers.values("hookgate_worker_destination_paused", destination="shop")) == 1)
-    book.type("update-service")
+    eve = orders("eve", 3)
+    until_paused()
     workers.stop()
     shop.repair()
     workers.start()
-    for customer, ids in sent.items():
-        shop.expect(customer, ids)
-
-    # To park its events.
-    until_counted()
-    workers.stop()
-    config = workers.environment["WORKER_CONFIG"]
-    workers.environment["WORKER_CONFIG"] = config.split("[destinations.shop]")[0] + '[[routes]]\ntenant = "-"\nto = []\n'
-    workers.start()
-    eve = orders("eve", 3)
-    until_parked(3)
-    workers.stop()
-    workers.environment["WORKER_CONFIG"] = config
-    workers.start()
-    book.title = "Replaying a week"
-    book.type("--rate")
+    until_paused()
+    until_backlog(3)
+    book.type("resume", NAME="shop")
     shop.expect("eve", eve)
-    return "events wait through 503, 410 and a restart, or are parked without their destination; all come in order"
+
+    book.type("pause", NAME="shop")
+    until_paused()
+    eve += orders("eve", 3, first=3)
+    until_backlog(3)
+    book.type("resume", NAME="shop")
+    shop.expect("eve", eve)
+    return "a pause by 410 outlasts a restart; after it and after an operator's pause, events drain in order"
 
 
 def the_dead_letter_queue_fills():
@@ -312,6 +320,7 @@ try:
         "The worker's role": the_role_has_no_other_rights,
         "A key is parked": a_key_is_parked,
         "A destination is down for a day": a_destination_is_down_for_a_day,
+        "A destination is paused": a_destination_is_paused,
         "The dead-letter queue fills": the_dead_letter_queue_fills,
         "Replaying a week": replaying_a_week,
         "Suspected loss": suspected_loss,
