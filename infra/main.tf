@@ -131,6 +131,8 @@ module "configuration" {
   source = "./modules/configuration"
 
   tenants                       = var.tenants
+  limits                        = var.limits
+  tenant_limits                 = var.tenant_limits
   table                         = local.uses_redis ? null : module.claims[0].table
   queue_url                     = module.queue.url
   max_message_bytes             = module.queue.max_message_bytes
@@ -221,6 +223,7 @@ module "observability" {
   queue_name           = module.queue.name
   dead_letter_name     = module.queue.dead_letter_name
   high_water           = var.pressure.high_water
+  has_rate_limit       = module.configuration.has_rate_limit
   table                = local.uses_redis ? null : module.claims[0].table
   cache_member_ids     = local.uses_redis ? module.cache[0].member_ids : []
   load_balancer        = var.load_balancer

@@ -139,7 +139,7 @@ if sources != reference["tenants.TENANT.sources.SOURCE"]:
     problems.append(f"modules/configuration: a source's keys are not those of docs/reference/configuration.md: {sorted(odd)}")
 for variable, section in [("server", "server"), ("plugins", "plugins"), ("sqs", "queue.sqs"), ("pressure", "queue.pressure")]:
     same(f"modules/configuration {variable}", fields(variable, variables), reference[section], "docs/reference/configuration.md")
-for variable in ["tenants", "server", "plugins", "sqs", "pressure"]:
+for variable in ["tenants", "limits", "tenant_limits", "server", "plugins", "sqs", "pressure"]:
     if fields(variable, variables) != fields(variable, text("infra/variables.tf")):
         problems.append(f"infra/variables.tf: `{variable}` has other fields than in modules/configuration")
 if fields("thresholds", text("infra/modules/observability/variables.tf")) != fields("thresholds", text("infra/variables.tf")):
@@ -155,6 +155,12 @@ def keys_of(struct, file):
     pairs = re.findall(r'(?:rename = "(\w+)"\)\]\n\s*)?pub(?:\([\w: ]+\))? (\w+):', body)
     return {renamed or name for renamed, name in pairs}
 
+
+# `max_backlog` needs `[parking]` in the gateway's configuration, which the module does not write.
+for variable in ["limits", "tenant_limits"]:
+    odd = fields(variable, variables) ^ (keys_of("Limits", "gateway/src/config/limits.rs") - {"max_backlog"})
+    if odd:
+        problems.append(f"modules/configuration: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 
 shapes = "consumer/src/config/file.rs"
 worker_keys = {

@@ -75,10 +75,13 @@ locals {
   section_tables = [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0]
   source_tables  = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]
 
-  toml = join("\n", concat(local.section_tables, local.source_tables))
+  # Gateways reload these tables without a restart.
+  tenant_tables = concat(local.limit_tables, local.source_tables)
+
+  toml = join("\n", concat(local.section_tables, local.tenant_tables))
 
   # The first plan knows the sources but not the queue URL, so the size check cannot use the complete text.
-  source_bytes = length(jsonencode(join("\n", local.source_tables)))
+  source_bytes = length(jsonencode(join("\n", local.tenant_tables)))
   secret_bytes = length(jsonencode([for name in local.needed : { name = name, valueFrom = "arn:aws:secretsmanager:us-east-1:123456789012:secret:a-123456" }]))
 
   # A task definition is limited to 65536 bytes. The other sections, the two containers and the collector's settings use

@@ -23,6 +23,11 @@ output "toml" {
   }
 
   precondition {
+    condition     = length(local.invalid_limits) == 0
+    error_message = "Invalid limits: ${join(", ", local.invalid_limits)}.\nhint: `rate` is a number per second or a string such as \"600/m\", `burst` is a whole number above 0, and `max_body` is a size above 0, such as \"64KiB\"."
+  }
+
+  precondition {
     condition     = var.in_s3 || local.source_bytes + local.secret_bytes <= local.most_source_bytes
     error_message = "${length(local.sources)} sources and ${length(local.needed)} secrets need at least ${local.source_bytes + local.secret_bytes} bytes in the task definition, but only ${local.most_source_bytes} bytes of its 64 KiB are available.\nhint: set configuration_object to store the configuration in S3, and name secrets by reference, as \"secretsmanager:NAME\"."
   }
@@ -36,6 +41,11 @@ output "claim_ttl_seconds" {
 output "low_water" {
   description = "Queue depth at which the gateways start to reject events from tenants that exceed their fair share."
   value       = local.low_water
+}
+
+output "has_rate_limit" {
+  description = "Whether `limits` or `tenant_limits` sets a `rate` above 0."
+  value       = anytrue([for limits in values(local.limits) : can(regex("^[^/]*[1-9]", limits.rate))])
 }
 
 output "needed_variables" {
@@ -59,6 +69,6 @@ output "references" {
 }
 
 output "sections_digest" {
-  description = "Digest of the configuration without the tenants. When it changes, the gateways must be restarted."
+  description = "Digest of the configuration without the tenants and their limits. When it changes, the gateways must be restarted."
   value       = sha256(join("\n", local.section_tables))
 }

@@ -45,6 +45,31 @@ variable "tenants" {
   }
 }
 
+variable "limits" {
+  description = "Default limits of each tenant, for the `[limits]` section (see docs/guides/limits.md). `rate` is a number of new events per second, or a string such as `600/m`. `rate` and `burst` apply to each gateway task separately."
+  type = object({
+    rate     = optional(string)
+    burst    = optional(number)
+    max_body = optional(string)
+  })
+  default = {}
+}
+
+variable "tenant_limits" {
+  description = "Overrides of `limits`, keyed by tenant name. A tenant's `rate` also replaces the default `burst`, and `rate = 0` means no limit."
+  type = map(object({
+    rate     = optional(string)
+    burst    = optional(number)
+    max_body = optional(string)
+  }))
+  default = {}
+
+  validation {
+    condition     = length(setsubtract(keys(var.tenant_limits), keys(var.tenants))) == 0
+    error_message = "tenant_limits names unknown tenants: ${join(", ", setsubtract(keys(var.tenant_limits), keys(var.tenants)))}.\nhint: use the keys of `tenants`."
+  }
+}
+
 variable "table" {
   description = "Name of the DynamoDB claim table. Required unless `redis` is set."
   type        = string

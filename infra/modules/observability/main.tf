@@ -78,7 +78,7 @@ locals {
       }
     }
     refusals-429 = {
-      what       = "More than ${var.thresholds.percent_429} % of deliveries are rejected because the backlog is too large."
+      what       = "More than ${var.thresholds.percent_429} % of deliveries are rejected because ${var.has_rate_limit ? "a tenant exceeds its rate or the queue is too deep" : "the backlog is too large"}."
       above      = var.thresholds.percent_429
       minutes    = 3
       missing    = "notBreaching"

@@ -18,6 +18,12 @@ variable "high_water" {
   type        = number
 }
 
+variable "has_rate_limit" {
+  description = "Whether any tenant has a `rate`. The description of the alarm `refusals-429` then names it as a possible cause."
+  type        = bool
+  default     = false
+}
+
 variable "table" {
   description = "Name of the claim table, if claims are stored in DynamoDB."
   type        = string
