@@ -118,6 +118,34 @@ module "queue" {
   tags                          = var.tags
 }
 
+# The claim TTL and the message size limit are derived from the shared queue, so these queues must have its settings.
+module "separate_queue" {
+  source   = "./modules/queue"
+  for_each = var.separate_queues
+
+  name                          = "${var.name}-events-${each.key}"
+  retention_seconds             = var.retention_seconds
+  dead_letter_retention_seconds = var.dead_letter_retention_seconds
+  max_receive_count             = module.queue.max_receive_count
+  visibility_timeout_seconds    = var.visibility_timeout_seconds
+  kms_key_arn                   = local.kms_key_arn
+  tags                          = var.tags
+}
+
+locals {
+  # The shared queue's IAM statements, extended to the resources of all queues. A policy may not repeat a `Sid`.
+  queue_statements = {
+    for output in ["gateway_statements", "consumer_statements"] : output => [
+      for shared in module.queue[output] : merge(shared, {
+        Resource = distinct(flatten([
+          shared.Resource,
+          [for queue in module.separate_queue : [for statement in queue[output] : statement.Resource if statement.Sid == shared.Sid]],
+        ]))
+      })
+    ]
+  }
+}
+
 module "secrets" {
   source = "./modules/secrets"
 
@@ -135,6 +163,7 @@ module "configuration" {
   tenant_limits                 = var.tenant_limits
   table                         = local.uses_redis ? null : module.claims[0].table
   queue_url                     = module.queue.url
+  separate_queues               = { for name, queue in var.separate_queues : name => { url = module.separate_queue[name].url, tenants = queue.tenants } }
   max_message_bytes             = module.queue.max_message_bytes
   retention_seconds             = module.queue.retention_seconds
   dead_letter_retention_seconds = module.queue.dead_letter_retention_seconds
@@ -204,7 +233,7 @@ module "service" {
   configuration_object       = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
   secret_arns                = { for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }
   secret_key_arns            = var.secret_key_arns
-  task_statements            = concat(flatten(module.claims[*].gateway_statements), module.queue.gateway_statements, module.fetched.gateway_statements)
+  task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements)
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
   drop_invalid_headers       = coalesce(var.drop_invalid_headers, !local.reads_invalid_headers)
@@ -222,6 +251,7 @@ module "observability" {
   name                 = var.name
   queue_name           = module.queue.name
   dead_letter_name     = module.queue.dead_letter_name
+  separate_queues      = module.separate_queue
   high_water           = var.pressure.high_water
   has_rate_limit       = module.configuration.has_rate_limit
   table                = local.uses_redis ? null : module.claims[0].table
@@ -260,6 +290,7 @@ module "worker" {
   queue_name           = module.queue.name
   dead_letter_url      = module.queue.dead_letter_url
   dead_letter_arn      = module.queue.dead_letter_arn
+  separate_queues      = module.separate_queue
   destinations         = var.worker.destinations
   destination_key_arns = var.worker.destination_key_arns
   databases            = var.worker.databases

@@ -43,9 +43,14 @@ output "dead_letter_queue_url" {
   value       = module.queue.dead_letter_url
 }
 
+output "separate_queues" {
+  description = "The `url`, `arn` and `dead_letter_url` of each separate queue, keyed by name. Your own consumers must read these queues too."
+  value       = { for name, queue in module.separate_queue : name => { url = queue.url, arn = queue.arn, dead_letter_url = queue.dead_letter_url } }
+}
+
 output "consumer_policy" {
-  description = "IAM policy (JSON) with the permissions that a queue consumer needs."
-  value       = module.queue.consumer_policy
+  description = "IAM policy (JSON) with the permissions that a consumer needs on the shared queue and all separate queues."
+  value       = jsonencode({ Version = "2012-10-17", Statement = local.queue_statements.consumer_statements })
 }
 
 output "task_role_arn" {

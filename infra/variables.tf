@@ -173,6 +173,30 @@ variable "redis" {
   }
 }
 
+variable "separate_queues" {
+  description = "Further queues for chosen `tenants`, keyed by name, with the same settings as the shared queue. Other tenants use the shared queue. Removing an entry deletes its messages, so first set `tenants = []` and wait until the queue is empty (see docs/operations/aws.md)."
+  type        = map(object({ tenants = set(string) }))
+  default     = {}
+  nullable    = false
+
+  validation {
+    # The queue module allows 70 characters. The deployment's name and `-events-` need up to 34 of them.
+    condition     = alltrue([for name in keys(var.separate_queues) : can(regex("^[a-z0-9][a-z0-9-]{0,35}$", name))])
+    error_message = "Invalid names in separate_queues: ${join(", ", [for name in keys(var.separate_queues) : name if !can(regex("^[a-z0-9][a-z0-9-]{0,35}$", name))])}.\nhint: use 1 to 36 lower-case letters, digits and hyphens, and do not start with a hyphen."
+  }
+
+  validation {
+    condition     = !anytrue([for name in keys(var.separate_queues) : endswith("-${name}", "-dead")])
+    error_message = "A name in separate_queues is `dead` or ends with `-dead`, which is reserved for dead-letter queues.\nhint: choose another name."
+  }
+
+  validation {
+    # Each queue adds up to 250 bytes to a role's policy, which is limited to 10240 bytes.
+    condition     = length(var.separate_queues) <= 20
+    error_message = "There are ${length(var.separate_queues)} separate queues, but the maximum is 20, because the roles' policies list every queue.\nhint: put several tenants in one queue, or use a second deployment."
+  }
+}
+
 variable "retention_seconds" {
   description = "How long the queue retains a message that has not been consumed. While the worker's backlog is off, it should be longer than `worker.retry.max_age` (3 days by default)."
   type        = number

@@ -72,16 +72,20 @@ locals {
 
   order = ["server", "admin", "plugins", "store", "store.dynamodb", "store.redis", "queue", "queue.sqs", "queue.pressure", "aws"]
 
-  section_tables = [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0]
-  source_tables  = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]
+  section_tables = concat(
+    [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0],
+    [for name, queue in var.separate_queues : "[queue.sqs.separate.${name}]\nurl = ${jsonencode(queue.url)}\ntenants = ${jsonencode(queue.tenants)}\n"],
+  )
+  source_tables = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]
 
   # Gateways reload these tables without a restart.
   tenant_tables = concat(local.limit_tables, local.source_tables)
 
   toml = join("\n", concat(local.section_tables, local.tenant_tables))
 
-  # The first plan knows the sources but not the queue URL, so the size check cannot use the complete text.
-  source_bytes = length(jsonencode(join("\n", local.tenant_tables)))
+  # The first plan knows the sources but not the queue URL, so the size check cannot use the complete text. A
+  # separate queue needs more than 100 bytes besides its tenants.
+  source_bytes = length(jsonencode(join("\n", local.tenant_tables))) + sum(concat([0], [for queue in var.separate_queues : 100 + length(jsonencode(queue.tenants))]))
   secret_bytes = length(jsonencode([for name in local.needed : { name = name, valueFrom = "arn:aws:secretsmanager:us-east-1:123456789012:secret:a-123456" }]))
 
   # A task definition is limited to 65536 bytes. The other sections, the two containers and the collector's settings use

@@ -92,6 +92,27 @@ variable "queue_url" {
   type        = string
 }
 
+variable "separate_queues" {
+  description = "The `url` and `tenants` of each separate queue, keyed by name. The queues must have the shared queue's region, retention and maximum message size."
+  type        = map(object({ url = string, tenants = set(string) }))
+  default     = {}
+
+  validation {
+    condition     = alltrue([for name in keys(var.separate_queues) : can(regex("^[a-z0-9][a-z0-9-]{0,62}$", name))])
+    error_message = "A name in separate_queues is invalid.\nhint: use 1 to 63 lower-case letters, digits and hyphens, and do not start with a hyphen."
+  }
+
+  validation {
+    condition     = length(setsubtract(flatten(values(var.separate_queues)[*].tenants), keys(var.tenants))) == 0
+    error_message = "separate_queues names unknown tenants: ${join(", ", setsubtract(flatten(values(var.separate_queues)[*].tenants), keys(var.tenants)))}.\nhint: use the keys of `tenants`."
+  }
+
+  validation {
+    condition     = length(flatten(values(var.separate_queues)[*].tenants)) == length(toset(flatten(values(var.separate_queues)[*].tenants)))
+    error_message = "These tenants are in more than one separate queue: ${join(", ", [for tenant in keys(var.tenants) : tenant if length([for name, queue in var.separate_queues : name if contains(queue.tenants, tenant)]) > 1])}.\nhint: list each tenant in only one queue."
+  }
+}
+
 variable "max_message_bytes" {
   description = "Maximum message size of the queue."
   type        = number

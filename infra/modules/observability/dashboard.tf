@@ -8,6 +8,8 @@ locals {
 
   of_service = ["service", var.service_name]
 
+  queues = concat([{ name = var.queue_name, dead_letter_name = var.dead_letter_name }], values(var.separate_queues))
+
   widgets = [
     {
       title = "Deliveries per minute, by outcome"
@@ -22,16 +24,18 @@ locals {
     {
       title = "Queued messages: waiting, in flight and dead letters"
       stat  = "Maximum"
-      lines = [
-        ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", var.queue_name],
-        ["AWS/SQS", "ApproximateNumberOfMessagesNotVisible", "QueueName", var.queue_name],
-        ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", var.dead_letter_name],
-      ]
+      lines = concat([
+        for queue in local.queues : [
+          ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", queue.name],
+          ["AWS/SQS", "ApproximateNumberOfMessagesNotVisible", "QueueName", queue.name],
+          ["AWS/SQS", "ApproximateNumberOfMessagesVisible", "QueueName", queue.dead_letter_name],
+        ]
+      ]...)
     },
     {
       title = "Age of the oldest message, in seconds"
       stat  = "Maximum"
-      lines = [["AWS/SQS", "ApproximateAgeOfOldestMessage", "QueueName", var.queue_name]]
+      lines = [for queue in local.queues : ["AWS/SQS", "ApproximateAgeOfOldestMessage", "QueueName", queue.name]]
     },
     {
       title = "Ready gateways, and their CPU and memory usage in percent"

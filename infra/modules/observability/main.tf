@@ -5,6 +5,7 @@
 locals {
   alarms = merge(
     local.queue_alarms,
+    local.separate_queue_alarms,
     local.load_balancer_alarms,
     local.gateway_alarms,
     { for name, alarm in local.dynamodb_alarms : name => alarm if var.table != null },
@@ -52,6 +53,18 @@ locals {
       }
     }
   }
+
+  # Copies of two queue alarms for each separate queue. `page` is the heading in docs/operations/alarms.md.
+  separate_queue_alarms = merge([
+    for name, queue in var.separate_queues : {
+      for page, queue_name in { dead-letters = queue.dead_letter_name, oldest-message = queue.name } :
+      "${page}-${name}" => merge(local.queue_alarms[page], {
+        page    = page
+        what    = "Separate queue ${name}: ${local.queue_alarms[page].what}"
+        metrics = { for id, metric in local.queue_alarms[page].metrics : id => [metric[0], metric[1], metric[2], { QueueName = queue_name }] }
+      })
+    }
+  ]...)
 
   load_balancer_alarms = {
     no-healthy-task = {
@@ -253,7 +266,7 @@ resource "aws_cloudwatch_metric_alarm" "this" {
   for_each = local.alarms
 
   alarm_name          = "${var.name}-${each.key}"
-  alarm_description   = "${each.value.what} What to do: docs/operations/alarms.md, ${each.key}."
+  alarm_description   = "${each.value.what} What to do: docs/operations/alarms.md, ${lookup(each.value, "page", each.key)}."
   comparison_operator = "GreaterThanThreshold"
   threshold           = each.value.above
   evaluation_periods  = each.value.minutes

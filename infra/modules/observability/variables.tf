@@ -13,6 +13,12 @@ variable "dead_letter_name" {
   type        = string
 }
 
+variable "separate_queues" {
+  description = "The `name` and `dead_letter_name` of each separate queue. Each queue gets the alarms `dead-letters-KEY` and `oldest-message-KEY`, where `KEY` is its key in this map."
+  type        = map(object({ name = string, dead_letter_name = string }))
+  default     = {}
+}
+
 variable "high_water" {
   description = "Queue depth at which the gateways reject all new events (`queue.pressure.high_water`)."
   type        = number

@@ -53,6 +53,11 @@ output "gateway_statements" {
   value       = local.statements
 }
 
+output "consumer_statements" {
+  description = "The IAM statements of `consumer_policy`."
+  value       = local.consumer_statements
+}
+
 output "consumer_policy" {
   description = "IAM policy (JSON) with the permissions that a queue consumer needs. Attach it to the consumers' role."
   value       = jsonencode({ Version = "2012-10-17", Statement = local.consumer_statements })

@@ -5,7 +5,7 @@ locals {
   queue   = { QueueName = var.queue_name }
   service = { service = local.service_name }
 
-  alarms = merge(local.worker_alarms, local.circuit_alarms, local.backlog_alarms, local.relay_alarms...)
+  alarms = merge(local.worker_alarms, local.separate_queue_alarms, local.circuit_alarms, local.backlog_alarms, local.relay_alarms...)
 
   # An alarm fires when `expression`, computed from `metrics`, exceeds `above` for `minutes` minutes. `page` is its
   # heading in docs/operations/alarms.md, `what` is the description, and `missing` says how to treat missing data.
@@ -93,6 +93,13 @@ locals {
       expression = "IF(in_flight >= 0, 0, 1)"
       metrics    = { in_flight = [var.metrics_namespace, "hookgate_worker_in_flight", "Maximum", local.service] }
     }
+  }
+
+  separate_queue_alarms = {
+    for name, queue in var.separate_queues : "worker-oldest-message-${name}" => merge(local.worker_alarms.worker-oldest-message, {
+      what    = "Separate queue ${name}: ${local.worker_alarms.worker-oldest-message.what}"
+      metrics = { age = ["AWS/SQS", "ApproximateAgeOfOldestMessage", "Maximum", { QueueName = queue.name }] }
+    })
   }
 
   # One alarm per destination, so that the alarm's name identifies the destination.

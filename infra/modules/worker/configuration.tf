@@ -122,8 +122,13 @@ locals {
     local.tails,
   ))
 
+  separate_tables = [
+    for name, queue in var.separate_queues :
+    "[queue.separate.${name}]\nurl = ${jsonencode(queue.url)}\ndead_letters = ${jsonencode(queue.dead_letter_url)}\n"
+  ]
+
   tables = { for section in local.order : section => length(local.lines[section]) > 0 ? "[${section}]\n${join("\n", local.lines[section])}\n" : "" }
-  heads  = compact([for section in local.order : local.tables[section]])
+  heads  = concat(compact([for section in local.order : local.tables[section]]), local.separate_tables)
   tails  = [for lines in local.routes : "[[routes]]\n${join("\n", lines)}\n"]
 
   relay_heads = compact(concat(

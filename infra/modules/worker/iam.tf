@@ -70,7 +70,7 @@ locals {
         "sqs:GetQueueAttributes",
         "sqs:ReceiveMessage",
       ]
-      Resource = [var.queue_arn, var.dead_letter_arn]
+      Resource = concat([var.queue_arn, var.dead_letter_arn], [for queue in var.separate_queues : [queue.arn, queue.dead_letter_arn]]...)
     },
     {
       # SQS decrypts messages on behalf of the receiver, so the receiver needs this permission.

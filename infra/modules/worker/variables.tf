@@ -136,6 +136,12 @@ variable "dead_letter_arn" {
   type        = string
 }
 
+variable "separate_queues" {
+  description = "Further queues that the worker reads, keyed by name. The attributes are outputs of modules/queue. The settings in `queue` apply to each queue separately."
+  type        = map(object({ url = string, arn = string, name = string, dead_letter_url = string, dead_letter_arn = string }))
+  default     = {}
+}
+
 variable "destinations" {
   description = "Destinations, keyed by name. The attributes are the keys of `[destinations.NAME]` in docs/reference/worker.md, except that `url` and `oauth2.token_url` must use HTTPS on port 443, every secret and certificate is the name of an environment variable, without `env:`, `proxy` is `http://HOST:PORT` or the name of such a variable, and `merge` needs `database` or a `stage` in S3. `routes` and `relay.to` decide which service delivers to a destination."
   type = map(object({
