@@ -66,7 +66,7 @@ run "changing_a_limit_needs_no_restart" {
   }
 
   variables {
-    limits        = { rate = 0.5, max_body = 1024 }
+    limits        = { rate = 0.5, max_body = "1024B" }
     tenant_limits = { acme = { rate = 0 }, globex = { rate = "30 / 10 Min" } }
   }
 
@@ -158,6 +158,20 @@ run "a_body_size_of_zero_is_rejected" {
 
   variables {
     limits = { max_body = "0KiB" }
+  }
+
+  expect_failures = [output.toml]
+}
+
+run "a_body_size_without_a_unit_is_rejected" {
+  command = plan
+
+  module {
+    source = "./modules/configuration"
+  }
+
+  variables {
+    limits = { max_body = 1024 }
   }
 
   expect_failures = [output.toml]

@@ -9,7 +9,7 @@ locals {
   limit_patterns = {
     rate     = "(?i)^ *[0-9]*\\.?[0-9]+ *(/ *([1-9][0-9]* *)?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) *)?$"
     burst    = "^[1-9][0-9]*$"
-    max_body = "(?i)^ *[0-9.]*[1-9][0-9.]* *([kmg]i?)?b? *$"
+    max_body = "(?i)^ *[0-9.]*[1-9][0-9.]* *([kmg]i?b?|b) *$"
   }
 
   invalid_limits = flatten([
