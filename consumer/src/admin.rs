@@ -26,9 +26,9 @@ use crate::error::StartError;
 use crate::parking::command::Command;
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
+use crate::routing::state::StoredPause;
 use crate::telemetry::Telemetry;
 use crate::work::backlog::BacklogRuntime;
-use crate::work::backlog::pause::StoredPause;
 use crate::work::{Processor, Work};
 
 /// The header that every command request must carry. It prevents cross-site requests, because a browser sends a custom

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use hookgate_config::problem::{KeyPath, Problem};
 
-use crate::backlog::settings::BacklogSettings;
 use crate::broker::sqs::{QueueSettings, Redrive};
 use crate::destination::{ConfiguredDestination, Deliver as _};
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
+use crate::parking::backlog::settings::BacklogSettings;
 use crate::postgres::processed::Horizon;
 use crate::queue_limits::{too_few_receives, too_short_retention};
 use crate::worker::plan::{RemoteQueues, WorkerPlan};

@@ -36,7 +36,6 @@ use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::bounds;
 use crate::broker::sqs::QueueSettings;
-use crate::cli::migrate::MigrationTargets;
 use crate::destination::ConfiguredDestination;
 use crate::engine::Limits;
 use crate::parking::dynamodb::TableSettings;
@@ -313,6 +312,16 @@ pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy
 /// Reads only the names of the destinations.
 pub(crate) fn load_destination_names(path: &Path) -> Result<Vec<String>, Problems> {
     Ok(load_file(path, |file, _| Some(file.destination_names()))?.settings)
+}
+
+/// What a configuration gives `migrate` to work on.
+pub struct MigrationTargets {
+    /// The databases with their names.
+    pub databases: Vec<(String, DatabaseSettings)>,
+    /// The parking store. A relay has none.
+    pub parking: Option<ParkingSettings>,
+    /// The value of `aws.proxy`.
+    pub proxy: Option<Proxy>,
 }
 
 /// Reads only the `[databases]` and `[parking]` sections.

@@ -8,7 +8,7 @@
 mod budget;
 mod dead_letters;
 mod lease;
-pub(crate) mod retry;
+mod retry;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::broker::{Broker, Pulled, REST, Receipt};
 use crate::destination::Deliver;
 use crate::failpoint;
+pub use crate::limits::Limits;
 use crate::parking::Parking;
 use crate::prune::Pruner;
 use crate::work::backlog::AbortTasks;
@@ -35,30 +36,6 @@ use lease::Lease;
 /// The maximum number of concurrent pulls. Each pull that returns a full batch raises the current limit by one. Any
 /// other result resets the limit to one.
 const PULLS: usize = 8;
-
-/// Limits on the number, size and duration of in-flight messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
-    /// The maximum number of messages held in memory.
-    pub max_in_flight: usize,
-    /// The maximum total size of the messages held in memory, in bytes. It may be exceeded by one message.
-    pub max_bytes: usize,
-    /// The visibility timeout of received messages. A heartbeat renews it each time a third of it has passed.
-    pub visibility: Duration,
-    /// The grace period for in-flight events during shutdown.
-    pub drain: Duration,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            max_in_flight: 100,
-            max_bytes: 64 << 20,
-            visibility: Duration::from_mins(1),
-            drain: Duration::from_secs(25),
-        }
-    }
-}
 
 /// The tasks that receive and process messages.
 #[derive(Default)]

@@ -46,10 +46,11 @@ pub mod parking_file {
 pub mod commands {
     pub use crate::cli::CommandError;
     pub use crate::cli::destinations::{list, set_paused, statements};
-    pub use crate::cli::migrate::{MigrateOptions, MigrationTargets};
+    pub use crate::cli::migrate::MigrateOptions;
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand};
     pub use crate::cli::source::WorkerLocator;
     pub use crate::cli::test_destination::test_destination;
+    pub use crate::config::MigrationTargets;
 }
 
 /// A summary of a running worker.

@@ -32,7 +32,6 @@
 //! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
-//! | `backlog` | The records and state transitions of the backlogs in that store |
 //! | [`aws`] | AWS client configuration |
 //! | [`postgres`], `prune` | Connection pools, migrations and the retention of `processed_events` |
 //! | `relay` | Publishes a PostgreSQL outbox table to HTTP endpoints and SQS queues |
@@ -55,7 +54,6 @@
 
 pub mod admin;
 pub mod aws;
-mod backlog;
 pub mod backoff;
 mod bounds;
 pub mod breaker;
@@ -73,6 +71,7 @@ pub mod failpoint;
 pub mod guard;
 #[doc(hidden)]
 pub mod hosted;
+mod limits;
 pub mod outcome;
 pub mod parking;
 pub mod postgres;

@@ -13,6 +13,8 @@
 //! concern only keys that are parked for all destinations.
 
 pub(crate) mod any;
+pub(crate) mod backlog;
+mod change;
 pub mod command;
 pub mod dynamodb;
 mod error;
@@ -25,9 +27,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::backlog::store::BacklogHandle;
 use crate::event::Event;
-use command::{Audit, Change};
+pub use backlog::store::BacklogHandle;
+use change::{Audit, Change};
 pub use error::ParkingError;
 
 /// A marker in the list of completed destinations. It means that the event needs no further delivery, regardless of the

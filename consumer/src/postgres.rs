@@ -33,7 +33,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::outcome::Failure;
 pub(crate) use parameters::is_url;
 pub use schema::Migrated;
-pub(crate) use schema::RequiredVersion;
+pub(crate) use schema::{ENABLED_BY_DEFAULT, RequiredVersion};
 pub use settings::DatabaseSettings;
 pub(crate) use settings::{function_name, is_plain, schema_name};
 pub use url_error::UrlError;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::backlog::parked::ParkedScope;
 use crate::broker::{Broker, BrokerError};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
+use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::view::ParkedView;
 use crate::parking::{Parking, ParkingError};
 use crate::postgres::processed::{Horizon, Processed};

@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use hookgate_net::circuit_breaker::grown;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::Backoff;
@@ -15,6 +14,7 @@ use crate::breaker::{Breaker, FIRST_COOLDOWN, ProbeOrder};
 use crate::clock::{milliseconds, wall_ms};
 use crate::destination::{Deliver, Destination};
 use crate::outcome::{Counting, FailedAttempt, Failure};
+use crate::parking::backlog::record::SavedRetries;
 
 /// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,24 +47,6 @@ pub(crate) struct Retries {
     clock: Option<FailureClock>,
     /// Whether an operator is waiting for the result. Every HTTP failure then counts, so that the command ends.
     is_replay: bool,
-}
-
-/// [`Retries`] in a form that another worker can continue. Times are in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SavedRetries {
-    counted: u32,
-    failures: u32,
-    /// The id of the circuit breaker that counted `deliveries`.
-    breaker: u64,
-    deliveries: u64,
-    /// The time of the latest failure, since the Unix epoch.
-    failed_at: u64,
-    /// The time of saving, since the Unix epoch.
-    saved_at: u64,
-    /// The event's age at that time.
-    age: u64,
-    /// The destination's total paused time at that time.
-    paused: u64,
 }
 
 impl Retries {

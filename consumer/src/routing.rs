@@ -1,5 +1,7 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
+pub(crate) mod state;
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,8 +13,7 @@ use hookgate_message::Received;
 use crate::backoff::Backoff;
 use crate::destination::{Deliver, Destination, Destinations};
 use crate::route::{Route, RouteIndex};
-use crate::work::backlog::patience::DestinationLoad;
-use crate::work::backlog::pause::StoredPause;
+use state::{DestinationLoad, StoredPause};
 
 /// What a configuration file says about a destination, apart from its settings.
 #[derive(Default)]

@@ -10,9 +10,9 @@ use super::admin_client::{ask, forward};
 use super::parked::store::ParkingAccess;
 use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
-use crate::backlog::settings::BacklogSettings;
 use crate::clock::wall_ms;
 use crate::destination::ConfiguredDestination;
+use crate::parking::backlog::settings::BacklogSettings;
 use crate::worker::plan::WorkerPlan;
 
 /// The timeout for a request that makes the worker write to its parking store.

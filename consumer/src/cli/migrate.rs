@@ -5,17 +5,16 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
-use hookgate_net::proxy::Proxy;
 
 use super::source::WORKER;
 use super::{CONFIG, CommandError, failed, runtime};
-use crate::backlog::record::BacklogId;
-use crate::backlog::settings::{BacklogSettings, ENABLED};
+use crate::config::MigrationTargets;
 use crate::config::{self, database::of_flag};
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
+use crate::parking::backlog::record::BacklogId;
+use crate::parking::backlog::settings::{BacklogSettings, ENABLED};
 use crate::parking::file::FileParking;
-use crate::postgres::DatabaseSettings;
 use crate::program;
 
 pub(super) const MIGRATE_HELP: &str = "\
@@ -31,16 +30,6 @@ pub struct MigrateOptions {
     /// Prepare a rollback instead: turn the backlog off, and exit with 1 while it still has events
     #[arg(long)]
     revert: bool,
-}
-
-/// What a configuration gives `migrate` to work on.
-pub struct MigrationTargets {
-    /// The databases with their names.
-    pub databases: Vec<(String, DatabaseSettings)>,
-    /// The parking store. A relay has none.
-    pub parking: Option<ParkingSettings>,
-    /// The value of `aws.proxy`.
-    pub proxy: Option<Proxy>,
 }
 
 #[derive(Args)]

@@ -8,6 +8,7 @@ use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{Environment, SecretRef};
 use hookgate_net::proxy::Proxy;
 
+use super::MigrationTargets;
 use super::coverage::{self, RoutedSource};
 use super::file::{
     Database, Destination, File, Horizon, Parking, Queue, Retry, Route, Tenant, WorkerTable,
@@ -15,7 +16,6 @@ use super::file::{
 use super::loader::{Loader, SecretSource};
 use super::{backoff, destinations, ignored_proxy, limits, migration_targets, parking, routes};
 use crate::bounds;
-use crate::cli::migrate::MigrationTargets;
 use crate::parking::any::ParkingSettings;
 use crate::routing::Routing;
 use crate::worker::plan::WorkerPlan;

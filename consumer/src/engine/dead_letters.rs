@@ -10,13 +10,13 @@ use std::collections::HashMap;
 use tokio::time::sleep;
 
 use super::Engine;
-use crate::backlog::key::AddReason;
-use crate::backlog::parked::ParkedScope;
-use crate::backlog::record::BacklogId;
 use crate::broker::{Broker, Pulled, REST};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::parking::backlog::key::AddReason;
+use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::BacklogId;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 use crate::work::backlog::BacklogWorker;

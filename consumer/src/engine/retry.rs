@@ -8,21 +8,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_message::MAX_MESSAGE;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Engine;
-use crate::backlog::parked::ParkedScope;
-use crate::backlog::record::{BacklogId, BacklogState, RetryRate};
 use crate::broker::{Broker, REST};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
+use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
 use crate::parking::view::ParkedView;
 use crate::parking::{KEYS_PAGE, KeyState, Parking, ParkingError, TAKEN};
 use crate::telemetry::Telemetry;
-use crate::work::backlog::drain::DrainReason;
+use crate::work::backlog::scheduler::DrainReason;
+use crate::work::rate::RateSchedule;
 use crate::work::{WorkError, WorkLease};
 use queues::RetryQueues;
 
@@ -31,9 +32,6 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// How long after reading an event it may be attempted without checking the parking store again.
 const FRESH: Duration = Duration::from_millis(100);
-
-/// The maximum timer delay that the rate limiter compensates for by sending later events sooner.
-const SLACK: Duration = Duration::from_millis(5);
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Retries parked keys until the worker stops.
@@ -202,24 +200,6 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             goes_on = again => goes_on,
             never = taken.keep() => never,
         }
-    }
-}
-
-/// A rate limiter for retries. It stores the time at which the next event may be sent.
-#[derive(Default)]
-pub(crate) struct RateSchedule(Mutex<Option<Instant>>);
-
-impl RateSchedule {
-    pub async fn turn(&self, rate: u32) {
-        let Some(apart) = Duration::from_secs(1).checked_div(rate) else {
-            return;
-        };
-        let mut next = self.0.lock().await;
-        let due = next
-            .filter(|next| next.elapsed() <= SLACK)
-            .unwrap_or_else(Instant::now);
-        sleep_until(due).await;
-        *next = Some(due + apart);
     }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use hookgate_net::proxy::Proxy;
 
-use crate::backlog::store::BacklogStore;
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
+use crate::parking::backlog::store::BacklogStore;
 use crate::worker::instance::WorkerInstance;
 
 /// Read access to the totals of a parking store.

@@ -10,8 +10,8 @@ use super::dynamodb::{DynamoParking, TableSettings};
 use super::file::FileParking;
 use super::postgres::PostgresParking;
 use super::{BacklogHandle, Key, ParkedEvent, Parking, ParkingError};
-use crate::backlog::store::BacklogStore;
 use crate::event::Event;
+use crate::parking::backlog::store::BacklogStore;
 use crate::postgres::DatabaseSettings;
 
 /// The location of the parking store, which keeps events that failed permanently.

@@ -1,18 +1,17 @@
 //! Runs operator commands on parked keys, one page of keys at a time. The same code runs against a stopped worker's
 //! file, against a shared store, and in a running worker's admin listener. Every change writes an audit record.
 
-mod change;
 mod filter;
 mod report;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
+pub use super::change::{Audit, Change, CommandKind, Step};
 use super::view::ParkedView;
 use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
-use crate::backlog::parked::ParkedScope;
 use crate::event::Event;
-pub use change::{Audit, Change, Step};
+use crate::parking::backlog::parked::ParkedScope;
 pub use filter::KeyFilter;
 pub use report::{Report, Row};
 
@@ -24,28 +23,6 @@ const AT_ONCE: usize = 16;
 
 /// The default number of events per key that `show` returns.
 const SHOWN: usize = 100;
-
-/// The operation that a [`Command`] performs.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum CommandKind {
-    /// Lists the keys.
-    #[default]
-    List,
-    /// Lists the keys with their events.
-    Show,
-    /// Retries all events of the keys, in order.
-    Retry,
-    /// Like `Retry`, but selects keys in which any event matches the filter, and applies one rate limit to all keys
-    /// together.
-    Replay,
-    /// Stops retrying the keys.
-    Stop,
-    /// Removes the failed event from each key and retries the remaining events.
-    Skip,
-    /// Removes all events of the keys without delivering them.
-    Drop,
-}
 
 /// An operator's command to inspect or change parked keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -278,3 +255,22 @@ pub type Which = KeyFilter;
 /// Former name of [`CommandKind`].
 #[deprecated(note = "renamed to `CommandKind`")]
 pub use CommandKind as What;
+
+impl Change {
+    /// Creates a command's change, without any steps.
+    pub(super) fn new(command: &Command, now: u64) -> Self {
+        let audit = Audit {
+            at: now,
+            who: command.who.clone(),
+            what: command.what,
+            keys: Vec::new(),
+            removed: Vec::new(),
+            rate: command.rate,
+            reason: command.reason.clone(),
+        };
+        Self {
+            audit,
+            steps: Vec::new(),
+        }
+    }
+}

@@ -33,9 +33,9 @@ use super::command::{Audit, Change, Step};
 use super::view::parked_in_backlog;
 use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
 use crate::aws::ClientSettings;
-use crate::backlog::store::BacklogStore as _;
 use crate::event::Event;
 use crate::failpoint;
+use crate::parking::backlog::store::BacklogStore as _;
 use record::{
     EventState, Item, as_bytes, as_number, as_text, done_at, done_item, event_at, is_acknowledged,
     key_at, marker_at, number, parked_key, part_at, read, text, unpacked,

@@ -13,10 +13,10 @@ use tokio_postgres::Row;
 use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
 use super::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, Parking, ParkingError, TAKEN};
-use crate::backlog::store::BacklogStore as _;
 use crate::event::Event;
 use crate::failpoint;
 use crate::outcome::Failure;
+use crate::parking::backlog::store::BacklogStore as _;
 use crate::postgres::session::{Parameter, Session};
 use crate::postgres::{Database, DatabaseSettings};
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::command::Change;
+use super::change::Change;
 use super::{EVENTS_PAGE, KEYS_PAGE, Key, ParkedEvent, ParkedTotals, Parking, ParkingError};
-use crate::backlog::parked::{self, ParkedKeys, ParkedParts, ParkedScope};
-use crate::backlog::store::BacklogHandle;
 use crate::event::Event;
+use crate::parking::backlog::parked::{self, ParkedKeys, ParkedParts, ParkedScope};
+use crate::parking::backlog::store::BacklogHandle;
 
 /// The delay between pages of keys, which limits the load of a scan on the store.
 const PAGE_DELAY: Duration = Duration::from_millis(100);
@@ -145,7 +145,7 @@ impl<'a, P: Parking> ParkedView<'a, P> {
 macro_rules! parked_in_backlog {
     () => {
         async fn key(&self, group: &str) -> Result<Option<Key>, ParkingError> {
-            $crate::backlog::parked::ParkedKeys::everything(self)
+            $crate::parking::backlog::parked::ParkedKeys::everything(self)
                 .key(group)
                 .await
         }
@@ -155,7 +155,7 @@ macro_rules! parked_in_backlog {
             after: Option<&str>,
             limit: usize,
         ) -> Result<Vec<(String, Key)>, ParkingError> {
-            $crate::backlog::parked::ParkedKeys::everything(self)
+            $crate::parking::backlog::parked::ParkedKeys::everything(self)
                 .keys(after, limit)
                 .await
         }
@@ -166,15 +166,20 @@ macro_rules! parked_in_backlog {
             after: Option<&str>,
             limit: usize,
         ) -> Result<Vec<ParkedEvent>, ParkingError> {
-            let keys = $crate::backlog::parked::ParkedKeys::everything(self);
+            let keys = $crate::parking::backlog::parked::ParkedKeys::everything(self);
             let mut events = keys.events(group, after, limit).await?;
             events.truncate(limit);
             Ok(events)
         }
 
         async fn change(&self, change: &Change) -> Result<(), ParkingError> {
-            let scope = $crate::backlog::parked::ParkedScope::Everything;
-            $crate::backlog::parked::change(std::sync::Arc::new(self.clone()), scope, change).await
+            let scope = $crate::parking::backlog::parked::ParkedScope::Everything;
+            $crate::parking::backlog::parked::change(
+                std::sync::Arc::new(self.clone()),
+                scope,
+                change,
+            )
+            .await
         }
 
         fn backlog(&self) -> Option<$crate::parking::BacklogHandle> {

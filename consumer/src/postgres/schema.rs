@@ -10,8 +10,11 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::{Connector, DatabaseSettings, schema_name};
-use crate::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::outcome::Failure;
+
+/// The backlog setting that applies until `migrate` turns the backlog on or off. It is `true` in every new parking store,
+/// because no older worker can be using that.
+pub(crate) const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
 pub(super) const MIGRATIONS: [(&str, i32); 4] = [

@@ -5,7 +5,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::{DestinationLabels, Telemetry};
-use crate::backlog::BacklogSnapshot;
+use crate::parking::backlog::BacklogSnapshot;
 
 #[derive(Default)]
 pub(super) struct BacklogMetrics {

@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep};
 
 use super::age_record::AgeRecord;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
-use crate::backlog::record::FailureHistory;
 use crate::backoff::CONFLICTS;
 use crate::destination::{Deliver, Destination};
 use crate::outcome::Failure;
+use crate::parking::backlog::record::FailureHistory;
 use crate::parking::{FailureRecord, Parking};
 use crate::retries::{NextStep, Retries, expiry_message};
 use crate::routing::ActiveDestination;

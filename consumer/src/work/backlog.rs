@@ -12,13 +12,13 @@
 //! | [`pause`] | Keeps the circuit breakers and the stored pauses in step |
 
 pub(crate) mod dispatch;
-pub(crate) mod drain;
+mod drain;
 mod lease;
 mod monitor;
 pub(crate) mod patience;
-pub(crate) mod pause;
+mod pause;
 mod reroute;
-mod scheduler;
+pub(crate) mod scheduler;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -29,9 +29,9 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::backlog::Backlog;
-use crate::backlog::record::BacklogId;
-use crate::engine::Limits;
+use crate::limits::Limits;
+use crate::parking::backlog::Backlog;
+use crate::parking::backlog::record::BacklogId;
 use crate::parking::{KEYS_PAGE, Parking};
 use scheduler::DestinationDrain;
 

@@ -8,12 +8,12 @@ use super::backlog::dispatch::{DispatchMode, DispatchProgress};
 use super::backlog::patience::PendingMessages;
 use super::delivery::DeliveryResult;
 use super::{LOG_TARGET, Processor, WorkError, WorkLease, WorkOutcome, age_record, park};
-use crate::backlog::key::AddReason;
-use crate::backlog::store::KeyLookup;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::failpoint;
+use crate::parking::backlog::key::AddReason;
+use crate::parking::backlog::store::KeyLookup;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 
 impl<D: Deliver, P: Parking> Processor<D, P> {

@@ -9,11 +9,11 @@ use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
 use super::delivery::DeliveryResult;
 use super::{Processor, WorkError, WorkLease, log_failed_again};
-use crate::backlog::key::AddReason;
-use crate::backlog::record::RetryRate;
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::failpoint;
+use crate::parking::backlog::key::AddReason;
+use crate::parking::backlog::record::RetryRate;
 use crate::parking::{FailureRecord, ParkedEvent, Parking, is_finished};
 
 impl<D: Deliver, P: Parking> Processor<D, P> {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::Config;
 use super::problem::{KeyPath, Problem, Problems};
 use super::units::Size;
 use crate::tenants::{RateLimit, TenantLimits};
@@ -107,15 +106,17 @@ impl Limits {
 }
 
 /// Adds the problems of `[limits]` and of each tenant's limits.
-pub(super) fn validate(config: &Config, problems: &mut Problems) {
-    let tenants = config
-        .tenants
-        .iter()
-        .map(|(name, tenant)| (KeyPath::new(&["tenants", name, "limits"]), &tenant.limits));
-    for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), &config.limits)).chain(tenants)
-    {
+pub(super) fn validate<'a>(
+    defaults: &'a Limits,
+    tenants: impl Iterator<Item = (&'a str, &'a Limits)>,
+    server_max_body: usize,
+    problems: &mut Problems,
+) {
+    let tenants =
+        tenants.map(|(name, limits)| (KeyPath::new(&["tenants", name, "limits"]), limits));
+    for (at, limits) in std::iter::once((KeyPath::new(&["limits"]), defaults)).chain(tenants) {
         let (rate, max_body) = (
-            limits.over(&config.limits).rate,
+            limits.over(defaults).rate,
             limits.max_body.map(|size| size.0),
         );
         for (key, is_zero) in [
@@ -144,11 +145,9 @@ pub(super) fn validate(config: &Config, problems: &mut Problems) {
             );
             problems.add_new(problem.hint("raise `rate`, or lower `burst`"));
         }
-        if max_body.is_some_and(|max| max > config.server.max_body()) {
-            let what = format!(
-                "`server.max_body` is lower ({} bytes), and also applies",
-                config.server.max_body()
-            );
+        if max_body.is_some_and(|max| max > server_max_body) {
+            let what =
+                format!("`server.max_body` is lower ({server_max_body} bytes), and also applies");
             problems.add_new(
                 Problem::warning(at.then("max_body"), what).hint("raise `server.max_body`"),
             );

@@ -70,7 +70,16 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());
-    limits::validate(config, problems);
+    let tenant_limits = config
+        .tenants
+        .iter()
+        .map(|(name, tenant)| (name.as_str(), &tenant.limits));
+    limits::validate(
+        &config.limits,
+        tenant_limits,
+        config.server.max_body(),
+        problems,
+    );
     unknown_queue_tenants(config, problems);
     relations(&settings, problems);
     worker::validate(&settings, problems);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::backlog::record::BacklogId;
+use crate::parking::backlog::record::BacklogId;
 
 /// The keys of one destination that are marked for retry.
 #[derive(Default)]

@@ -18,9 +18,11 @@ use super::record::{
     Item, as_bytes, as_number, as_text, at, key_at, marker_at, number, parked_key, read, text,
 };
 use super::{DynamoParking, ROUNDS};
-use crate::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
-use crate::backlog::settings::BacklogSettings;
-use crate::backlog::store::{BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed};
+use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use crate::parking::backlog::settings::BacklogSettings;
+use crate::parking::backlog::store::{
+    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed,
+};
 use crate::parking::command::Change;
 use crate::parking::{KEYS_PAGE, Key, ParkedEvent, Parking as _, ParkingError};
 

@@ -23,9 +23,9 @@ use ring::digest::{SHA256, digest};
 
 use super::DynamoParking;
 use super::record::{Item, PART, at, done_at, done_item, names, number, text};
-use crate::backlog::record::{BacklogId, KeyRecord};
-use crate::backlog::store::{BacklogWrite, KeyChange};
 use crate::parking::ParkingError;
+use crate::parking::backlog::record::{BacklogId, KeyRecord};
+use crate::parking::backlog::store::{BacklogWrite, KeyChange};
 
 /// The number of shards. It is part of the stored format.
 pub(super) const SHARDS: u8 = 8;

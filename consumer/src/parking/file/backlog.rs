@@ -12,9 +12,9 @@ use super::backlog_tables::{
     BACKLOG_TOTALS, BacklogTables,
 };
 use super::tables::{EVENTS, KEYS, PROGRESS, json};
-use crate::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
-use crate::backlog::settings::ENABLED_BY_DEFAULT;
-use crate::backlog::store::{
+use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
+use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed, result_per_write,
 };
 use crate::parking::command::Change;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use redb::{ReadableTable as _, Table, TableDefinition, WriteTransaction};
 
 use super::tables::{PROGRESS, json};
-use crate::backlog::record::KeyRecord;
-use crate::backlog::store::{BacklogWrite, KeyChange};
 use crate::parking::ParkingError;
+use crate::parking::backlog::record::KeyRecord;
+use crate::parking::backlog::store::{BacklogWrite, KeyChange};
 
 type Pair = (&'static str, &'static str);
 type EntryKey = (&'static str, &'static str, &'static str);

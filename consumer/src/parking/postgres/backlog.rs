@@ -10,11 +10,11 @@ use async_trait::async_trait;
 use tokio_postgres::Row;
 
 use super::{PostgresParking, key, number};
-use crate::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
-use crate::backlog::store::{
+use crate::outcome::Failure;
+use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
 };
-use crate::outcome::Failure;
 use crate::parking::command::Change;
 use crate::parking::{Key, KeyState, ParkedEvent, ParkingError};
 use crate::postgres::session::{Parameter, Session};

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::*;
-use crate::backlog::Backlog;
-use crate::backlog::key::{
+use crate::clock::wall_ms;
+use crate::parking::backlog::Backlog;
+use crate::parking::backlog::key::{
     AddReason, KeyBacklog, LeaseResult, MAX_INTERRUPTIONS, NewEntry, Release,
 };
-use crate::backlog::record::{BacklogEntry, BacklogId, BacklogState, EntryRoute};
-use crate::backlog::settings::BacklogSettings;
-use crate::clock::wall_ms;
+use crate::parking::backlog::record::{BacklogEntry, BacklogId, BacklogState, EntryRoute};
+use crate::parking::backlog::settings::BacklogSettings;
 
 everywhere! {
     entries_keep_their_order_and_the_record_ends_with_the_last

@@ -79,7 +79,7 @@ async fn a_table_that_is_not_there_is_named() {
 async fn after_the_migration_a_lookup_finds_old_parked_keys_without_reading_their_partition() {
     use aws_sdk_dynamodb::types::AttributeValue;
 
-    use crate::backlog::store::BacklogStore as _;
+    use crate::parking::backlog::store::BacklogStore as _;
     let table = Table::new().await;
     let parking = table.parking();
     let remove = async |pk: &str, sk: &str| {

@@ -15,14 +15,14 @@ use tokio_util::task::AbortOnDropHandle;
 use super::BacklogWorker;
 use super::patience::{CHECK_INTERVAL, MovableLease, Patience, PendingMessages};
 use super::reroute::is_rerouted_to;
-use crate::backlog::key::{AddReason, KeyBacklog, NewEntry};
-use crate::backlog::record::{
-    BacklogEntry, BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
-};
-use crate::backlog::store::KeyLookup;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
+use crate::parking::backlog::key::{AddReason, KeyBacklog, NewEntry};
+use crate::parking::backlog::record::{
+    BacklogEntry, BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
+};
+use crate::parking::backlog::store::KeyLookup;
 use crate::parking::command::Change;
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::routing::{ActiveDestination, Routing};

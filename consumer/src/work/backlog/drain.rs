@@ -8,18 +8,18 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::BacklogWorker;
 use super::lease::EntryLease;
-use super::scheduler::DestinationDrain;
-use crate::backlog::key::{KeyBacklog, Release};
-use crate::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
+use super::scheduler::DrainReason;
 use crate::broker::REST;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
-use crate::engine::retry::RateSchedule;
 use crate::event::Event;
 use crate::failpoint;
+use crate::parking::backlog::key::{KeyBacklog, Release};
+use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered, removal_message};
 use crate::work::delivery::{NO_ROUTE, unattempted};
+use crate::work::rate::RateSchedule;
 use crate::work::{LOG_TARGET, WorkLease as _, log_failed_again, log_parked};
 
 /// How long a waiting key may keep its place while other keys of its destination are due.
@@ -30,24 +30,6 @@ const LEASED_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of interruptions after which an entry is not attempted together with other such entries.
 const SUSPECT: u32 = 2;
-
-/// Who asked for a key's entries to be delivered.
-#[derive(Clone, Copy)]
-pub(crate) enum DrainReason<'a> {
-    /// The key is waiting and due.
-    Due(&'a DestinationDrain),
-    /// An operator is retrying the key. Keys with a shared rate limit use this schedule.
-    Retry(&'a RateSchedule),
-}
-
-impl DrainReason<'_> {
-    fn state(self) -> BacklogState {
-        match self {
-            Self::Due(_) => BacklogState::Waiting,
-            Self::Retry(_) => BacklogState::Retry,
-        }
-    }
-}
 
 /// What an entry's turn has led to.
 pub(super) enum EntryResult {

@@ -7,10 +7,10 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::backlog::key::{KeyBacklog, LeaseResult};
-use crate::backlog::record::{BacklogState, PlacedEntry};
 use crate::failpoint;
 use crate::parking::TAKEN;
+use crate::parking::backlog::key::{KeyBacklog, LeaseResult};
+use crate::parking::backlog::record::{BacklogState, PlacedEntry};
 use crate::telemetry::Telemetry;
 use crate::work::{LOG_TARGET, Waiting, WorkLease, log_parked};
 

@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BacklogRuntime, BacklogWorker};
-use crate::backlog::settings::BacklogSettings;
-use crate::backlog::{BacklogSize, BacklogSnapshot};
 use crate::broker::REST;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
+use crate::parking::backlog::settings::BacklogSettings;
+use crate::parking::backlog::{BacklogSize, BacklogSnapshot};
 use crate::parking::{Parking, ParkingError};
 use crate::program;
 use crate::work::LOG_TARGET;

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::broker::BATCH;
 use crate::clock::wall_ms;
 use crate::routing::ActiveDestination;
+use crate::routing::state::DestinationLoad;
 use crate::work::{Waiting, WorkLease};
 
 /// How often a waiting event checks whether it should move.
@@ -31,24 +32,7 @@ const MAX_WAIT_WHEN_CROWDED: Duration = Duration::from_millis(200);
 /// A destination that completes an attempt within this time, including the wait for its limits, is keeping up.
 const QUICK: Duration = Duration::from_millis(125);
 
-/// How much of the worker a destination occupies.
-#[derive(Debug, Default)]
-pub(crate) struct DestinationLoad {
-    /// The number of received messages that wait for the destination, directly or behind another message.
-    held: AtomicUsize,
-    /// Whether an event had to move because the destination is slow. New events then move without waiting.
-    is_slow: AtomicBool,
-}
-
 impl DestinationLoad {
-    pub fn is_slow(&self) -> bool {
-        self.is_slow.load(Relaxed)
-    }
-
-    pub(super) fn set_slow(&self, is_slow: bool) {
-        self.is_slow.store(is_slow, Relaxed);
-    }
-
     /// Records how long the delivery of an entry took. `is_saturated` says whether other due entries are waiting.
     pub(super) fn drained(&self, took: Duration, is_saturated: bool) {
         if took < QUICK || (took < MAX_WAIT && !is_saturated) {

@@ -1,33 +1,13 @@
 //! Keeps the circuit breakers and the stored pauses in step, so that a pause holds for all workers and across restarts.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
 use super::{BacklogRuntime, BacklogWorker};
-use crate::backlog::settings::BacklogSettings;
 use crate::breaker::Breaker;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
+use crate::parking::backlog::settings::BacklogSettings;
 use crate::parking::{Parking, ParkingError};
+use crate::routing::state::StoredPause;
 use crate::work::LOG_TARGET;
-
-/// Whether a destination was paused in the parking store when this worker last read it.
-#[derive(Debug, Default)]
-pub(crate) struct StoredPause(AtomicBool);
-
-impl StoredPause {
-    pub fn is_paused(&self) -> bool {
-        self.0.load(Relaxed)
-    }
-
-    /// Makes the circuit breaker follow the store. A pause that has not been stored yet is left alone.
-    pub fn apply(&self, is_paused: bool, breaker: &Breaker) {
-        match (self.0.swap(is_paused, Relaxed), is_paused) {
-            (false, true) => breaker.pause(),
-            (true, false) => breaker.resume(),
-            _ => {}
-        }
-    }
-}
 
 impl BacklogRuntime {
     /// Pauses or resumes a destination for all workers.

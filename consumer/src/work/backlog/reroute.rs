@@ -6,11 +6,13 @@ use hookgate_message::Received;
 
 use super::BacklogWorker;
 use super::drain::EntryResult;
-use crate::backlog::key::{AddReason, Release};
-use crate::backlog::record::{BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::failpoint;
+use crate::parking::backlog::key::{AddReason, Release};
+use crate::parking::backlog::record::{
+    BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
+};
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
 use crate::work::delivery::unattempted;

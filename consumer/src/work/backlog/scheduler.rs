@@ -11,15 +11,15 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::drain::DrainReason;
 use super::{BacklogRuntime, BacklogWorker};
-use crate::backlog::record::BacklogId;
 use crate::broker::REST;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::destination::pace::Pace;
+use crate::parking::backlog::record::{BacklogId, BacklogState};
 use crate::parking::{Parking, ParkingError};
 use crate::work::LOG_TARGET;
+use crate::work::rate::RateSchedule;
 
 /// The number of keys in progress for all destinations together, as a multiple of `max_in_flight`.
 const KEYS_PER_SLOT: usize = 4;
@@ -37,6 +37,24 @@ const PAGE_LIFETIME: Duration = Duration::from_secs(1);
 /// How long a worker that shares its store waits before it parks the backlog of a destination that it has never known.
 /// Another worker may have a newer configuration.
 const UNKNOWN_GRACE: Duration = Duration::from_mins(10);
+
+/// Who asked for a key's entries to be delivered.
+#[derive(Clone, Copy)]
+pub(crate) enum DrainReason<'a> {
+    /// The key is waiting and due.
+    Due(&'a DestinationDrain),
+    /// An operator is retrying the key. Keys with a shared rate limit use this schedule.
+    Retry(&'a RateSchedule),
+}
+
+impl DrainReason<'_> {
+    pub(super) fn state(self) -> BacklogState {
+        match self {
+            Self::Due(_) => BacklogState::Waiting,
+            Self::Retry(_) => BacklogState::Retry,
+        }
+    }
+}
 
 /// The work in progress on one destination's backlog.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Backlog;
 use super::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use super::store::{BacklogStore, after_position};
-use crate::parking::command::Change;
+use crate::parking::change::Change;
 use crate::parking::{KEYS_PAGE, Key, KeyState, ParkedEvent, ParkingError};
 
 /// Selects among the events of a parked key.

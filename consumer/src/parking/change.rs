@@ -2,9 +2,30 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, CommandKind};
 use crate::event::Event;
 use crate::parking::KeyState;
+
+/// The operation that a command performs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CommandKind {
+    /// Lists the keys.
+    #[default]
+    List,
+    /// Lists the keys with their events.
+    Show,
+    /// Retries all events of the keys, in order.
+    Retry,
+    /// Like `Retry`, but selects keys in which any event matches the filter, and applies one rate limit to all keys
+    /// together.
+    Replay,
+    /// Stops retrying the keys.
+    Stop,
+    /// Removes the failed event from each key and retries the remaining events.
+    Skip,
+    /// Removes all events of the keys without delivering them.
+    Drop,
+}
 
 /// The audit record of a change. A command that affects many keys or events writes several records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,32 +71,22 @@ pub struct Change {
 }
 
 impl Change {
-    pub(super) fn new(command: &Command, now: u64) -> Self {
-        let audit = Audit {
-            at: now,
-            who: command.who.clone(),
-            what: command.what,
-            keys: Vec::new(),
-            removed: Vec::new(),
-            rate: command.rate,
-            reason: command.reason.clone(),
-        };
-        Self {
-            audit,
-            steps: Vec::new(),
-        }
-    }
-
     /// Creates the change with which the worker itself marks a key for retry, because `event` sorts before its parked
     /// events.
     pub(crate) fn retry_for(event: &Event, now: u64) -> Self {
-        let command = Command {
-            what: CommandKind::Retry,
+        let audit = Audit {
+            at: now,
             who: "hookgate-worker".into(),
+            what: CommandKind::Retry,
+            keys: Vec::new(),
+            removed: Vec::new(),
+            rate: 0,
             reason: format!("the earlier event {} has arrived", event.id()),
-            ..Command::default()
         };
-        let mut change = Self::new(&command, now);
+        let mut change = Self {
+            audit,
+            steps: Vec::new(),
+        };
         change.add(event.group(), Vec::new(), KeyState::Retry);
         change
     }

@@ -6,13 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::store::{BacklogStore, StoreOverview};
 use crate::parking::ParkingError;
+pub(crate) use crate::postgres::ENABLED_BY_DEFAULT;
 
 /// The setting that `migrate` writes: `true` or `false`.
 pub(crate) const ENABLED: &str = "enabled";
-
-/// The setting that applies if [`ENABLED`] is missing. Whoever creates a store sets it to `true`, because no older
-/// worker can be using a new store.
-pub(crate) const ENABLED_BY_DEFAULT: &str = "enabled-by-default";
 
 /// The prefix of a destination's [`PauseRecord`].
 const PAUSE: &str = "pause:";

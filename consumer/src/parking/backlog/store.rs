@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
-use crate::parking::command::Change;
+use crate::parking::change::Change;
 use crate::parking::{Key, ParkedEvent, ParkingError};
 
 /// The backlog of a built-in parking store. It has no public methods.

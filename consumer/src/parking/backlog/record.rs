@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
 use crate::parking::{FailureRecord, ParkingError};
-use crate::retries::SavedRetries;
 
 /// Identifies the backlog of one ordering key at one destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -50,6 +49,24 @@ pub(crate) struct LeaseRecord {
     /// Distinguishes the tasks of one worker.
     pub token: u64,
     pub until: u64,
+}
+
+/// The state of an event's retries, in a form that another worker can continue. Times are in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SavedRetries {
+    pub counted: u32,
+    pub failures: u32,
+    /// The id of the circuit breaker that counted `deliveries`.
+    pub breaker: u64,
+    pub deliveries: u64,
+    /// The time of the latest failure, since the Unix epoch.
+    pub failed_at: u64,
+    /// The time of saving, since the Unix epoch.
+    pub saved_at: u64,
+    /// The event's age at that time.
+    pub age: u64,
+    /// The destination's total paused time at that time.
+    pub paused: u64,
 }
 
 /// The failed attempts of one event at one destination.

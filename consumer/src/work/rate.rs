@@ -1,0 +1,27 @@
+//! Limits the rate of an operator's retry.
+
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// The maximum timer delay that the rate limiter compensates for by sending later events sooner.
+const SLACK: Duration = Duration::from_millis(5);
+
+/// A rate limiter for retries. It stores the time at which the next event may be sent.
+#[derive(Default)]
+pub(crate) struct RateSchedule(Mutex<Option<Instant>>);
+
+impl RateSchedule {
+    pub async fn turn(&self, rate: u32) {
+        let Some(apart) = Duration::from_secs(1).checked_div(rate) else {
+            return;
+        };
+        let mut next = self.0.lock().await;
+        let due = next
+            .filter(|next| next.elapsed() <= SLACK)
+            .unwrap_or_else(Instant::now);
+        sleep_until(due).await;
+        *next = Some(due + apart);
+    }
+}
