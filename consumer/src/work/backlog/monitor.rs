@@ -102,6 +102,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         backlog.snapshot.store(Arc::clone(&snapshot));
         self.work.telemetry.backlog(&snapshot, &before, wall_ms());
         self.runtime.loaded.cancel();
+        if is_full && snapshot.settings.is_enabled && backlog.store.is_shared() {
+            self.close_idle_circuits(&snapshot);
+        }
         for (name, size) in &snapshot.sizes {
             if is_full
                 || before
@@ -113,6 +116,21 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
         }
         Ok(())
+    }
+
+    /// Closes the open circuits of destinations whose backlog is empty. Another worker may have drained it, which leaves
+    /// this one without an event with which to probe.
+    fn close_idle_circuits(&self, snapshot: &BacklogSnapshot) {
+        for (name, active) in self.work.routing.load().iter() {
+            let breaker = &active.destination.breaker;
+            if breaker.is_open()
+                && !breaker.is_paused()
+                && !snapshot.sizes.contains_key(name)
+                && breaker.time_open().is_some_and(|open| open >= SLOW_POLL)
+            {
+                breaker.resume();
+            }
+        }
     }
 
     fn log_switch(&self, was_enabled: bool, is_enabled: bool) {
