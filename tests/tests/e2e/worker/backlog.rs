@@ -5,7 +5,10 @@ use hookgate_consumer::failpoint as at;
 
 use super::*;
 
-const KEYS: usize = 12;
+const KEYS: usize = 6;
+
+/// The highest number of times that a worker passes a fail point before it is killed there.
+const MAX_PASSES: usize = 2;
 
 /// The number of events that each key gets before each kill.
 const ROUND: usize = 3;
@@ -55,6 +58,15 @@ impl FanOut {
         self.sent += ROUND;
     }
 
+    /// Returns the number of events in the backlog of the site's own destination, as the first worker reports it.
+    async fn backlog_size(&self) -> usize {
+        let list = self.site.destinations().await;
+        let line = list.lines().find(|line| line.starts_with("effects "));
+        let before = line.and_then(|line| line.split_once(" in the backlog"));
+        let count = before.and_then(|(before, _)| before.rsplit(' ').next());
+        count.map_or(0, |count| count.parse().expect("a number"))
+    }
+
     /// Asserts that both destinations have received every event in order. A kill may repeat a request back to back.
     async fn expect_everything_in_order(&self) {
         self.site.destination.heal();
@@ -89,6 +101,10 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
     for place in at::BACKLOG.iter().copied() {
         let is_draining = [at::AFTER_DRAIN, at::AFTER_REMOVE].contains(&place);
         if place == at::AFTER_REROUTE {
+            // Events that were still in the queue would go straight to the new destination.
+            let worker = all.site.worker("").await;
+            all.site.dequeued().await;
+            worker.terminate().await.expect("it ends");
             // The same application becomes the successor of the failing destination.
             let successor = format!(
                 "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
@@ -103,20 +119,23 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
             all.site.configure("[[routes]]", unused);
         }
         all.send_round().await;
-        let failpoint = format!("{place}={}*off->return", random.usize(..3));
+        let failpoint = format!("{place}={}*off->return", random.usize(..=MAX_PASSES));
         let doomed = std::cell::RefCell::new(all.site.worker(&failpoint).await);
         let other = match parking {
             Parking::File => None,
             _ => Some(all.site.second_worker(&failpoint).await),
         };
         let other = std::cell::RefCell::new(other);
-        if is_draining {
-            all.site.destination.heal();
-        }
         let has_ended = || {
             doomed.borrow_mut().has_ended()
                 || other.borrow_mut().as_mut().is_some_and(Worker::has_ended)
         };
+        if is_draining {
+            // With fewer entries, both workers could drain them without being killed.
+            let is_ready = || async { has_ended() || all.backlog_size().await > 2 * MAX_PASSES };
+            world::until_within(BACKLOG_DEADLINE, "a backlog", is_ready).await;
+            all.site.destination.heal();
+        }
         world::until_within(BACKLOG_DEADLINE, place, || async { has_ended() }).await;
         for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
             survivor.terminate().await.expect("it ends");
