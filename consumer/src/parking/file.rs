@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 
 use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
@@ -22,14 +23,27 @@ use backlog_tables::BacklogTables;
 use database::ParkingFile;
 use tables::{AUDIT, PROGRESS, Tables, json};
 
+/// The maximum number of concurrent reads. Each occupies a blocking thread, and each thread keeps over 2 MiB of memory.
+const MAX_READS: usize = 4;
+
 /// A parking store in a local database file.
 #[derive(Clone)]
-pub struct FileParking(Arc<ParkingFile>);
+pub struct FileParking {
+    file: Arc<ParkingFile>,
+    reads: Arc<Semaphore>,
+}
 
 impl FileParking {
     /// Opens the database in `directory`, creating it if necessary.
     pub fn open(directory: &Path) -> Result<Self, ParkingError> {
         Self::with_tables(ParkingFile::open(directory)?)
+    }
+
+    fn with(file: ParkingFile) -> Self {
+        Self {
+            file: Arc::new(file),
+            reads: Arc::new(Semaphore::new(MAX_READS)),
+        }
     }
 
     fn with_tables(database: ParkingFile) -> Result<Self, ParkingError> {
@@ -39,7 +53,7 @@ impl FileParking {
         )]
         database.write(|tables| tables.recount())?;
         database.transact(|transaction| BacklogTables::open(transaction).map(drop))?;
-        Ok(Self(Arc::new(database)))
+        Ok(Self::with(database))
     }
 
     /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
@@ -52,14 +66,14 @@ impl FileParking {
             return Self::open(directory);
         }
         match ParkingFile::open_read_only(directory) {
-            Some(database) => Ok(Self(Arc::new(database))),
+            Some(database) => Ok(Self::with(database)),
             None => Self::open(directory),
         }
     }
 
     /// Begins a read transaction for a backup. This method may block.
     pub(crate) fn snapshot(&self) -> Result<ReadTransaction, ParkingError> {
-        self.0.snapshot()
+        self.file.snapshot()
     }
 
     /// Runs a database operation on a blocking thread, so that it does not stall the async runtime.
@@ -67,7 +81,7 @@ impl FileParking {
         &self,
         run: impl FnOnce(&ParkingFile) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
-        let database = Arc::clone(&self.0);
+        let database = Arc::clone(&self.file);
         let ran = tokio::task::spawn_blocking(move || run(&database)).await;
         ran.unwrap_or_else(|error| match error.is_panic() {
             true => Err(ParkingError::Damaged("a page cannot be read".into())),
@@ -79,6 +93,7 @@ impl FileParking {
         &self,
         read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
+        let _permit = self.reads.acquire().await;
         self.run(|database| database.read(read)).await
     }
 
@@ -117,7 +132,7 @@ impl FileParking {
                 .map(|found| json(found.value()))
                 .transpose()
         };
-        if let Some(found) = self.0.read_now(|transaction| get(transaction, name)) {
+        if let Some(found) = self.file.read_now(|transaction| get(transaction, name)) {
             return Ok(found);
         }
         let name = name.to_owned();

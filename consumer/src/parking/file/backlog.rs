@@ -91,7 +91,7 @@ impl BacklogStore for FileParking {
     async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
         // Every event needs this lookup, which is cheaper than switching to a blocking thread.
         if let Some(found) = self
-            .0
+            .file
             .read_now(|transaction| lookup(transaction, key, effect))
         {
             return Ok(found);
@@ -102,7 +102,7 @@ impl BacklogStore for FileParking {
     }
 
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
-        if let Some(found) = self.0.read_now(|transaction| records(transaction, key)) {
+        if let Some(found) = self.file.read_now(|transaction| records(transaction, key)) {
             return Ok(found);
         }
         let key = key.to_owned();
