@@ -8,6 +8,7 @@
 //! While a message is in flight, no later message of its group is delivered.
 
 mod queue;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -129,7 +130,7 @@ impl MessageIndex {
         line.wake(now);
         let next = line.deadlines.first().map(|(until, _)| *until);
         let is_repeated = attempt.is_some_and(|attempt| line.again(attempt, now).is_some());
-        (is_repeated || line.next_group().is_some(), next)
+        (is_repeated || !line.ready.is_empty(), next)
     }
 
     /// Selects up to `max` messages in order and hides them. All available messages of one group are taken before the
@@ -167,11 +168,10 @@ impl MessageIndex {
         });
         let mut picked = ReceiveSelection::default();
         while let room @ 1.. = max - picked.given.len()
-            && let Some((tenant, free)) = line
+            && let Some(free) = line
                 .next_group()
-                .map(|(tenant, free)| (tenant, free.take(room.min(share)).collect::<Vec<_>>()))
+                .map(|free| free.take(room.min(share)).collect::<Vec<_>>())
         {
-            line.served = tenant;
             let is_dead = |sequence: &&u64| line.entries[*sequence].receives >= max_receives;
             if let Some(&sequence) = free.iter().find(is_dead) {
                 picked

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use hookgate_process::clock::millis;
 
+use super::turns::ReadyGroups;
 use crate::queue::TenantId;
 use crate::queue::consume::{ATTEMPT_KEPT, HandleError, ReceiptHandle};
 
@@ -78,10 +79,7 @@ impl ReceiveAttempt {
 pub(super) struct QueueIndex {
     pub(super) entries: BTreeMap<u64, MessageState>,
     groups: HashMap<Arc<str>, MessageGroup>,
-    /// The tenant and the sequence number of the first receivable message of each group that has one.
-    ready: BTreeSet<(TenantId, u64)>,
-    /// The tenant that was served last.
-    pub(super) served: TenantId,
+    pub(super) ready: ReadyGroups,
     /// The number of messages of each tenant that has any.
     pub(super) depths: HashMap<TenantId, u64>,
     /// The visibility deadlines of the hidden messages, as (deadline, sequence number).
@@ -104,12 +102,9 @@ impl QueueIndex {
             tenant,
             ..MessageGroup::default()
         });
-        if let Some(first) = group.free().next() {
-            self.ready.remove(&(group.tenant, first));
-        }
+        let before = group.free().next();
         change(group);
-        self.ready
-            .extend(group.free().next().map(|first| (group.tenant, first)));
+        self.ready.update(group.tenant, before, group.free().next());
         if group.waiting.is_empty() && group.in_flight.is_empty() {
             self.groups.remove(name);
         }
@@ -169,15 +164,10 @@ impl QueueIndex {
         }
     }
 
-    /// Returns the next tenant in turn that has a receivable message, and the receivable messages of the group with its
-    /// oldest one.
-    pub(super) fn next_group(&self) -> Option<(TenantId, impl Iterator<Item = u64>)> {
-        let mut later = self.ready.range((self.served, u64::MAX)..);
-        let (tenant, first) = later.next().or(self.ready.first())?;
-        Some((
-            *tenant,
-            self.groups.get(&self.entries.get(first)?.group)?.free(),
-        ))
+    /// Returns the receivable messages of the group whose turn it is.
+    pub(super) fn next_group(&mut self) -> Option<impl Iterator<Item = u64>> {
+        let first = self.ready.take_turn()?;
+        Some(self.groups.get(&self.entries.get(&first)?.group)?.free())
     }
 
     /// Returns the number of groups that have messages.

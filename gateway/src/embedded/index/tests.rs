@@ -204,3 +204,21 @@ fn tenants_take_turns_however_many_messages_each_has() {
     index.begin_limits(u64::MAX);
     assert_eq!(index.depth_by_tenant(), []);
 }
+
+#[test]
+fn checking_for_messages_uses_up_no_turn() {
+    let mut index = index();
+    for (sequence, tenant) in (0..).zip([["big"; 50].as_slice(), &["small"; 20]].concat()) {
+        let entry = MessageState {
+            group: sequence.to_string().into(),
+            tenant: TenantId::named(tenant),
+            ..MessageState::default()
+        };
+        index.add(QueueId::Events, sequence, entry, NOON);
+    }
+    let picked = (0..8).flat_map(|_| {
+        assert!(index.is_ready(QueueId::Events, None, NOON).0);
+        pick(&mut index, 1, NOON)
+    });
+    assert_eq!(picked.filter(|(sequence, _)| *sequence < 50).count(), 2);
+}
