@@ -157,6 +157,11 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
     let Some((selected, received)) = routed else {
         return Ok(None);
     };
+    if !done.is_empty() {
+        backlog
+            .record_unreached(event.group(), received.kind, &selected, &done)
+            .await?;
+    }
     for name in &selected {
         if done.iter().any(|done| done == name) {
             continue;

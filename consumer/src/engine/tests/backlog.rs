@@ -1,8 +1,11 @@
 //! Tests when events move to the backlog and how it drains, using a paused clock.
 
+mod routes;
+
 use super::troubles::seconds;
 use super::*;
 use crate::clock::wall_ms;
+use crate::parking::backlog::settings::ENABLED;
 use crate::routing::Routing;
 
 const fn ms(count: u64) -> Duration {
@@ -14,6 +17,8 @@ struct Fleet {
     rig: TestEngine,
     destinations: BTreeMap<String, Effects>,
     sequence: std::cell::Cell<u64>,
+    /// The routes with which the worker starts, instead of those by tenant.
+    first_routes: Option<Vec<Route>>,
 }
 
 impl Fleet {
@@ -33,6 +38,7 @@ impl Fleet {
                 .map(|(name, slow)| (name.into(), effects(slow)))
                 .collect(),
             sequence: 0.into(),
+            first_routes: None,
         }
     }
 
@@ -57,7 +63,11 @@ impl Fleet {
             ..Route::all_to("")
         };
         let tenants = self.destinations.keys().map(String::as_str).chain(["a+b"]);
-        self.reload(&engine.work, tenants.map(route).collect());
+        let routes = self.first_routes.clone();
+        self.reload(
+            &engine.work,
+            routes.unwrap_or_else(|| tenants.map(route).collect()),
+        );
         tokio::join!(engine.run(), async {
             story(&engine.work).await;
             self.rig.stop.cancel();
@@ -93,83 +103,6 @@ impl Fleet {
             self.destinations[name].fail(id, Failure::unavailable("down"), u32::MAX);
         }
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn two_changes_of_the_routes_do_not_drop_both_copies_of_an_event() {
-    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    for name in ["a", "b"] {
-        fleet.fail(name, &["e0"]);
-    }
-    fleet.send("a+b", "e", "e0");
-    fleet
-        .during(async |work| {
-            for name in ["a", "b"] {
-                sleep(seconds(30)).await;
-                fleet.reload(work, vec![Route::all_to(name)]);
-            }
-            fleet.destinations["b"].heal();
-            sleep(seconds(120)).await;
-            assert!(
-                !work
-                    .telemetry
-                    .encode()
-                    .contains("backlog_events{destination=\"a\"} 1")
-            );
-        })
-        .await;
-    assert_eq!(
-        (fleet.seen("a").len(), fleet.seen("b")),
-        (0, numbered("e", 1))
-    );
-}
-
-#[tokio::test(start_paused = true)]
-async fn two_backlogs_that_move_to_one_destination_keep_the_order() {
-    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1)), ("c", ms(1))]);
-    fleet.fail("a", &["e3"]);
-    fleet.fail("b", &["e0"]);
-    for id in numbered("e", 6) {
-        fleet.send("a+b", "e", &id);
-    }
-    fleet
-        .during(async |work| {
-            sleep(seconds(30)).await;
-            fleet.reload(work, vec![Route::all_to("c")]);
-            sleep(seconds(120)).await;
-        })
-        .await;
-    let mut seen = fleet.seen("c");
-    seen.dedup();
-    assert_eq!(seen, numbered("e", 6));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_backlog() {
-    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    let route = |tenant: &str, to| Route {
-        tenant: tenant.into(),
-        ..Route::all_to(to)
-    };
-    fleet.fail("a", &["e0"]);
-    fleet
-        .during(async |work| {
-            fleet.reload(work, vec![Route::all_to("a")]);
-            for (tenant, id) in [("staying", "e0"), ("moving", "e1"), ("staying", "e2")] {
-                fleet.send(tenant, "e", id);
-            }
-            sleep(seconds(30)).await;
-            fleet.reload(work, vec![route("moving", "b"), route("staying", "a")]);
-            fleet.send("moving", "e", "e3");
-            sleep(seconds(30)).await;
-            fleet.destinations["a"].heal();
-            sleep(seconds(120)).await;
-        })
-        .await;
-    assert_eq!(
-        [fleet.seen("a"), fleet.seen("b")],
-        [["e0", "e2"], ["e1", "e3"]]
-    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -328,6 +261,30 @@ async fn an_unusable_store_leaves_events_in_the_queue() {
         .await;
     assert!(fleet.rig.queue.is_empty());
     assert_eq!(fleet.seen("a"), numbered("a", 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_attempt() {
+    let fleet = Fleet::new([("a", ms(800)), ("b", ms(1))]);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(20)),
+    };
+    fleet.destinations["a"].fail("a0", later, 2);
+    fleet.send("a", "a", "a0");
+    let store = fleet.rig.parking.backlog().unwrap().0;
+    fleet
+        .during(async |_| {
+            sleep(ms(100)).await;
+            store.put_setting(ENABLED, "false").await.unwrap();
+            sleep(seconds(5)).await;
+            assert!(
+                store.overview().await.unwrap().totals.is_empty() && !fleet.rig.queue.is_empty()
+            );
+            sleep(seconds(120)).await;
+        })
+        .await;
+    assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
 }
 
 #[tokio::test(start_paused = true)]

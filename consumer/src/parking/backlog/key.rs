@@ -283,6 +283,27 @@ impl KeyBacklog {
         }
     }
 
+    /// Records that events of the type `kind` have departed from `destinations`. Returns false if the record as it was last
+    /// read already says so.
+    pub async fn add_departures(
+        &mut self,
+        destinations: &[&str],
+        kind: &str,
+    ) -> Result<bool, ParkingError> {
+        let mut is_news = false;
+        while let Some(mut record) = self.record.clone() {
+            let added = destinations
+                .iter()
+                .filter(|name| record.add_departure(name, kind));
+            if added.count() == 0 {
+                break;
+            }
+            is_news = true;
+            self.apply(self.change(Some(record)), None).await?;
+        }
+        Ok(is_news)
+    }
+
     /// Returns whether `new` is the missing predecessor of a parked key, so that adding it starts a retry.
     pub fn is_released_by(&self, new: &NewEntry) -> bool {
         new.is_guarded

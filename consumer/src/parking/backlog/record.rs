@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::event::Event;
 use crate::parking::{FailureRecord, ParkingError};
 
+/// The number of departures from which a new one covers all event types, which bounds the size of a record.
+const MAX_DEPARTURES: usize = 32;
+
 /// Identifies the backlog of one ordering key at one destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct BacklogId {
@@ -96,6 +99,14 @@ pub(crate) struct EntryRoute {
     pub others: Vec<String>,
 }
 
+/// States that a change of the routes has kept events from a destination, although their [`EntryRoute::others`] name it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Departure {
+    pub destination: String,
+    /// The type of the events, or `None` for all types.
+    pub kind: Option<String>,
+}
+
 /// The record of a key that has entries at a destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRecord {
@@ -125,6 +136,8 @@ pub(crate) struct KeyRecord {
     pub route: EntryRoute,
     /// The distinct routes of earlier entries, which may have been removed since.
     pub earlier_routes: Vec<EntryRoute>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub departures: Vec<Departure>,
 }
 
 impl KeyRecord {
@@ -136,6 +149,40 @@ impl KeyRecord {
     pub fn failure_at(&self, position: &str) -> Option<&FailureHistory> {
         let (at, history) = self.failure.as_ref()?;
         (at == position).then_some(history)
+    }
+
+    /// Returns the routes of the entries, and possibly those of removed ones.
+    pub fn routes(&self) -> impl Iterator<Item = &EntryRoute> {
+        std::iter::once(&self.route).chain(&self.earlier_routes)
+    }
+
+    /// Returns the destinations that events of the type `kind` have departed from.
+    pub fn departed_from<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
+        self.departures
+            .iter()
+            .filter(move |departure| departure.kind.as_ref().is_none_or(|own| own == kind))
+            .map(|departure| &*departure.destination)
+    }
+
+    /// Returns the other destinations that have received the event of an entry with this route, or will receive it.
+    pub fn served<'a>(&self, route: &'a EntryRoute) -> Vec<&'a str> {
+        let others = route.others.iter().map(String::as_str);
+        others
+            .filter(|other| !self.departed_from(&route.kind).any(|name| name == *other))
+            .collect()
+    }
+
+    /// Records a departure. Returns whether the record has changed.
+    pub fn add_departure(&mut self, destination: &str, kind: &str) -> bool {
+        let is_new = destination != self.id.destination
+            && !self.departed_from(kind).any(|name| name == destination);
+        if is_new {
+            self.departures.push(Departure {
+                destination: destination.to_owned(),
+                kind: (self.departures.len() < MAX_DEPARTURES).then(|| kind.to_owned()),
+            });
+        }
+        is_new
     }
 }
 

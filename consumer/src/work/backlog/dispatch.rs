@@ -85,6 +85,18 @@ struct Target<'a> {
     serves: Vec<&'a str>,
 }
 
+/// Returns the backlog that is moving to the destination `name`, behind which the event has to wait.
+fn predecessor<'a, D: Deliver>(
+    routing: &Routing<D>,
+    selected: &[&str],
+    records: &'a [KeyRecord],
+    name: &str,
+) -> Option<&'a KeyRecord> {
+    records.iter().find(|record| {
+        !selected.contains(&&*record.id.destination) && is_rerouted_to(routing, record, name)
+    })
+}
+
 /// Returns a target for each of the destinations `pending`. `selected` are all destinations of the event.
 fn targets<'a, D: Deliver>(
     routing: &Routing<D>,
@@ -94,9 +106,7 @@ fn targets<'a, D: Deliver>(
 ) -> Vec<Target<'a>> {
     let mut targets = Vec::<Target<'_>>::new();
     for name in pending {
-        let rerouted = records.iter().find(|record| {
-            !selected.contains(&&*record.id.destination) && is_rerouted_to(routing, record, name)
-        });
+        let rerouted = predecessor(routing, selected, records, name);
         let record =
             rerouted.or_else(|| records.iter().find(|record| record.id.destination == name));
         let destination = record.map_or(name, |record| &record.id.destination);
@@ -123,6 +133,7 @@ struct Dispatch<'a, D, P, H> {
     message: &'a Arc<Message>,
     received: &'a Received<'a>,
     selected: &'a [&'a str],
+    records: &'a [KeyRecord],
     hold: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
     progress: Mutex<DispatchProgress>,
@@ -146,6 +157,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let Some(selected) = routing.route(&received) else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
         };
+        if !lookup.done.is_empty() {
+            let write =
+                || self.record_unreached(event.group(), received.kind, &selected, &lookup.done);
+            Box::pin(self.work.insist(event.group(), &**hold, write)).await?;
+        }
         let pending = selected
             .iter()
             .copied()
@@ -161,6 +177,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             message: &message,
             received: &received,
             selected: &selected,
+            records: &lookup.records,
             hold,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
@@ -380,10 +397,11 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         reason: AddReason,
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
-        let others = self
-            .selected
-            .iter()
-            .filter(|name| !target.serves.contains(name));
+        // A destination whose copy waits in another backlog is left out, because that copy may never reach it.
+        let others = self.selected.iter().filter(|name| {
+            !target.serves.contains(name)
+                && predecessor(self.routing, self.selected, self.records, name).is_none()
+        });
         let others = others.map(|name| (*name).to_owned()).collect();
         let mut new = self.worker.new_entry(
             (self.event, self.received),

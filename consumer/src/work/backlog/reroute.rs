@@ -11,7 +11,7 @@ use crate::destination::Deliver;
 use crate::failpoint;
 use crate::parking::backlog::key::{AddReason, Release};
 use crate::parking::backlog::record::{
-    BacklogId, BacklogState, EntryRoute, KeyRecord, PlacedEntry,
+    BacklogEntry, BacklogId, BacklogState, KeyRecord, PlacedEntry,
 };
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
@@ -27,21 +27,24 @@ const LONG_WAIT: Duration = Duration::from_secs(5);
 /// it may have newer routes.
 const RETURN_DELAY: Duration = Duration::from_mins(1);
 
+/// How long an entry that has no new destination is kept while its message is in the queue. The progress record that
+/// indicates this may also have been left behind by a crash.
+const DISPATCH_GRACE: Duration = Duration::from_mins(10);
+
 /// Returns whether a reload has routed entries of `record` to `name` instead of the record's destination.
 pub(super) fn is_rerouted_to<D: Deliver>(
     routing: &Routing<D>,
     record: &KeyRecord,
     name: &str,
 ) -> bool {
-    let is_rerouted = |route: &EntryRoute| {
+    record.routes().any(|route| {
         let names = routing.route_of(&route.tenant, &route.source, &route.kind);
         names.is_some_and(|names| {
             names.contains(&name)
                 && !names.contains(&&*record.id.destination)
-                && !route.others.iter().any(|other| other == name)
+                && !record.served(route).contains(&name)
         })
-    };
-    is_rerouted(&record.route) || record.earlier_routes.iter().any(is_rerouted)
+    })
 }
 
 fn later(delay: Duration) -> EntryResult {
@@ -76,16 +79,18 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         selected: &[&str],
     ) -> Result<EntryResult, ParkingError> {
         let (backlog, stored) = (&self.runtime.backlog, &entry.entry);
-        let before = &stored.route.others;
+        let age = Duration::from_millis(wall_ms().saturating_sub(stored.added_at));
+        if age < DISPATCH_GRACE && self.is_being_dispatched(stored, selected).await? {
+            return Ok(later(LONG_WAIT));
+        }
+        let mut others = backlog.store.records(&record.id.key).await?;
+        let current = others.extract_if(.., |other| other.id == record.id).next();
+        let before = current.as_ref().unwrap_or(record).served(&stored.route);
         let mut successors = selected.to_vec();
-        successors.retain(|name| !before.iter().any(|other| other == name));
-        if let Some(other) = self
-            .blocking_backlog(record, entry, selected, &successors)
-            .await?
-        {
+        successors.retain(|name| !before.contains(name));
+        if let Some(other) = self.earlier_backlog(others, stored, &successors).await? {
             return Ok(wait_for(record, &other));
         }
-        let age = Duration::from_millis(wall_ms().saturating_sub(stored.added_at));
         let is_returning = stored
             .moved_from
             .as_deref()
@@ -93,12 +98,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if is_returning && backlog.store.is_shared() && age < RETURN_DELAY {
             return Ok(later(LONG_WAIT));
         }
-        for name in &successors {
-            let others = successors
-                .iter()
-                .filter(|other| *other != name)
-                .map(|other| (*other).to_owned());
-            let others = before.iter().cloned().chain(others).collect();
+        for (index, name) in successors.iter().enumerate() {
+            // After a crash, the later successors might never get their entries.
+            let others = before.iter().chain(&successors[..index]);
+            let others = others.map(|other| (*other).to_owned()).collect();
             let reason = match record.is_waiting() {
                 true => AddReason::Waiting(Duration::ZERO, None),
                 false => AddReason::Retry(record.rate, None),
@@ -114,6 +117,17 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             key.add(&mut new, None).await?;
             self.notify_of(&key);
         }
+        let (id, kind) = (&record.id, &stored.route.kind);
+        let records = self
+            .record_departures(&id.key, kind, &[&id.destination])
+            .await?;
+        // Of two entries that rely on each other and leave at the same time, at least one notices it here.
+        if records
+            .iter()
+            .any(|current| current.id == *id && current.served(&stored.route) != before)
+        {
+            return Ok(later(SHORT_WAIT));
+        }
         failpoint::here(failpoint::AFTER_REROUTE);
         Ok(match successors.is_empty() {
             true => EntryResult::Dropped,
@@ -121,30 +135,104 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         })
     }
 
-    /// Returns another backlog of the key for which an entry has to wait before it leaves its own.
-    async fn blocking_backlog(
+    /// Returns whether an entry relies on all of the destinations `selected`, and the event's message has yet to reach one
+    /// of them. An entry that is added there later would not learn that this one has left.
+    async fn is_being_dispatched(
         &self,
-        record: &KeyRecord,
-        entry: &PlacedEntry,
+        entry: &BacklogEntry,
         selected: &[&str],
+    ) -> Result<bool, ParkingError> {
+        let covers = |names: &[String]| {
+            selected
+                .iter()
+                .all(|name| names.iter().any(|other| other == name))
+        };
+        if !covers(&entry.route.others) {
+            return Ok(false);
+        }
+        let done = self.work.parking.done(entry.event.known_by()).await?;
+        Ok(!done.is_empty() && !covers(&done))
+    }
+
+    /// Returns one of the backlogs `others` that begins with an earlier event and also moves to one of `successors`.
+    async fn earlier_backlog(
+        &self,
+        mut others: Vec<KeyRecord>,
+        entry: &BacklogEntry,
         successors: &[&str],
     ) -> Result<Option<KeyRecord>, ParkingError> {
-        let records = self.runtime.backlog.store.records(&record.id.key).await?;
-        let (routing, position) = (self.work.routing.load(), &entry.position);
-        let mut others = records.into_iter().filter(|other| other.id != record.id);
-        Ok(match successors {
-            // This copy is kept until the others are delivered, because the routes can change again.
-            [] => others.find(|other| {
-                selected.contains(&&*other.id.destination)
-                    && other.first <= *position.max(&entry.entry.event.sequence)
-            }),
-            // Earlier events that move to the same destination go first.
-            _ => others.find(|other| {
-                other.first < *position
-                    && successors
-                        .iter()
-                        .any(|name| is_rerouted_to(&routing, other, name))
-            }),
-        })
+        let routing = self.work.routing.load_full();
+        others.retain(|other| {
+            successors
+                .iter()
+                .any(|name| is_rerouted_to(&routing, other, name))
+        });
+        for other in others {
+            // Positions cannot be compared, because only one of the destinations may enforce the provider's sequence.
+            let first = self
+                .runtime
+                .backlog
+                .store
+                .entries(&other.id, &other.first, 1)
+                .await?;
+            if first
+                .iter()
+                .any(|first| first.entry.event.sequence < entry.event.sequence)
+            {
+                return Ok(Some(other));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Records departures for a redelivered event. Its entries may name destinations that are not `done`, and that it will
+    /// now never reach because they are no longer `selected`.
+    pub(crate) async fn record_unreached(
+        &self,
+        key: &str,
+        kind: &str,
+        selected: &[&str],
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        let records = self.runtime.backlog.store.records(key).await?;
+        let routes = records.iter().flat_map(KeyRecord::routes);
+        let unreached: Vec<_> = routes
+            .filter(|route| route.kind == kind)
+            .flat_map(|route| &route.others)
+            .filter(|name| !done.contains(name) && !selected.contains(&name.as_str()))
+            .map(String::as_str)
+            .collect();
+        if !unreached.is_empty() {
+            self.record_departures(key, kind, &unreached).await?;
+        }
+        Ok(())
+    }
+
+    /// Records in all backlogs of a key that events of the type `kind` have departed from `destinations`, and from those
+    /// that the backlogs of `destinations` know of. Returns the key's records.
+    async fn record_departures(
+        &self,
+        key: &str,
+        kind: &str,
+        destinations: &[&str],
+    ) -> Result<Vec<KeyRecord>, ParkingError> {
+        let backlog = &self.runtime.backlog;
+        // Another copy of an event can move to a new backlog meanwhile, so only a pass without a write is conclusive.
+        loop {
+            let records = backlog.store.records(key).await?;
+            let left = records
+                .iter()
+                .filter(|record| destinations.contains(&&*record.id.destination));
+            let mut names = destinations.to_vec();
+            names.extend(left.flat_map(|record| record.departed_from(kind)));
+            let mut has_written = false;
+            for record in &records {
+                let mut other = backlog.key(record.id.clone(), Some(record.clone()));
+                has_written |= other.add_departures(&names, kind).await?;
+            }
+            if !has_written {
+                return Ok(records);
+            }
+        }
     }
 }
