@@ -20,7 +20,7 @@ use crate::store::{
 };
 use crate::telemetry::Telemetry;
 use crate::tenants::{
-    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SourcePolicy,
+    ClaimOutage, IdentityRules, InFlightPolicy, NoEventId, RepeatPolicy, SourcePolicy, TenantQuota,
 };
 use crate::testing::{FakePlugin, NOON, event, policy, source};
 
@@ -42,6 +42,7 @@ struct TestGateway<B> {
     plugin: Arc<FakePlugin>,
     policy: SourcePolicy,
     identity: IdentityRules,
+    quota: Arc<TenantQuota>,
 }
 
 impl<B: Backend> TestGateway<B> {
@@ -65,6 +66,7 @@ impl<B: Backend> TestGateway<B> {
                 ..policy()
             },
             identity: IdentityRules::default(),
+            quota: Arc::default(),
         }
     }
 
@@ -75,7 +77,10 @@ impl<B: Backend> TestGateway<B> {
     fn source(&self) -> Arc<Source> {
         let (telemetry, policy) = (&self.gateway.telemetry, self.policy.clone());
         let rules = (policy, self.identity.clone());
-        Arc::new(source("t", &self.plugin, telemetry, rules))
+        Arc::new(Source {
+            quota: Arc::clone(&self.quota),
+            ..source("t", &self.plugin, telemetry, rules)
+        })
     }
 
     async fn deliver(&self, body: &'static str) -> Outcome {

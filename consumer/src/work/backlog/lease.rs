@@ -134,3 +134,50 @@ impl WorkLease for EntryLease<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::sample;
+    use crate::parking::Parking as _;
+    use crate::parking::backlog::Backlog;
+    use crate::parking::backlog::key::{AddReason, NewEntry};
+    use crate::parking::backlog::record::{BacklogEntry, BacklogId, EntryRoute};
+    use crate::parking::file::FileParking;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_that_is_old_when_the_attempt_begins_is_renewed_before_it_expires() {
+        let directory = tempfile::tempdir().unwrap();
+        let backlog = Backlog::new(
+            FileParking::open(directory.path())
+                .unwrap()
+                .backlog()
+                .unwrap()
+                .0,
+        );
+        let (mut key, event) = (
+            backlog.key(BacklogId::new("a", "app"), None),
+            sample("a", "a0", 0),
+        );
+        let mut new = NewEntry {
+            position: event.sequence.clone(),
+            entry: BacklogEntry {
+                event,
+                added_at: 0,
+                route: EntryRoute::default(),
+                moved_from: None,
+                failed: None,
+            },
+            is_guarded: false,
+            reason: AddReason::InAttempt,
+        };
+        key.add(&mut new, None).await.unwrap();
+        let entry = key.first().await.unwrap().unwrap();
+        sleep(TAKEN / 10 * 9).await;
+
+        let (stop, telemetry) = (CancellationToken::new(), Telemetry::default());
+        let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &stop, &telemetry);
+        lease.during(sleep(TAKEN / 5)).await;
+        assert!(key.lease_age().unwrap() < TAKEN / 2);
+    }
+}

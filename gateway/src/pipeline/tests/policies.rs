@@ -9,6 +9,7 @@ use crate::outcome::OverloadLimit;
 use crate::pressure::PressureLimits;
 use crate::queue::QueueDepth;
 use crate::store::StoreError;
+use crate::tenants::{RateLimit, TenantLimits};
 
 /// An in-memory backend whose claim store can be made unreachable and whose queue can throttle.
 struct Weak {
@@ -16,6 +17,8 @@ struct Weak {
     is_down: AtomicBool,
     throttles: AtomicUsize,
     claims: AtomicUsize,
+    /// Makes `look` fail while the other store operations succeed.
+    looks_fail: AtomicBool,
     /// Makes `settle` fail while the other store operations succeed.
     settles_fail: AtomicBool,
     /// Makes `settle` succeed but report that too few replicas confirmed it.
@@ -68,6 +71,9 @@ impl ClaimStore for Weak {
     }
 
     async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        if self.looks_fail.load(Ordering::SeqCst) {
+            return Err(StoreError::Ambiguous("no answer".into()));
+        }
         self.up()?.look(key).await
     }
 }
@@ -124,6 +130,7 @@ fn weak() -> TestGateway<Weak> {
         is_down: AtomicBool::new(false),
         throttles: AtomicUsize::new(0),
         claims: AtomicUsize::new(0),
+        looks_fail: AtomicBool::new(false),
         settles_fail: AtomicBool::new(false),
         replicas_miss: AtomicBool::new(false),
         forgets_lost: AtomicBool::new(false),
@@ -208,6 +215,26 @@ async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
     deepen(&rig, 79);
     deepen(&rig, 0);
     assert!(matches!(rig.event("new").await, Outcome::Accepted(_)));
+}
+
+#[tokio::test]
+async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_against_the_rate() {
+    let mut rig = weak();
+    let rate = RateLimit {
+        interval: Duration::from_hours(1),
+        burst: std::num::NonZeroU32::MIN,
+    };
+    rig.quota = Arc::new(TenantQuota::new(TenantLimits {
+        rate: Some(rate),
+        ..TenantLimits::default()
+    }));
+    for (id, looks_fail, status) in [("e1", true, 202), ("e2", false, 202), ("e3", false, 429)] {
+        rig.gateway
+            .backend
+            .looks_fail
+            .store(looks_fail, Ordering::SeqCst);
+        assert_eq!(rig.event(id).await.answer(None).status, status, "{id}");
+    }
 }
 
 #[tokio::test]

@@ -196,3 +196,24 @@ async fn a_chosen_tenant_has_a_separate_sqs_queue_and_a_gateway_reads_the_backlo
         .receives(&["acme a1", "beta b1", "beta b2"])
         .await;
 }
+
+#[tokio::test]
+async fn a_gateway_without_the_secret_of_the_parking_store_serves_and_reports_stale_counts() {
+    let site = Site::new(&format!(
+        "[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:worker.key'\n\
+         [parking]\ndatabase = 'main'\n[databases.main]\nurl = 'env:NOT_SET'\n{}",
+        world::port(),
+        Application::start().await.tenant("acme", "")
+    ));
+    site.write("worker.key", "an access key of the tests");
+    let mut command = role(site.path(), "gateway");
+    command.envs(ENVIRONMENT);
+    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    send(&gateway, "acme", "a1").await;
+    site.logs("`max_backlog` does not apply until a restart")
+        .await;
+    until("the counts are stale", async || {
+        gateway.metric("hookgate_backlog_counts_stale").await.ok() == Some(1)
+    })
+    .await;
+}

@@ -44,6 +44,24 @@ impl FanOut {
         }
     }
 
+    /// Adds the destination `next`, which is the same application as the site's own, and routes the events there instead.
+    fn route_to_successor(&self) {
+        let site = &self.site;
+        let next = format!(
+            "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
+            site.url
+        );
+        site.configure(
+            "[destinations.effects]",
+            &format!("{next}[destinations.effects]"),
+        );
+        site.configure("['effects',", "['next',");
+        site.configure(
+            "[[routes]]",
+            "[[routes]]\ntype = 'unused'\nto = ['effects', 'next']\n[[routes]]",
+        );
+    }
+
     /// Sends a round of events. The site's own destination answers 503 to the first event of each key.
     async fn send_round(&mut self) {
         for number in self.sent..self.sent + ROUND {
@@ -58,10 +76,10 @@ impl FanOut {
         self.sent += ROUND;
     }
 
-    /// Returns the number of events in the backlog of the site's own destination, as the first worker reports it.
-    async fn backlog_size(&self) -> usize {
+    /// Returns the number of events in a destination's backlog, as the first worker reports it.
+    async fn backlog_size(&self, name: &str) -> usize {
         let list = self.site.destinations().await;
-        let line = list.lines().find(|line| line.starts_with("effects "));
+        let line = list.lines().find(|line| line.starts_with(name));
         let before = line.and_then(|line| line.split_once(" in the backlog"));
         let count = before.and_then(|(before, _)| before.rsplit(' ').next());
         count.map_or(0, |count| count.parse().expect("a number"))
@@ -105,18 +123,7 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
             let worker = all.site.worker("").await;
             all.site.dequeued().await;
             worker.terminate().await.expect("it ends");
-            // The same application becomes the successor of the failing destination.
-            let successor = format!(
-                "[destinations.next]\nurl = '{}'\nallow_private = true\nbreaker_rest = '100ms'\n",
-                all.site.url
-            );
-            all.site.configure(
-                "[destinations.effects]",
-                &format!("{successor}[destinations.effects]"),
-            );
-            let unused = "[[routes]]\ntype = 'unused'\nto = ['effects']\n[[routes]]";
-            all.site.configure("['effects',", "['next',");
-            all.site.configure("[[routes]]", unused);
+            all.route_to_successor();
         }
         all.send_round().await;
         let failpoint = format!("{place}={}*off->return", random.usize(..=MAX_PASSES));
@@ -132,7 +139,8 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
         };
         if is_draining {
             // With fewer entries, both workers could drain them without being killed.
-            let is_ready = || async { has_ended() || all.backlog_size().await > 2 * MAX_PASSES };
+            let is_ready =
+                || async { has_ended() || all.backlog_size("effects").await > 2 * MAX_PASSES };
             world::until_within(BACKLOG_DEADLINE, "a backlog", is_ready).await;
             all.site.destination.heal();
         }
@@ -226,6 +234,56 @@ async fn the_backlog_of_a_shared_store_begins_with_migrate_and_is_emptied_for_a_
         all.site.run("migrate --revert", 0).await,
         "parking: the backlog is empty\n"
     );
+}
+
+#[tokio::test]
+async fn workers_with_different_routes_lose_no_event() {
+    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    all.route_to_successor();
+    all.site.configure("['next',", "['effects',");
+    all.site
+        .configure("[admin]", "[reload]\nwatch = '0s'\n[admin]");
+    let old = all.site.worker("").await;
+    all.send_round().await;
+    all.site.dequeued().await;
+    all.site
+        .configure("['effects', 'healthy']", "['next', 'healthy']");
+    let _new = all.site.second_worker("").await;
+    until("entries move", || async {
+        all.backlog_size("next").await > 0
+    })
+    .await;
+    all.send_round().await;
+    all.site.dequeued().await;
+    assert!(old.terminate().await.unwrap().success());
+
+    let _restarted = all.site.worker("").await;
+    all.site.destination.heal();
+    all.site.emptied().await;
+    for destination in [&all.site.destination, &all.healthy] {
+        assert_eq!(destination.effects().len(), KEYS * all.sent);
+    }
+}
+
+#[tokio::test]
+async fn a_worker_closes_its_circuit_when_another_has_drained_the_backlog() {
+    let mut all = FanOut::new(Site::parking(Parking::Database, "").await).await;
+    all.site
+        .configure("breaker_rest = '100ms'", "breaker_rest = '1h'");
+    let first = all.site.worker("").await;
+    all.send_round().await;
+    let shows = async |value: u8| {
+        let line = format!("circuit_open{{destination=\"effects\"}} {value}");
+        until(&line, || async {
+            page(&first, "/metrics").await.contains(&line)
+        })
+        .await;
+    };
+    shows(1).await;
+    all.site.destination.heal();
+    let _second = all.site.second_worker("").await;
+    all.expect_everything_in_order().await;
+    shows(0).await;
 }
 
 #[tokio::test]
