@@ -20,6 +20,7 @@ use crate::parking::backlog::record::BacklogId;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 use crate::work::backlog::BacklogWorker;
+use crate::work::backlog::reroute::predecessor;
 use crate::work::{self, WorkOutcome};
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
@@ -162,13 +163,16 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
             .record_unreached(event.group(), received.kind, &selected, &done)
             .await?;
     }
+    let records = backlog.runtime.backlog.store.records(event.group()).await?;
     for name in &selected {
         if done.iter().any(|done| done == name) {
             continue;
         }
         let others = selected
             .iter()
-            .filter(|other| *other != name)
+            .filter(|other| {
+                *other != name && predecessor(&routing, &selected, &records, other).is_none()
+            })
             .map(|other| (*other).to_owned());
         let failed = FailureRecord {
             destination: (*name).to_owned(),

@@ -17,7 +17,7 @@ mod lease;
 mod monitor;
 pub(crate) mod patience;
 mod pause;
-mod reroute;
+pub(crate) mod reroute;
 pub(crate) mod scheduler;
 
 use std::collections::HashMap;

@@ -142,6 +142,22 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_another_is_busy() {
+    let fleet = Fleet::new([("a", Duration::from_hours(1)), ("b", ms(1))]);
+    fleet.send("b", "b0", "b0");
+    for id in numbered("a", 300) {
+        fleet.send("a", &id, &id);
+    }
+    fleet.send("b", "b1", "b1");
+    fleet
+        .during(async |_| {
+            sleep(ms(50)).await;
+            assert_eq!(fleet.seen("b"), numbered("b", 2));
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn many_destinations_that_each_hold_little_make_room_when_the_worker_is_full() {
     for is_down in [false, true] {
         let (names, latency) = (

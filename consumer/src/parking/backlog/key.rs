@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::record::{
-    BacklogEntry, BacklogId, BacklogState, FailureHistory, KeyRecord, LeaseRecord, PlacedEntry,
-    RetryRate,
+    BacklogEntry, BacklogId, BacklogState, EntryRoute, FailureHistory, KeyRecord, LeaseRecord,
+    PlacedEntry, RetryRate,
 };
 use super::store::{BacklogStore, BacklogWrite, KeyChange, after_position};
 use super::writer::BatchWriter;
@@ -221,9 +221,9 @@ impl KeyBacklog {
         }
     }
 
-    /// Returns the position for an event, skipping positions occupied by other events, and whether the event is already
-    /// stored there.
-    async fn place(&self, new: &NewEntry) -> Result<(String, bool), ParkingError> {
+    /// Returns the position for an event, skipping positions occupied by other events, and the event's entry if it is
+    /// already stored there.
+    async fn place(&self, new: &NewEntry) -> Result<(String, Option<BacklogEntry>), ParkingError> {
         let mut position = new.position.clone();
         // A replayed event can carry the provider's sequence, which must not overtake entries in the order of the queue.
         if let Some(record) = self.record.as_ref().filter(|_| !new.is_guarded)
@@ -240,13 +240,13 @@ impl KeyBacklog {
             match self.entry_from(&position).await? {
                 Some(other) if other.position != position => break,
                 Some(other) if other.entry.event.effect == new.entry.event.effect => {
-                    return Ok((position, true));
+                    return Ok((position, Some(other.entry)));
                 }
                 Some(_) => position.push(NEXT_PLACE),
                 None => break,
             }
         }
-        Ok((position, false))
+        Ok((position, None))
     }
 
     /// Returns whether an event is already stored, and the key has a lease that has not been released.
@@ -255,7 +255,7 @@ impl KeyBacklog {
             .record
             .as_ref()
             .is_some_and(|record| record.lease.is_some());
-        Ok(has_lease && self.place(new).await?.1)
+        Ok(has_lease && self.place(new).await?.1.is_some())
     }
 
     /// Adds an event unless it is already stored, and sets its progress record to `done` in the same write.
@@ -266,8 +266,8 @@ impl KeyBacklog {
     ) -> Result<(), ParkingError> {
         loop {
             let change = match self.place(new).await? {
-                (_, true) => self.change(self.record.clone()),
-                (position, false) => {
+                (_, Some(stored)) => self.change(self.merged(&stored.route, &new.entry.route)),
+                (position, None) => {
                     let bytes = new.entry.encode()?;
                     let after = self.with_entry(new, &position, bytes.len());
                     KeyChange {
@@ -281,6 +281,20 @@ impl KeyBacklog {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns the record after an event has been added again. The stored entry may rely only on the destinations on which
+    /// the new one relies too.
+    fn merged(&self, stored: &EntryRoute, new: &EntryRoute) -> Option<KeyRecord> {
+        let mut record = self.record.clone()?;
+        for name in stored
+            .others
+            .iter()
+            .filter(|name| !new.others.contains(name))
+        {
+            record.add_departure(name, &stored.kind);
+        }
+        Some(record)
     }
 
     /// Records that events of the type `kind` have departed from `destinations`. Returns false if the record as it was last

@@ -14,6 +14,7 @@ use crate::parking::backlog::settings::BacklogSettings;
 everywhere! {
     entries_keep_their_order_and_the_record_ends_with_the_last
     a_stale_record_neither_loses_nor_repeats_an_entry
+    an_event_that_is_added_twice_relies_on_the_destinations_that_both_name
     one_task_at_a_time_has_the_lease
     keys_are_found_by_due_time_and_counted_by_tenant
     a_parked_key_is_one_entry_for_all_of_its_destinations
@@ -157,6 +158,21 @@ async fn a_stale_record_neither_loses_nor_repeats_an_entry(parking: &impl Parkin
     assert_eq!(totals(&one).await, ["app a 1"]);
     assert_eq!(deliver_first(&mut drainer).await.unwrap(), "a3");
     assert_eq!(deliver_first(&mut drainer).await, None);
+}
+
+async fn an_event_that_is_added_twice_relies_on_the_destinations_that_both_name(
+    parking: &impl Parking,
+) {
+    let backlog = worker(parking);
+    for others in [["b", "c"], ["c", "d"]] {
+        let mut new = entry("a", 0, NOW);
+        new.entry.route.others = others.map(str::to_owned).into();
+        add(&backlog, "app", new).await;
+    }
+    let mut key = open(&backlog, "a", "app").await;
+    let route = key.first().await.unwrap().unwrap().entry.route;
+    let record = key.record().unwrap();
+    assert_eq!((record.events, record.served(&route)), (1, vec!["c"]));
 }
 
 async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::BacklogWorker;
-use super::patience::{CHECK_INTERVAL, MovableLease, Patience, PendingMessages};
-use super::reroute::is_rerouted_to;
+use super::patience::{MovableLease, Patience, PendingMessages};
+use super::reroute::predecessor;
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::event::Event;
@@ -83,18 +83,6 @@ struct Target<'a> {
     record: Option<&'a KeyRecord>,
     /// Only `destination`, unless a reload has routed the backlog's entries to other destinations.
     serves: Vec<&'a str>,
-}
-
-/// Returns the backlog that is moving to the destination `name`, behind which the event has to wait.
-fn predecessor<'a, D: Deliver>(
-    routing: &Routing<D>,
-    selected: &[&str],
-    records: &'a [KeyRecord],
-    name: &str,
-) -> Option<&'a KeyRecord> {
-    records.iter().find(|record| {
-        !selected.contains(&&*record.id.destination) && is_rerouted_to(routing, record, name)
-    })
 }
 
 /// Returns a target for each of the destinations `pending`. `selected` are all destinations of the event.
@@ -288,7 +276,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             self.received.context.received_at,
         );
         let result = loop {
-            if let Ok(result) = timeout(CHECK_INTERVAL, &mut attempts).await {
+            if let Ok(result) = timeout(patience.check_interval(), &mut attempts).await {
                 break result;
             }
             // A slow destination that is the worker's only one delays nobody else.
@@ -376,6 +364,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
 
     async fn delivered(&self, name: &str) -> Result<(), WorkError> {
         failpoint::here(failpoint::AFTER_EFFECT);
+        self.worker.runtime.load.count_delivery();
         let mut progress = self.progress.lock().await;
         progress.done.push(name.to_owned());
         progress.remaining -= 1;

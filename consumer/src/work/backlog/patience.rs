@@ -4,7 +4,7 @@
 //! costs writes, so it moves only when it may be delaying others.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -17,7 +17,10 @@ use crate::routing::state::DestinationLoad;
 use crate::work::{Waiting, WorkLease};
 
 /// How often a waiting event checks whether it should move.
-pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often an event checks during its first [`CHECK_INTERVAL`]. A burst fills the worker in less time than that.
+const EARLY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The longest time for which an event waits.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -45,6 +48,8 @@ impl DestinationLoad {
 #[derive(Debug)]
 pub(crate) struct WorkerLoad {
     held: AtomicUsize,
+    /// The number of events that any destination has accepted straight from the queue.
+    deliveries: AtomicU64,
     /// The value of `max_in_flight`.
     capacity: usize,
 }
@@ -53,8 +58,13 @@ impl WorkerLoad {
     pub fn new(capacity: usize) -> Self {
         Self {
             held: AtomicUsize::new(0),
+            deliveries: AtomicU64::new(0),
             capacity,
         }
+    }
+
+    pub(super) fn count_delivery(&self) {
+        self.deliveries.fetch_add(1, Relaxed);
     }
 
     /// Returns whether the worker will soon stop receiving messages.
@@ -80,6 +90,8 @@ pub(super) struct Patience<'a, D> {
     started: Instant,
     /// The destination's number of deliveries at the previous check.
     deliveries: u64,
+    /// The worker's number of deliveries at the start.
+    worker_deliveries: u64,
     /// Whether the destination has delivered another event during this wait.
     has_progressed: bool,
 }
@@ -97,6 +109,7 @@ impl<'a, D> Patience<'a, D> {
             active,
             worker,
             has_progressed: false,
+            worker_deliveries: worker.deliveries.load(Relaxed),
             pending,
             received_at,
             started: Instant::now(),
@@ -104,19 +117,36 @@ impl<'a, D> Patience<'a, D> {
         }
     }
 
+    /// Returns the time until the next call of [`Self::has_ended`].
+    pub fn check_interval(&self) -> Duration {
+        match self.started.elapsed() < CHECK_INTERVAL {
+            true => EARLY_CHECK_INTERVAL,
+            false => CHECK_INTERVAL,
+        }
+    }
+
     /// Returns whether the event has waited too long.
     pub fn has_ended(&mut self) -> bool {
-        let deliveries = self.active.destination.breaker.deliveries();
-        let is_stalled = std::mem::replace(&mut self.deliveries, deliveries) == deliveries;
+        let (deliveries, waited) = (
+            self.active.destination.breaker.deliveries(),
+            self.started.elapsed(),
+        );
+        let is_stalled = self.deliveries == deliveries;
+        let is_blocking = is_stalled
+            && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH);
+        if waited < CHECK_INTERVAL {
+            // So short a stall matters only while other destinations have traffic for which there will soon be no room.
+            let are_others_busy = self.worker.deliveries.load(Relaxed) != self.worker_deliveries;
+            return self.active.load.is_slow()
+                || (is_blocking && are_others_busy && self.worker.is_crowded());
+        }
         let is_late = Duration::from_millis(wall_ms().saturating_sub(self.received_at)) >= MAX_WAIT;
-        let waited = self.started.elapsed();
-        self.has_progressed |= !is_stalled;
+        (self.deliveries, self.has_progressed) = (deliveries, self.has_progressed || !is_stalled);
         self.active.load.is_slow()
             || waited >= MAX_WAIT
             || (is_late && self.pending.waited + waited >= MAX_WAIT_WHEN_LATE)
             || (!self.has_progressed && waited >= MAX_WAIT_WHEN_CROWDED && self.worker.is_crowded())
-            || (is_stalled
-                && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH))
+            || is_blocking
     }
 }
 

@@ -27,16 +27,12 @@ const LONG_WAIT: Duration = Duration::from_secs(5);
 /// it may have newer routes.
 const RETURN_DELAY: Duration = Duration::from_mins(1);
 
-/// How long an entry that has no new destination is kept while its message is in the queue. The progress record that
-/// indicates this may also have been left behind by a crash.
-const DISPATCH_GRACE: Duration = Duration::from_mins(10);
+/// How long an entry that has no new destination waits for its message to reach the remaining ones. The message may be
+/// gone, because a crash can leave its progress record behind.
+const DISPATCH_GRACE: Duration = Duration::from_mins(2);
 
 /// Returns whether a reload has routed entries of `record` to `name` instead of the record's destination.
-pub(super) fn is_rerouted_to<D: Deliver>(
-    routing: &Routing<D>,
-    record: &KeyRecord,
-    name: &str,
-) -> bool {
+fn is_rerouted_to<D: Deliver>(routing: &Routing<D>, record: &KeyRecord, name: &str) -> bool {
     record.routes().any(|route| {
         let names = routing.route_of(&route.tenant, &route.source, &route.kind);
         names.is_some_and(|names| {
@@ -44,6 +40,18 @@ pub(super) fn is_rerouted_to<D: Deliver>(
                 && !names.contains(&&*record.id.destination)
                 && !record.served(route).contains(&name)
         })
+    })
+}
+
+/// Returns the backlog that is moving to the destination `name`, behind which an event for `selected` has to wait.
+pub(crate) fn predecessor<'a, D: Deliver>(
+    routing: &Routing<D>,
+    selected: &[&str],
+    records: &'a [KeyRecord],
+    name: &str,
+) -> Option<&'a KeyRecord> {
+    records.iter().find(|record| {
+        !selected.contains(&&*record.id.destination) && is_rerouted_to(routing, record, name)
     })
 }
 
@@ -80,12 +88,15 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<EntryResult, ParkingError> {
         let (backlog, stored) = (&self.runtime.backlog, &entry.entry);
         let age = Duration::from_millis(wall_ms().saturating_sub(stored.added_at));
-        if age < DISPATCH_GRACE && self.is_being_dispatched(stored, selected).await? {
+        let unreached = self.unreached(stored, selected).await?;
+        if age < DISPATCH_GRACE && !unreached.is_empty() {
             return Ok(later(LONG_WAIT));
         }
         let mut others = backlog.store.records(&record.id.key).await?;
         let current = others.extract_if(.., |other| other.id == record.id).next();
-        let before = current.as_ref().unwrap_or(record).served(&stored.route);
+        let served = current.as_ref().unwrap_or(record).served(&stored.route);
+        let mut before = served.clone();
+        before.retain(|name| !unreached.contains(name));
         let mut successors = selected.to_vec();
         successors.retain(|name| !before.contains(name));
         if let Some(other) = self.earlier_backlog(others, stored, &successors).await? {
@@ -98,6 +109,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         if is_returning && backlog.store.is_shared() && age < RETURN_DELAY {
             return Ok(later(LONG_WAIT));
         }
+        let (id, kind) = (&record.id, &stored.route.kind);
+        // A copy that a successor already has must not be removed in reliance on this one, once it has been found there.
+        self.record_departures(&id.key, kind, &[&id.destination])
+            .await?;
         for (index, name) in successors.iter().enumerate() {
             // After a crash, the later successors might never get their entries.
             let others = before.iter().chain(&successors[..index]);
@@ -117,14 +132,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             key.add(&mut new, None).await?;
             self.notify_of(&key);
         }
-        let (id, kind) = (&record.id, &stored.route.kind);
         let records = self
             .record_departures(&id.key, kind, &[&id.destination])
             .await?;
         // Of two entries that rely on each other and leave at the same time, at least one notices it here.
         if records
             .iter()
-            .any(|current| current.id == *id && current.served(&stored.route) != before)
+            .any(|current| current.id == *id && current.served(&stored.route) != served)
         {
             return Ok(later(SHORT_WAIT));
         }
@@ -135,23 +149,29 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         })
     }
 
-    /// Returns whether an entry relies on all of the destinations `selected`, and the event's message has yet to reach one
-    /// of them. An entry that is added there later would not learn that this one has left.
-    async fn is_being_dispatched(
+    /// If an entry names all of the destinations `selected`, returns those that the event's message has yet to reach. An
+    /// entry that is added there later would not learn that this one has left.
+    async fn unreached<'a>(
         &self,
         entry: &BacklogEntry,
-        selected: &[&str],
-    ) -> Result<bool, ParkingError> {
-        let covers = |names: &[String]| {
+        selected: &[&'a str],
+    ) -> Result<Vec<&'a str>, ParkingError> {
+        let lacking = |names: &[String]| -> Vec<_> {
             selected
                 .iter()
-                .all(|name| names.iter().any(|other| other == name))
+                .copied()
+                .filter(|name| !names.iter().any(|other| other == name))
+                .collect()
         };
-        if !covers(&entry.route.others) {
-            return Ok(false);
+        if !lacking(&entry.route.others).is_empty() {
+            return Ok(Vec::new());
         }
         let done = self.work.parking.done(entry.event.known_by()).await?;
-        Ok(!done.is_empty() && !covers(&done))
+        Ok(if done.is_empty() {
+            Vec::new()
+        } else {
+            lacking(&done)
+        })
     }
 
     /// Returns one of the backlogs `others` that begins with an earlier event and also moves to one of `successors`.

@@ -150,28 +150,55 @@ async fn an_entry_is_kept_while_its_message_has_not_reached_the_remaining_destin
 
 #[tokio::test(start_paused = true)]
 async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_reached() {
-    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
-    let later = Failure::Transient {
-        reason: "later".into(),
-        after: Some(seconds(2)),
-    };
-    fleet.destinations["a"].fail("e0", later, u32::MAX);
-    fleet.fail("b", &["e0"]);
-    fleet.send("a+b", "e", "e0");
-    fleet.during(async |_| sleep(ms(300)).await).await;
-    assert!(!fleet.rig.queue.is_empty());
+    // The worker restarts with the first routes, and reloads the others 5 s later.
+    for [first, second] in [["a", "b"], ["b", "b"]] {
+        let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
+        let later = Failure::Transient {
+            reason: "later".into(),
+            after: Some(seconds(2)),
+        };
+        fleet.destinations["a"].fail("e0", later, u32::MAX);
+        fleet.fail("b", &["e1"]);
+        fleet.send("a", "e", "e0");
+        fleet.send("a+b", "e", "e1");
+        fleet.during(async |_| sleep(ms(300)).await).await;
+        assert!(!fleet.rig.queue.is_empty());
 
-    (fleet.first_routes, fleet.rig.stop) = (Some(all_to("a")), CancellationToken::new());
-    fleet.destinations["b"].heal();
+        (fleet.first_routes, fleet.rig.stop) = (Some(all_to(first)), CancellationToken::new());
+        fleet.destinations["b"].heal();
+        fleet
+            .during(async |work| {
+                sleep(seconds(5)).await;
+                fleet.reload(work, all_to(second));
+                sleep(seconds(30)).await;
+            })
+            .await;
+        assert_eq!(fleet.seen("b"), ["e0", "e1"], "{first}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_moves_to_a_destination_that_its_message_does_not_reach_in_time() {
+    let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    fleet.fail("a", &["e0"]);
+    fleet.send("a+b", "e", "e0");
     fleet
         .during(async |work| {
-            sleep(seconds(5)).await;
-            assert!(fleet.rig.queue.is_empty() && fleet.seen("b").is_empty());
+            sleep(seconds(10)).await;
+            // This looks the same as a message that is still in the queue.
+            fleet
+                .rig
+                .parking
+                .progress("effect of e0", &["a".into()])
+                .await
+                .unwrap();
             fleet.reload(work, all_to("b"));
-            sleep(seconds(30)).await;
+            sleep(seconds(60)).await;
+            assert_eq!(fleet.seen("b"), ["e0"]);
+            sleep(seconds(90)).await;
         })
         .await;
-    assert_eq!(fleet.seen("b"), ["e0"]);
+    assert_eq!(fleet.seen("b"), ["e0", "e0"]);
 }
 
 #[tokio::test(start_paused = true)]
