@@ -4,6 +4,7 @@
 pub(crate) mod backlog;
 pub(crate) mod backlog_tables;
 pub(crate) mod database;
+mod read_queue;
 pub(crate) mod tables;
 
 use std::path::Path;
@@ -11,7 +12,6 @@ use std::sync::Arc;
 
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
 use serde::de::DeserializeOwned;
-use tokio::sync::Semaphore;
 
 use super::command::{Audit, Change};
 use super::view::parked_in_backlog;
@@ -21,16 +21,19 @@ use crate::failpoint;
 use crate::parking::backlog::store::BacklogStore as _;
 use backlog_tables::BacklogTables;
 use database::ParkingFile;
+use read_queue::ReadQueue;
 use tables::{AUDIT, PROGRESS, Tables, json};
-
-/// The maximum number of concurrent reads. Each occupies a blocking thread, and each thread keeps over 2 MiB of memory.
-const MAX_READS: usize = 4;
 
 /// A parking store in a local database file.
 #[derive(Clone)]
 pub struct FileParking {
     file: Arc<ParkingFile>,
-    reads: Arc<Semaphore>,
+    reads: ReadQueue,
+}
+
+/// Returns the error for a panic in redb.
+fn damaged_page() -> ParkingError {
+    ParkingError::Damaged("a page cannot be read".into())
 }
 
 impl FileParking {
@@ -42,7 +45,7 @@ impl FileParking {
     fn with(file: ParkingFile) -> Self {
         Self {
             file: Arc::new(file),
-            reads: Arc::new(Semaphore::new(MAX_READS)),
+            reads: ReadQueue::default(),
         }
     }
 
@@ -84,7 +87,7 @@ impl FileParking {
         let database = Arc::clone(&self.file);
         let ran = tokio::task::spawn_blocking(move || run(&database)).await;
         ran.unwrap_or_else(|error| match error.is_panic() {
-            true => Err(ParkingError::Damaged("a page cannot be read".into())),
+            true => Err(damaged_page()),
             false => Err(ParkingError::Database(error.to_string())),
         })
     }
@@ -93,8 +96,9 @@ impl FileParking {
         &self,
         read: impl FnOnce(&ReadTransaction) -> Result<T, ParkingError> + Send + 'static,
     ) -> Result<T, ParkingError> {
-        let _permit = self.reads.acquire().await;
-        self.run(|database| database.read(read)).await
+        let file = Arc::clone(&self.file);
+        let result = self.reads.run(move || file.read(read)).await;
+        result.unwrap_or_else(|| Err(damaged_page()))
     }
 
     async fn write<T: Send + 'static>(
