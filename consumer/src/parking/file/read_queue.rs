@@ -35,7 +35,7 @@ impl ReadQueue {
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
         self.push(Box::new(move || {
-            drop(sender.send(catch_unwind(AssertUnwindSafe(read)).ok()))
+            drop(sender.send(catch_unwind(AssertUnwindSafe(read)).ok()));
         }));
         result.await.ok().flatten()
     }
@@ -81,7 +81,7 @@ mod tests {
             queue.run(move || {
                 assert!(n % 5 != 0, "a damaged page");
                 let count = running.fetch_add(1, SeqCst) + 1;
-                std::thread::sleep(Duration::from_millis(1));
+                std::thread::park_timeout(Duration::from_millis(1));
                 running.fetch_sub(1, SeqCst);
                 count
             })

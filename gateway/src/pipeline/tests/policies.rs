@@ -222,7 +222,7 @@ async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_agains
     let mut rig = weak();
     let rate = RateLimit {
         interval: Duration::from_hours(1),
-        burst: std::num::NonZeroU32::MIN,
+        burst: NonZeroU32::MIN,
     };
     rig.quota = Arc::new(TenantQuota::new(TenantLimits {
         rate: Some(rate),
