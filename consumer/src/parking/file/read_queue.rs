@@ -74,6 +74,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "stands in for a read that blocks its thread"
+    )]
     async fn few_reads_run_at_once_and_a_panic_affects_no_other_read() {
         let (queue, running) = (ReadQueue::default(), Arc::new(AtomicUsize::new(0)));
         let reads = (0..50).map(|n| {
@@ -81,7 +85,7 @@ mod tests {
             queue.run(move || {
                 assert!(n % 5 != 0, "a damaged page");
                 let count = running.fetch_add(1, SeqCst) + 1;
-                std::thread::park_timeout(Duration::from_millis(1));
+                std::thread::sleep(Duration::from_millis(1));
                 running.fetch_sub(1, SeqCst);
                 count
             })
