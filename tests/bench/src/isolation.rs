@@ -1,6 +1,6 @@
 //! Measures how one tenant's outage affects another tenant, and the cost of a large backlog.
 //!
-//! Both use `hookgate serve` and 2 KiB GitHub events on distinct keys.
+//! Both use `hookgate serve` with default settings, and 2 KiB GitHub events on distinct keys.
 
 #![allow(
     clippy::print_stdout,
@@ -309,10 +309,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
         events / 5,
     );
     let address = listener.local_addr()?;
-    // The sender waits for the worker, so that the memory of a deep queue does not count as that of the backlog.
-    let settings =
-        "limits.max_backlog = 0\nqueue.pressure = { high_water = 2000, poll = '100ms' }\n";
-    let site = Site::start(gateway, settings, (1, address), address)?;
+    let site = Site::start(gateway, "limits.max_backlog = 0\n", (1, address), address)?;
     let _server = application.serve(listener, Behavior::Healthy);
     println!(
         "| phase | events | events/s | highest MiB | parking file MiB |\n|---|---|---|---|---|"
