@@ -20,7 +20,7 @@ use crate::parking::ParkingError;
 pub const FILE: &str = "parking.redb";
 
 /// The size of the page cache in bytes. The default in redb is 1 GiB.
-const CACHE: usize = 16 << 20;
+const CACHE: usize = 6 << 20;
 
 /// The minimum interval between attempts to reopen the file. Each attempt reads the whole file.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
