@@ -283,3 +283,57 @@ async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_
         [["e0", "e2"], ["e1", "e3"]]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(800))]);
+    let later = Failure::Transient {
+        reason: "later".into(),
+        after: Some(seconds(2)),
+    };
+    fleet.destinations["a"].fail("e0", later, u32::MAX);
+    fleet.fail("b", &["e1"]);
+    fleet.send("a", "e", "e0");
+    fleet.send("a+b", "e", "e1");
+    fleet.during(async |_| sleep(ms(300)).await).await;
+    let letter = fleet.rig.queue.state().waiting.pop().unwrap();
+    fleet.rig.dead.send(letter);
+
+    (fleet.first_routes, fleet.rig.stop) = (Some(all_to("a")), CancellationToken::new());
+    fleet.destinations["b"].heal();
+    fleet
+        .during(async |work| {
+            sleep(seconds(5)).await;
+            assert!(fleet.rig.dead.is_empty());
+            fleet.reload(work, all_to("b"));
+            sleep(seconds(30)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("b"), ["e0", "e1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_does_not_rely_on_a_copy_that_waits_in_another_destinations_backlog() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1)), ("c", ms(1))]);
+    fleet.first_routes = Some(all_to("a+c"));
+    fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), u32::MAX);
+    fleet.fail("c", &["e1"]);
+    fleet.send("a", "e", "e0");
+    fleet
+        .during(async |work| {
+            sleep(seconds(5)).await;
+            // The copy for `b` waits behind the event that is parked at `a`.
+            fleet.reload(work, all_to("b+c"));
+            fleet.send("a", "e", "e1");
+            sleep(seconds(30)).await;
+            // That copy is dropped, because `c` has one.
+            fleet.reload(work, all_to("c"));
+            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(30)).await;
+            assert!(fleet.seen("b").is_empty() && fleet.rig.amount().await.events == 0);
+            fleet.reload(work, all_to("b"));
+            sleep(seconds(90)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("b"), ["e1"]);
+}
