@@ -23,6 +23,7 @@ use crate::breaker::Breaker;
 use crate::clock::wall_ms;
 use crate::destination::{Deliver, Destinations};
 use crate::error::StartError;
+use crate::history::WorkerHistory;
 use crate::parking::command::Command;
 use crate::parking::{Parking, ParkingError};
 use crate::routing::Routing;
@@ -214,7 +215,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                 self.set_paused(&name, path == "/destinations/pause").await
             }
             (_, Some(parking)) => {
-                let answer = parked(parking, path, &body.to_bytes()).await;
+                let answer = parked(parking, &self.telemetry.history, path, &body.to_bytes()).await;
                 answer.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
             }
             (_, None) => not_found(),
@@ -298,18 +299,19 @@ fn authorize(access: &AdminAccess, head: &Parts) -> Result<bool, AccessDenied> {
 
 async fn parked(
     parking: &impl Parking,
+    history: &WorkerHistory,
     path: &str,
     body: &[u8],
 ) -> serde_json::Result<AdminResponse> {
     let command = || serde_json::from_slice::<Command>(body);
     Ok(match path {
-        "/parked" => json(command()?.run(parking, wall_ms()).await),
-        "/parked/page" => json(command()?.page(parking, wall_ms()).await),
+        "/parked" => json(command()?.run_recorded(parking, history, wall_ms()).await),
+        "/parked/page" => json(command()?.page_at(parking, None, history, wall_ms()).await),
         "/parked/destination-page" => {
             let (destination, command): (String, Command) = serde_json::from_slice(body)?;
             json(
                 command
-                    .page_at(parking, Some(&destination), wall_ms())
+                    .page_at(parking, Some(&destination), history, wall_ms())
                     .await,
             )
         }

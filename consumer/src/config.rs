@@ -10,6 +10,7 @@ mod destination;
 mod destinations;
 pub(crate) mod file;
 pub mod gateway;
+pub(crate) mod history;
 mod http;
 mod loader;
 mod merge;
@@ -75,8 +76,8 @@ pub(crate) enum Program {
 /// Reads a worker's configuration file, or the environment variable that `env:NAME` names. Blocks while secrets are
 /// fetched from AWS.
 ///
-/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy` and `queue.separate`. A file that sets them is rejected, so
-/// that they are never ignored by mistake.
+/// [`Worker`] has no fields for `admin.token`, `admin.hosts`, `aws.proxy`, `queue.separate` and `[history]`. A file that
+/// sets them is rejected, so that they are never ignored by mistake.
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     load_file(path, |file, loader| {
         let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
@@ -90,6 +91,10 @@ pub fn load(path: &Path) -> Result<Loaded, Problems> {
         loader.refuse(
             KeyPath::new(&["queue", "separate"]),
             (!file.queue.separate.is_empty()).then_some(what),
+        );
+        loader.refuse(
+            KeyPath::new(&["history"]),
+            file.history.as_ref().map(|_| what),
         );
         Some(only_worker(&file, loader)?.0)
     })
@@ -124,6 +129,7 @@ fn standalone(
         aws_proxy: loader.aws.proxy.clone(),
         declarations,
         separate_queues: separate_queues(&file.queue, loader),
+        history: history::read_or_unavailable(file, loader),
     }))
 }
 
@@ -368,9 +374,16 @@ fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSetti
 }
 
 fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
+    if file.outbox.is_some() && file.history.is_some() {
+        loader.error(
+            KeyPath::new(&["history"]),
+            "a relay records no history\nhint: remove this section",
+        );
+    }
     let users = file.all_destinations().map(|to| &to.written.database);
     let used: HashSet<_> = users
         .chain([&file.parking.database])
+        .chain(file.history.iter().map(|history| &history.database))
         .chain(file.outbox.iter().map(|outbox| &outbox.database))
         .flatten()
         .collect();
@@ -378,7 +391,7 @@ fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
             let what = "this database is not used\n\
-                hint: refer to it with `database` in a destination or in [parking], or remove it";
+                hint: refer to it with `database` in a destination, [parking] or [history], or remove it";
             loader.error(KeyPath::new(&["databases", name]), what);
         }
     }

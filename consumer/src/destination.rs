@@ -20,7 +20,7 @@ use hookgate_message::Received;
 use tokio::sync::SemaphorePermit;
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
-use crate::outcome::{FailedAttempt, Failure};
+use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::postgres::processed::Processed;
 use pace::Pace;
 
@@ -45,6 +45,16 @@ pub trait Deliver: Send + Sync + 'static {
         event: &Received<'_>,
     ) -> impl Future<Output = Result<(), FailedAttempt>> + Send {
         async { Ok(self.deliver(event).await?) }
+    }
+
+    /// Like [`Self::try_deliver`], and keeps the response if the destination has one.
+    #[doc(hidden)]
+    fn try_deliver_capturing(
+        &self,
+        event: &Received<'_>,
+        _response: &mut ResponseCapture,
+    ) -> impl Future<Output = Result<(), FailedAttempt>> + Send {
+        self.try_deliver(event)
     }
 
     /// Returns how long after its first failed attempt an event is parked, if the destination has such a limit.
@@ -93,8 +103,17 @@ impl Deliver for ConfiguredDestination {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        self.try_deliver_capturing(event, &mut ResponseCapture::default())
+            .await
+    }
+
+    async fn try_deliver_capturing(
+        &self,
+        event: &Received<'_>,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
         match self {
-            Self::Http(http) => http.try_deliver(event).await,
+            Self::Http(http) => http.try_deliver_capturing(event, response).await,
             Self::Postgres(postgres) => postgres.try_deliver(event).await,
             Self::Merge(merge) => merge.try_deliver(event).await,
             Self::Queue(queue) => Box::pin(queue.try_deliver(event)).await,
@@ -162,8 +181,10 @@ impl<D: Deliver> Destination<D> {
         &self,
         event: &Received<'_>,
         (permit, _place): Turn<'_>,
+        response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let attempt = AssertUnwindSafe(async { self.call.try_deliver(event).await });
+        let attempt =
+            AssertUnwindSafe(async { self.call.try_deliver_capturing(event, response).await });
         let outcome = attempt.catch_unwind().await.unwrap_or_else(|panic| {
             let said = panic.downcast_ref::<String>().map(String::as_str);
             let said = said

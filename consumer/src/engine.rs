@@ -269,6 +269,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         for held in events {
             let (work, event, started) = (&self.work, &held.event, Instant::now());
             let effect = async move {
+                work.telemetry.history.event(event);
                 work.event(event, self.last_receive(event).await, pending, lease)
                     .await
             };
@@ -279,6 +280,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             (pending.count, pending.waited) =
                 (pending.count - 1, pending.waited + started.elapsed());
             if let Some(Ok(ended)) = ended {
+                work.telemetry.history.flush().await;
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
                 let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
                 let is_deleted = deletion.await == Some(true);

@@ -18,6 +18,7 @@ use crate::work::backlog::BacklogRuntime;
 
 pub use crate::config::admin::AdminEndpoint;
 pub use crate::config::coverage::RoutedSource;
+pub use crate::config::history::check_history;
 pub use crate::config::sections::{ParsedSections, WorkerSections};
 pub use crate::program::set_program_name;
 pub use crate::worker::instance::WorkerInstance;
@@ -27,7 +28,8 @@ pub use backlog_counts::BacklogCounts;
 /// The tables of the worker's sections.
 pub mod tables {
     pub use crate::config::file::{
-        Database, Destination, Horizon, Parking, Retry, Route, Tenant, WorkerTable, is_worker_table,
+        Database, Destination, History, Horizon, Parking, Retry, Route, Tenant, WorkerTable,
+        is_worker_table,
     };
 }
 
@@ -47,10 +49,12 @@ pub mod commands {
     pub use crate::cli::CommandError;
     pub use crate::cli::destinations::{list, set_paused, statements};
     pub use crate::cli::migrate::MigrateOptions;
+    pub use crate::cli::parked::payload::readable;
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand};
     pub use crate::cli::source::WorkerLocator;
     pub use crate::cli::test_destination::test_destination;
     pub use crate::config::MigrationTargets;
+    pub use crate::parking::command::filter::parse_time;
 }
 
 /// A summary of a running worker.

@@ -32,6 +32,7 @@
 //! | [`outcome`], [`backoff`], [`breaker`] | Failure classes, retry delays and the circuit breaker |
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
+//! | `history` | Passes events, attempts and their results to the history |
 //! | [`aws`] | AWS client configuration |
 //! | [`postgres`], `prune` | Connection pools, migrations and the retention of `processed_events` |
 //! | `relay` | Publishes a PostgreSQL outbox table to HTTP endpoints and SQS queues |
@@ -69,6 +70,7 @@ mod error;
 pub mod event;
 pub mod failpoint;
 pub mod guard;
+mod history;
 #[doc(hidden)]
 pub mod hosted;
 mod limits;

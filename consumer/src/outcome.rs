@@ -127,6 +127,25 @@ impl From<Failure> for FailedAttempt {
     }
 }
 
+/// The response of an HTTP destination to one attempt, for the history.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ResponseCapture {
+    pub(crate) wants_body: bool,
+    pub(crate) status: Option<StatusCode>,
+    /// The body without the destination's credentials, if it is wanted.
+    pub(crate) body: String,
+}
+
+impl ResponseCapture {
+    pub(crate) fn new(wants_body: bool) -> Self {
+        Self {
+            wants_body,
+            ..Self::default()
+        }
+    }
+}
+
 /// When a failure counts against the event's limit of attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Counting {

@@ -18,13 +18,14 @@ mod tls;
 mod url_error;
 
 use std::ops::{Deref, DerefMut};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use deadpool::managed::{
     Manager, Metrics, Object, Pool, PoolError, RecycleError, RecycleResult, WeakPool,
 };
+use hookgate_history::Connect;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -132,6 +133,27 @@ impl Manager for Connector {
             true => Err(RecycleError::message("closed or old")),
             false => Ok(()),
         }
+    }
+}
+
+impl DatabaseSettings {
+    /// Returns the function with which the history opens its connection.
+    pub(crate) fn for_history(self) -> Connect {
+        let connector = Arc::new(Connector::new(self, RequiredVersion::Inbox));
+        Arc::new(move || {
+            let connector = Arc::clone(&connector);
+            Box::pin(async move {
+                let PooledClient {
+                    client,
+                    _task: task,
+                } = connector
+                    .connect()
+                    .await
+                    .map_err(|failure| failure.to_string())?;
+                tokio::spawn(task);
+                Ok(client)
+            })
+        })
     }
 }
 

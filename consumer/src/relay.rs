@@ -22,6 +22,7 @@ use crate::backoff::Backoff;
 use crate::destination::{ConfiguredDestination, Destination, Destinations};
 use crate::engine::Limits;
 use crate::error::StartError;
+use crate::outcome::ResponseCapture;
 use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::any::AnyParking;
 use crate::postgres::processed::Horizon;
@@ -162,7 +163,11 @@ impl Relay {
             Some(turn) => {
                 failpoint::here(failpoint::BEFORE_EFFECT);
                 let outcome = destination
-                    .attempt(&row.event(self.outbox.schema()), turn)
+                    .attempt(
+                        &row.event(self.outbox.schema()),
+                        turn,
+                        &mut ResponseCapture::default(),
+                    )
                     .await;
                 self.telemetry.attempted(&name, &outcome);
                 match outcome {

@@ -142,6 +142,7 @@ impl Reloader {
             }
         }
         self.worker.reload(loaded.settings.plan);
+        self.worker.history().configure(loaded.settings.history);
         tracing::info!("the configuration was reloaded");
         self.worker.count_reload(true);
     }
@@ -153,6 +154,9 @@ impl Reloader {
                 tracing::error!(%problem, hint = problem.hint, "a rotated secret has a problem");
             }
             self.worker.reload(plan);
+            if let Some(history) = self.file.history() {
+                self.worker.history().configure(Some(history));
+            }
         }
         let failures = self.file.failures();
         for failure in failures

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use hookgate_history::{Recorder, RecorderMetrics};
 use hookgate_process::clock::SystemClock;
 use hookgate_process::log::LogPermit;
 use hookgate_process::outage::OutageLog;
@@ -16,6 +17,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::breaker::Breaker;
+use crate::history::WorkerHistory;
 use crate::outcome::{FailedAttempt, Failure, FailureCause};
 use crate::parking::ParkedTotals;
 
@@ -145,10 +147,21 @@ pub struct Telemetry {
     is_ready: AtomicBool,
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
+    pub(crate) history: WorkerHistory,
 }
 
 impl Default for Telemetry {
     fn default() -> Self {
+        let metrics = RecorderMetrics::default();
+        let mut all = Self::with_history(Recorder::new(Arc::new(SystemClock), metrics.clone()));
+        metrics.register(&mut all.registry);
+        all
+    }
+}
+
+impl Telemetry {
+    /// Creates the telemetry of a worker that shares its process's recorder, whose metrics are served elsewhere.
+    pub(crate) fn with_history(recorder: Recorder) -> Self {
         let mut all = Self {
             registry: Registry::with_prefix("hookgate_worker"),
             events: Family::default(),
@@ -175,6 +188,7 @@ impl Default for Telemetry {
             is_ready: AtomicBool::new(false),
             parking_outage: OutageLog::new(Arc::new(SystemClock)),
             queue_outage: OutageLog::new(Arc::new(SystemClock)),
+            history: WorkerHistory(recorder),
         };
         all.register();
         all.register_http();
@@ -183,9 +197,7 @@ impl Default for Telemetry {
         all.backlog.register(&mut all.registry);
         all
     }
-}
 
-impl Telemetry {
     fn register(&mut self) {
         let to = &mut self.registry;
         to.register("events", "Events by outcome", self.events.clone());

@@ -177,14 +177,17 @@ pub(crate) async fn park(
         acknowledged: false,
     };
     parking.park(&parked, now).await?;
-    log_parked(event, &failed);
+    report_parked(telemetry, event, &failed);
     failpoint::here(failpoint::AFTER_PARK);
     telemetry.event("parked");
     Ok(())
 }
 
-/// Logs that an event's key has been parked. Alarms match this message.
-pub(crate) fn log_parked(event: &Event, failed: &FailureRecord) {
+/// Records and logs that an event's key has been parked. Alarms match the log message.
+pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
+    telemetry
+        .history
+        .parked(event, &failed.destination, &failed.error);
     tracing::error!(
         id = event.id(),
         key = event.group(),
@@ -198,7 +201,10 @@ pub(crate) fn log_parked(event: &Event, failed: &FailureRecord) {
     );
 }
 
-fn log_failed_again(event: &Event, failed: &FailureRecord) {
+fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
+    telemetry
+        .history
+        .parked(event, &failed.destination, &failed.error);
     tracing::error!(
         id = event.id(),
         key = event.group(),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 use hookgate_process::admin::AdminAccess;
 use tokio::task::JoinSet;
@@ -60,6 +61,7 @@ pub(crate) struct WorkerOptions {
     pub aws_proxy: Option<Proxy>,
     pub declarations: BTreeMap<String, Declaration>,
     pub separate_queues: Vec<(QueueSettings, Option<QueueSettings>)>,
+    pub history: Option<HistorySettings>,
 }
 
 /// A worker that runs as a program of its own: it has its own admin listener, and reaches its queue over the network.
@@ -68,6 +70,7 @@ pub(crate) struct StandaloneWorker<D> {
     pub queues: RemoteQueues,
     pub admin: Option<SocketAddr>,
     pub access: AdminAccess,
+    pub history: Option<HistorySettings>,
 }
 
 impl<D: Deliver> Worker<D> {
@@ -103,6 +106,7 @@ impl<D: Deliver> Worker<D> {
             },
             admin: self.admin,
             access: options.access,
+            history: options.history,
         }
     }
 }
@@ -115,7 +119,8 @@ impl<D: Deliver> StandaloneWorker<D> {
         listens: impl FnOnce(SocketAddr),
         reload: impl FnOnce(Arc<WorkerInstance<D>>) -> F,
     ) -> Result<(), StartError> {
-        let worker = Arc::new(WorkerInstance::open(self.plan, stop).await?);
+        let worker = Arc::new(WorkerInstance::open(self.plan, stop, None).await?);
+        worker.history().configure(self.history);
         let mut tasks = JoinSet::new();
         if let Some(at) = self.admin {
             let listener = admin::listen(at, |at| {
@@ -139,6 +144,7 @@ impl<D: Deliver> StandaloneWorker<D> {
         // Wait for these tasks, because they share the parking store. The next worker can open it only after they have
         // exited.
         tasks.shutdown().await;
+        worker.history().close().await;
         Ok(())
     }
 }

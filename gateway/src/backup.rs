@@ -61,6 +61,8 @@ pub enum BackupError {
     Sender(String),
     #[error("the copy of the {store} store failed its check: {reason}")]
     Check { store: &'static str, reason: String },
+    #[error("the backup has the other stores, but the history could not be copied: {0}")]
+    History(hookgate_history::HistoryError),
     #[error("database error: {0}")]
     Database(#[from] redb::Error),
     #[error(transparent)]

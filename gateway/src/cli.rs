@@ -12,6 +12,7 @@ mod dev;
 mod events;
 mod health;
 mod help;
+mod history;
 mod init;
 mod json_lines;
 mod listen;
@@ -76,13 +77,16 @@ pub enum Command {
     /// Show the sources, queue, destinations and parked keys of a running gateway
     #[command(after_help = help::STATUS)]
     Status(status::StatusCommand),
-    /// Copy the embedded queue, claims and parked events to a directory, whether or not the gateway is running
+    /// Copy the embedded queue, claims, parked events and history to a directory, whether or not the gateway is running
     #[command(after_help = help::BACKUP)]
     Backup(backup::BackupCommand),
     /// Inspect the queue of a running gateway through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
-    /// Show which deliveries a running gateway rejected and why, through its admin listener
+    /// Search past events, show what became of one, or erase them
+    #[command(subcommand, after_help = help::HISTORY)]
+    History(history::HistoryCommand),
+    /// Show which deliveries were rejected and why
     #[command(subcommand, after_help = help::REJECTS)]
     Rejects(rejects::RejectsCommand),
     /// Inspect, replay or drop parked events (events that failed permanently, and later events with the same key)
@@ -145,7 +149,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let is_endless = matches!(
         command,
         Command::Events(events::EventsCommand::Tail { .. }) | Command::Listen(_)
-    );
+    ) || matches!(&command, Command::History(command) if command.is_endless());
     let out: &mut dyn Write = if is_endless {
         out
     } else {
@@ -164,6 +168,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Dev(command) => dev::run(&command, out, err),
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
+        Command::History(command) => history::run(&command, out, err),
         Command::Queue(command) => queue::run(&command, out, err),
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),

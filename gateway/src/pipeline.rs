@@ -21,6 +21,7 @@ mod admission;
 mod atomic;
 mod authenticate;
 mod detached;
+mod history;
 mod identify;
 mod offload;
 mod outages;
@@ -38,6 +39,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use hookgate_history::Recorder;
 use hookgate_net::circuit_breaker::CircuitBreaker;
 use hookgate_process::clock::{SharedClock, millis};
 use tokio::time::{Instant, timeout};
@@ -92,6 +94,8 @@ pub struct Gateway<B> {
     pub clock_is_wrong: AtomicBool,
     /// The most recently rejected deliveries of each source.
     pub rejects: RejectLog,
+    /// Records deliveries and events, once it has been configured.
+    pub history: Recorder,
     recent: RecentBodies,
     /// The per-source rate limit on handshakes (a provider's endpoint verification requests), which anyone can send.
     handshakes: DefaultKeyedRateLimiter<(Name, Name)>,
@@ -149,6 +153,8 @@ struct PendingEvent {
     /// True if the signature covers the entire body.
     is_body_signed: bool,
     tokens: Vec<CarriedSecret>,
+    /// The JSON pointers and values by which the history finds the event.
+    search_fields: Vec<(String, String)>,
     response: Response,
     ttl: Duration,
     deadline: Instant,
@@ -178,9 +184,11 @@ impl<B: Backend> Gateway<B> {
         let limits = pressure::PressureLimits::default();
         let pressure = Pressure::new(limits, Arc::clone(&clock), Arc::clone(&telemetry));
         let running = SingleFlight::new(Arc::clone(pressure.load()));
+        let history = Recorder::new(Arc::clone(&clock), telemetry.history_metrics());
         Self {
             clock_is_wrong: AtomicBool::new(false),
-            rejects: RejectLog::default(),
+            rejects: RejectLog::new(history.clone()),
+            history,
             recent: RecentBodies::default(),
             handshakes: RateLimiter::keyed(HANDSHAKES),
             tenants: ArcSwap::default(),
@@ -247,7 +255,7 @@ impl<B: Backend> Gateway<B> {
     /// Processes the event. If another delivery of the same event is already in flight in this process, shares that
     /// delivery's outcome instead.
     async fn join(self: &Arc<Self>, source: &Source, work: PendingEvent) -> Outcome {
-        let deadline = work.deadline;
+        let (deadline, id) = (work.deadline, self.recorded_id(&work));
         loop {
             let (place, outcome) = match self.running.enter(&work.who()) {
                 FlightRole::Follower(other) if is_apart(&work, &other) => {
@@ -256,14 +264,14 @@ impl<B: Backend> Gateway<B> {
                     if other.leaves(deadline).await {
                         continue;
                     }
-                    return self.told(source, &work.delivery, Outcome::InFlight);
+                    return self.told(source, &work.delivery, id, Outcome::InFlight);
                 }
                 FlightRole::Follower(other) => {
                     // Drop the request before waiting, so that a flood of duplicates does not keep one body each in
                     // memory.
                     let arrival = (work.delivery.id, work.delivery.received_at);
                     drop(work);
-                    return self.told_copy(source, arrival, shared(other, deadline).await);
+                    return self.told_copy(source, arrival, id, shared(other, deadline).await);
                 }
                 FlightRole::Leader { place, outcome } => (place, outcome),
             };
@@ -287,7 +295,7 @@ impl<B: Backend> Gateway<B> {
                 // Unfinished work continues in the background, and the provider's next attempt will find its result.
                 Some(LeaderProgress::Working) | None => Outcome::Unavailable,
             };
-            return self.told(source, &delivery, outcome);
+            return self.told(source, &delivery, id, outcome);
         }
     }
 
@@ -314,9 +322,14 @@ impl<B: Backend> Gateway<B> {
                 return place.publish(outcome);
             }
             if let Err(other) = self.running.moves(&mut place, &work.who()) {
-                let deadline = work.deadline;
+                let (deadline, id) = (work.deadline, self.recorded_id(&work));
+                let (source, delivery) = (Arc::clone(&work.source), work.delivery.id);
                 drop(work);
-                return place.publish(shared(other, deadline).await);
+                let outcome = shared(other, deadline).await;
+                if matches!(outcome, Outcome::Duplicate(_)) {
+                    self.record_duplicate(&source, delivery, &id);
+                }
+                return place.publish(outcome);
             }
         }
     }

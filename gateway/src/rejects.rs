@@ -1,4 +1,5 @@
-//! Keeps the most recent rejected deliveries of each source in memory, so that operators can inspect them.
+//! Keeps the most recent rejected deliveries of each source in memory, so that operators can inspect them. A sample
+//! of them also goes to the history.
 //!
 //! Anyone can cause a rejection, so the number of records, the size of each record and the amount of hashed data are
 //! all limited. Records are evicted from the source and kind that have the most, so a flood displaces only its own
@@ -13,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use hookgate_history::{DeliveryRecord, Recorder};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -60,6 +62,12 @@ pub struct RejectedDelivery {
     /// The redacted request. It is `None` during a flood, and for a duplicate that dropped its request while it waited
     /// for another delivery of the same event.
     pub request: Option<RedactedRequest>,
+    /// Whether the rejection was sampled for the history.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_history: bool,
+    /// Whether the history must omit the request, because the source has `store_bodies = false`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub metadata_only: bool,
 }
 
 /// The reason why a delivery was rejected.
@@ -69,6 +77,9 @@ pub struct RejectCause {
     reason: String,
     /// Diagnostic hints, or `None` if the diagnosis was skipped because there were too many rejections.
     explanation: Option<RejectHints>,
+    /// The `ce-id` of an authenticated event, if the history needs it.
+    #[serde(skip)]
+    event: String,
 }
 
 impl RejectCause {
@@ -83,7 +94,14 @@ impl RejectCause {
             kind,
             reason: request::cut(reason, MAX_REASON),
             explanation,
+            event: String::new(),
         }
+    }
+
+    /// Adds the `ce-id` of the event that was rejected.
+    #[must_use]
+    pub fn of_event(self, event: String) -> Self {
+        Self { event, ..self }
     }
 
     /// Returns the key that groups records for eviction: the kind, and whether the rejection was diagnosed.
@@ -133,6 +151,25 @@ impl RejectedDelivery {
             status: outcome.clone().answer(manifest).status,
             cause,
             request,
+            in_history: false,
+            metadata_only: source.is_some_and(|source| source.policy.history.is_metadata_only),
+        }
+    }
+
+    /// Passes the rejection to the history if it was sampled.
+    fn record(&self, history: &Recorder) {
+        if self.in_history {
+            let mut rejection = serde_json::json!(self);
+            if self.metadata_only {
+                rejection["request"].take();
+            }
+            history.delivery(DeliveryRecord {
+                delivery: self.delivery,
+                source: self.source.clone().unwrap_or_default(),
+                id: self.cause.event.clone(),
+                status: self.status,
+                rejection: rejection.to_string().into(),
+            });
         }
     }
 
@@ -148,6 +185,7 @@ pub struct RejectLog {
     kept: Mutex<RejectBuffers>,
     detailed: DefaultDirectRateLimiter,
     hashed: DefaultDirectRateLimiter,
+    history: Recorder,
 }
 
 #[derive(Default)]
@@ -157,17 +195,17 @@ struct RejectBuffers {
     count: usize,
 }
 
-impl Default for RejectLog {
-    fn default() -> Self {
+impl RejectLog {
+    /// Creates an empty log.
+    pub fn new(history: Recorder) -> Self {
         Self {
             kept: Mutex::default(),
             detailed: RateLimiter::direct(DETAILED),
             hashed: RateLimiter::direct(HASHED),
+            history,
         }
     }
-}
 
-impl RejectLog {
     /// Records the rejection of a delivery whose body was fully read.
     #[cold]
     pub fn keep_read(
@@ -189,7 +227,7 @@ impl RejectLog {
         }
         let request = RedactedRequest::read(delivery, source);
         let reject = RejectedDelivery::new(arrival, Some(source), outcome, cause, Some(request));
-        let reject = Arc::new(reject);
+        let reject = self.sample(reject);
         self.hash(&reject, &delivery.body);
         self.lock().add(reject);
     }
@@ -197,7 +235,17 @@ impl RejectLog {
     /// Records a rejection for which the request body is not available.
     #[cold]
     pub fn keep(&self, reject: RejectedDelivery) {
-        self.lock().add(Arc::new(reject));
+        let reject = self.sample(reject);
+        reject.record(&self.history);
+        self.lock().add(reject);
+    }
+
+    fn sample(&self, mut reject: RejectedDelivery) -> Arc<RejectedDelivery> {
+        reject.in_history = self.history.samples_rejection(
+            reject.source.as_deref().unwrap_or_default(),
+            reject.cause.kind,
+        );
+        Arc::new(reject)
     }
 
     /// Returns all records, newest first.
@@ -207,15 +255,16 @@ impl RejectLog {
         all
     }
 
-    /// Adds the body's digest to a record. A large body is hashed on another thread, and is skipped if the rate limit
-    /// is exceeded.
+    /// Adds the body's digest to a record, and then passes the record to the history. A large body is hashed on another
+    /// thread, and is skipped if the rate limit is exceeded.
     fn hash(&self, reject: &Arc<RejectedDelivery>, body: &Bytes) {
-        let (reject, body) = (Arc::clone(reject), body.clone());
+        let (hashed, body, history) = (Arc::clone(reject), body.clone(), self.history.clone());
         let size = body.len();
         let hash = move || {
-            if let Some(request) = &reject.request {
+            if let Some(request) = &hashed.request {
                 request.hash(&body);
             }
+            hashed.record(&history);
         };
         if size <= SMALL_BODY {
             return hash();
@@ -223,6 +272,8 @@ impl RejectLog {
         let kib = u32::try_from(size >> 10).ok().and_then(NonZeroU32::new);
         if kib.is_some_and(|kib| matches!(self.hashed.check_n(kib), Ok(Ok(())))) {
             tokio::task::spawn_blocking(hash);
+        } else {
+            reject.record(&self.history);
         }
     }
 
@@ -284,6 +335,8 @@ mod tests {
             status: 401,
             cause,
             request: None,
+            metadata_only: false,
+            in_history: false,
         }
     }
 
@@ -295,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_flood_pushes_out_neither_another_kind_nor_what_is_explained_nor_another_source() {
-        let rejects = RejectLog::default();
+        let rejects = RejectLog::new(Recorder::default());
         rejects.keep(reject("t/other", 0, RejectCause::new("bad-signature", "")));
         rejects.keep(reject("t/s", 1, RejectCause::new("stale", "")));
         rejects.keep(reject("t/s", 2, RejectCause::new("bad-signature", "")));
@@ -309,7 +362,7 @@ mod tests {
 
     #[test]
     fn of_all_sources_the_fullest_give_way_and_then_the_oldest() {
-        let rejects = RejectLog::default();
+        let rejects = RejectLog::new(Recorder::default());
         let keep =
             |source: &str, at| rejects.keep(reject(source, at, RejectCause::new("stale", "")));
         keep("t/quiet", 0);

@@ -9,6 +9,7 @@ mod backlog_limit;
 mod change;
 mod check;
 mod consumers;
+mod history;
 mod monitor;
 mod process_limits;
 mod reload;
@@ -266,14 +267,17 @@ impl Service {
             .build();
         let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
         let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
+        let consumed = backends.consumed();
+        let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
         let worker = Arc::new(WorkerHost::new(
-            backends.consumed(),
+            consumed,
+            gateway.history.clone(),
             runtime.handle().clone(),
         ));
         if let Some(parts) = parts.worker {
             worker.apply(parts).map_err(ServiceError::Failed)?;
         }
-        let mut gateway = Gateway::new(backends, clock, telemetry, settings.timing.clone());
+        history::configure(&gateway.history, &parts.loaded, &fetched);
         gateway.pressure.limit(settings.pressure.clone());
         for queue in settings.backend.queue.separate() {
             gateway.pressure.add_queue(&queue.name, &queue.tenants);

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use hookgate_history::RecorderMetrics;
 use hookgate_plugin_host::keys::FetchObserver;
 use hookgate_process::log::{LogPermit, LogRateLimit};
 use prometheus_client::metrics::counter::Counter;
@@ -75,6 +76,7 @@ pub struct Telemetry {
     connections: Gauge,
     connections_refused: Counter,
     consumers: consumers::ConsumerMetrics,
+    history: RecorderMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,
     steps: [Histogram; Step::ALL.len()],
@@ -86,6 +88,11 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
+    /// Returns the metrics for the recorder of the history.
+    pub fn history_metrics(&self) -> RecorderMetrics {
+        self.history.clone()
+    }
+
     /// Counts an event that was sent to the queue without a claim.
     pub fn unclaimed(&self, source: &SourceMetrics) {
         self.unclaimed.get_or_create(&source.labels()).inc();

@@ -197,6 +197,17 @@ pub struct SourcePolicy {
     /// The time after an event's acceptance from which another delivery counts as a redelivery and is sent again.
     /// `None` disables redelivery.
     pub redelivery_after: Option<Duration>,
+    /// What the history stores of the source's events.
+    pub history: SourceHistory,
+}
+
+/// What the history stores of a source's events.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SourceHistory {
+    /// True if headers, bodies and responses are not stored.
+    pub is_metadata_only: bool,
+    /// The JSON pointers by whose values events can be found.
+    pub fields: Vec<String>,
 }
 
 /// How to handle an authenticated event while the claim store is unreachable.

@@ -99,6 +99,7 @@ pub(crate) fn policy() -> SourcePolicy {
         claim_ttl_follows_queue: false,
         claim_outage: ClaimOutage::Reject,
         redelivery_after: None,
+        history: crate::tenants::SourceHistory::default(),
     }
 }
 

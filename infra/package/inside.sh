@@ -98,6 +98,7 @@ does systemctl reload hookgate
 within received 1
 is "active inactive"
 [ "$(stat -c %U /var/lib/hookgate/parking/parking.redb)" = hookgate ] || wrong "the parking store is not in the state directory"
+[ "$(stat -c %U /var/lib/hookgate/history/catalog.sqlite)" = hookgate ] || wrong "the history is not in the state directory"
 ok "the event waits until a destination is added, and the one service then delivers it, signed"
 
 # --- Upgrade.

@@ -8,6 +8,7 @@ use hookgate_config::problem::{KeyPath, Problem, Problems};
 use super::source::ConfigSource;
 use super::{CONFIG, CommandError, failed, runtime};
 use crate::check;
+use crate::config::history::check_history;
 use crate::config::{Loaded, Program};
 use crate::relay::Relay;
 
@@ -35,7 +36,9 @@ fn check_backends(loaded: Loaded<Program>) -> Result<Problems, CommandError> {
     let (runtime, mut problems) = (runtime()?, loaded.problems);
     problems.add_all(match &loaded.settings {
         Program::Worker(worker) => {
-            runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"))
+            let mut found = runtime.block_on(worker.plan.check_remote(&worker.queues, "queue"));
+            found.extend(worker.history.as_ref().and_then(check_history));
+            found
         }
         Program::Relay(relay) => runtime.block_on(check_relay(relay)),
     });

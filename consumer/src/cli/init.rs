@@ -32,6 +32,8 @@ pub(super) fn run(config: &Path, out: &mut dyn Write) -> Result<(), CommandError
         "{tenant}",
         &toml::Value::String(tenant.unwrap_or_else(|| "*".into())).to_string(),
     );
+    let text =
+        text + &gateway::history_section(&config.with_file_name(GATEWAY)).unwrap_or_default();
     for file in starter::write(config, &text, &[("app.key", &secret)]).map_err(failed)? {
         writeln!(out, "{file}").map_err(failed)?;
     }

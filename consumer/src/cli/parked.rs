@@ -1,6 +1,6 @@
 //! The `parked` commands of both programs: parses the arguments and runs the resulting command on the parking store.
 
-mod payload;
+pub(crate) mod payload;
 mod print;
 mod replay;
 pub(super) mod store;
@@ -13,6 +13,7 @@ use hookgate_message::escape;
 
 use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
+use crate::history::WorkerHistory;
 use crate::parking::command::{Command, CommandKind, KeyFilter, Report};
 pub use replay::ReplayCommand;
 use store::ParkingAccess;
@@ -225,8 +226,25 @@ impl<L: WorkerLocator> ParkedCommand<L> {
         let destination = selection.and_then(|selection| selection.destination.as_deref());
         // Close the store before printing, because a pager can block the output indefinitely.
         let report = runtime()?.block_on(async {
-            let store = ParkingAccess::open(&common.config, command.changes()).await?;
-            store.run(&command, destination, err).await
+            let (store, history) = (
+                ParkingAccess::open(&common.config, command.changes()).await?,
+                WorkerHistory::default(),
+            );
+            if command.removes() && matches!(store, ParkingAccess::Store(_)) {
+                match common.config.history() {
+                    Ok(Some(settings)) => history.0.attach(settings.location),
+                    Ok(None) => {}
+                    Err((_, error)) => drop(writeln!(
+                        err,
+                        "warning: the history will not show this change
+{}",
+                        error.trim_end()
+                    )),
+                }
+            }
+            let report = store.run((&command, destination), &history, err).await;
+            history.0.close().await;
+            report
         })?;
         common.print(&command, &report, out)?;
         match report.spared.first() {

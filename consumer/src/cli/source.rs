@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use hookgate_config::problem::Problems;
+use hookgate_history::HistorySettings;
 use hookgate_net::forward::RequestMode;
 use hookgate_net::proxy::Proxy;
 
@@ -124,6 +125,9 @@ pub trait WorkerLocator: Args {
     /// Returns how to reach the running worker. The token is read only if `with_token` is set.
     fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError>;
 
+    /// Returns the settings of the history, if there is one.
+    fn history(&self) -> Result<Option<HistorySettings>, CommandError>;
+
     /// Returns the names of the configured destinations, or `None` if they cannot be read.
     fn destination_names(&self) -> Option<Vec<String>>;
 }
@@ -163,6 +167,11 @@ impl WorkerLocator for ConfigFile {
             return Ok((ParkingSettings::File(PARKING.into()), None));
         };
         config::load_parking(path).map_err(|problems| (CONFIG, problems.to_string()))
+    }
+
+    fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
+        let loaded = self.path()?.map_or(Ok(None), config::history::load);
+        loaded.map_err(|problems| (CONFIG, problems.to_string()))
     }
 
     fn destination_names(&self) -> Option<Vec<String>> {

@@ -13,7 +13,7 @@ use crate::config::{self, Program};
 use crate::destination::ConfiguredDestination;
 use crate::destination::http::Http;
 use crate::event::synthetic_context;
-use crate::outcome::{FailedAttempt, Failure, FailureCause};
+use crate::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
 use crate::program;
 use crate::worker::plan::WorkerPlan;
 
@@ -104,7 +104,7 @@ fn send_sample(http: &Http, out: &mut dyn Write) -> Result<(), CommandError> {
     };
     writeln!(out, "sending the {signed} event {id} to {}", http.origin()).map_err(failed)?;
     let (runtime, started) = (runtime()?, Instant::now());
-    let sent = runtime.block_on(http.send(&event));
+    let sent = runtime.block_on(http.send(&event, &mut ResponseCapture::default()));
     let elapsed = started.elapsed().as_millis();
     // A pending DNS lookup must not delay the exit.
     runtime.shutdown_background();

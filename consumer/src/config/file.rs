@@ -3,6 +3,7 @@
 //! `docs/reference/worker.md` is generated from the doc comments in this file.
 
 mod destination;
+mod history;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,6 +24,7 @@ use crate::worker::PARKING;
 
 pub use destination::Destination;
 pub(super) use destination::{BasicAuth, Merge, OAuth2, StatusEntry, pem_reference};
+pub use history::History;
 
 /// Deserializes a duration or size. Appends `unit` first if `is_bare` says that the string may omit its unit.
 fn quantity<'de, D: Deserializer<'de>, Q: DeserializeOwned>(
@@ -66,6 +68,7 @@ pub(super) struct File {
     pub tenants: BTreeMap<String, Tenant>,
     pub databases: BTreeMap<String, Database>,
     pub horizon: Horizon,
+    pub history: Option<History>,
     pub outbox: Option<Outbox>,
     pub aws: Aws,
     pub reload: Reload,
@@ -150,7 +153,9 @@ pub fn is_worker_table(keys: &[&str]) -> bool {
         ["tenants", _, owned @ ..] if owned.first() == Some(&"destinations") => {
             is_worker_table(owned)
         }
-        ["parking" | "retry" | "destinations" | "databases" | "horizon" | "tenants"]
+        [
+            "parking" | "retry" | "destinations" | "databases" | "horizon" | "history" | "tenants",
+        ]
         | ["destinations" | "databases" | "tenants", _]
         | [
             "destinations",

@@ -1,6 +1,6 @@
 //! Configures a worker for `--to`, which delivers every event in a gateway's queue to one URL without a `worker.toml`.
 //!
-//! Only the keys of `hookgate.toml` that locate the queue are read. The gateway validates the other keys.
+//! Only the keys of `hookgate.toml` that locate the queue and the history are read. The gateway validates the other keys.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,9 +15,9 @@ use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::forward::RequestMode;
 use serde::Deserialize;
 
-use super::file::{Destination, Retry};
+use super::file::{Database, Destination, File, History, Horizon, Retry};
 use super::loader::{Loader, SecretSource};
-use super::{Loaded, database, destination};
+use super::{Loaded, database, destination, history};
 use crate::aws::AccessKey;
 use crate::backoff::Backoff;
 use crate::broker::sqs::QueueSettings;
@@ -56,6 +56,9 @@ struct GatewayFile {
     queue: GatewayQueue,
     aws: GatewayAws,
     tenants: toml::Table,
+    history: Option<History>,
+    databases: BTreeMap<String, Database>,
+    horizon: Horizon,
 }
 
 impl Shape for GatewayFile {
@@ -165,6 +168,26 @@ pub(crate) fn only_tenant(path: &Path) -> Option<String> {
         .cloned()
 }
 
+/// Returns the `[history]` section for a `worker.toml` in the same directory as the gateway's configuration at `path`, if
+/// that has a history in files.
+pub(crate) fn history_section(path: &Path) -> Option<String> {
+    let (_, GatewayFile { history, .. }) =
+        Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
+    let history = history?;
+    let directory = toml::Value::from(history.directory(Path::new(""))?.to_str()?);
+    let (retention, size) = (history.retention.as_secs(), history.max_size.0);
+    let retention = if retention % 86_400 == 0 {
+        format!("{}days", retention / 86_400)
+    } else {
+        format!("{retention}s")
+    };
+    Some(format!(
+        "\n[history]\n# Adds the attempts to the gateway's history. Keep these settings the same in both files.\n\
+         path = {directory}\nretention = \"{retention}\"\nmax_size = \"{}MiB\"\n",
+        size >> 20
+    ))
+}
+
 /// Returns the `[queue]` keys that match the configuration written by `hookgate init`.
 pub(crate) fn usual_queue_keys() -> QueueKeys {
     GatewayListener::default().queue_keys("worker", &SecretRef::File("worker.key".into()))
@@ -189,64 +212,84 @@ pub(crate) fn load_with(
     request: RequestMode,
     offline: bool,
 ) -> Result<Loaded<(Worker<ConfiguredDestination>, WorkerOptions)>, Problems> {
-    Loader::load(path, |GatewayFile { queue, aws, .. }, loader| {
-        if offline {
-            loader.secrets = SecretSource::Offline;
-        }
-        // The gateway looks for its secrets in the same region.
-        let url = queue
-            .sqs
-            .url
-            .as_deref()
-            .filter(|_| matches!(queue.kind, QueueKind::Sqs));
-        let region = aws.region.as_deref().or(url.and_then(queue_region));
-        loader.aws = AwsSettings {
-            region: region.map(str::to_owned),
-            endpoint: aws.endpoint.clone(),
-            proxy: None,
-        };
-        loader.read_aws_proxy(aws.proxy.as_deref());
-        let flag = |key: &str| {
-            KeyPath::new(&[match key {
-                "secrets" => "--secret",
-                "function" => "--function",
-                "request" => "--request",
-                _ => "--to",
-            }])
-        };
-        let (written, backoff) = (
-            written(to, request, &flag("secrets"), loader),
-            Backoff::default(),
-        );
-        let destination = if postgres::is_url(to.url) {
-            let database = loader.take(&flag("url"), database::of_flag(to.url));
-            destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
-        } else {
-            super::http::read(&written, &Retry::default(), flag, loader)
-        };
-        let limits = Limits::default();
-        let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
-        let worker = Worker {
-            queue,
-            dead_letters,
-            key,
-            limits,
-            backoff,
-            parking: ParkingSettings::File(loader.directory.join(PARKING)),
-            admin: Some(ADMIN),
-            routes: vec![Route::all_to(NAME)],
-            destinations: [(NAME.to_owned(), destination?)].into(),
-        };
-        // The embedded queue is not an AWS service, so it is reached directly.
-        let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
-        Some((
-            worker,
-            WorkerOptions {
-                aws_proxy,
-                ..WorkerOptions::default()
-            },
-        ))
-    })
+    Loader::load(
+        path,
+        |GatewayFile {
+             queue,
+             aws,
+             history,
+             databases,
+             horizon,
+             ..
+         },
+         loader| {
+            if offline {
+                loader.secrets = SecretSource::Offline;
+            }
+            // The gateway looks for its secrets in the same region.
+            let url = queue
+                .sqs
+                .url
+                .as_deref()
+                .filter(|_| matches!(queue.kind, QueueKind::Sqs));
+            let region = aws.region.as_deref().or(url.and_then(queue_region));
+            loader.aws = AwsSettings {
+                region: region.map(str::to_owned),
+                endpoint: aws.endpoint.clone(),
+                proxy: None,
+            };
+            loader.read_aws_proxy(aws.proxy.as_deref());
+            let flag = |key: &str| {
+                KeyPath::new(&[match key {
+                    "secrets" => "--secret",
+                    "function" => "--function",
+                    "request" => "--request",
+                    _ => "--to",
+                }])
+            };
+            let (written, backoff) = (
+                written(to, request, &flag("secrets"), loader),
+                Backoff::default(),
+            );
+            let destination = if postgres::is_url(to.url) {
+                let database = loader.take(&flag("url"), database::of_flag(to.url));
+                destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
+            } else {
+                super::http::read(&written, &Retry::default(), flag, loader)
+            };
+            let limits = Limits::default();
+            let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
+            let worker = Worker {
+                queue,
+                dead_letters,
+                key,
+                limits,
+                backoff,
+                parking: ParkingSettings::File(loader.directory.join(PARKING)),
+                admin: Some(ADMIN),
+                routes: vec![Route::all_to(NAME)],
+                destinations: [(NAME.to_owned(), destination?)].into(),
+            };
+            // The embedded queue is not an AWS service, so it is reached directly.
+            let aws_proxy = loader.aws.proxy.clone().filter(|_| worker.key.is_none());
+            Some((
+                worker,
+                WorkerOptions {
+                    aws_proxy,
+                    history: history::read_or_unavailable(
+                        &File {
+                            databases,
+                            horizon,
+                            history,
+                            ..File::default()
+                        },
+                        loader,
+                    ),
+                    ..WorkerOptions::default()
+                },
+            ))
+        },
+    )
 }
 
 /// Returns the settings of the gateway's queue and dead-letter queue, and the access key for them.

@@ -130,6 +130,20 @@ impl<'a> Loader<'a> {
         }
     }
 
+    /// Calls `read`, and reports the errors that it finds as warnings.
+    pub fn with_warnings<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
+        let (known, first_error) = (self.problems.len(), self.first_error.clone());
+        let value = read(self);
+        for problem in self.problems[known..]
+            .iter_mut()
+            .filter(|problem| problem.severity == Severity::Error)
+        {
+            problem.severity = Severity::Warning;
+        }
+        self.first_error = first_error;
+        value
+    }
+
     pub fn warn(&mut self, at: KeyPath, what: impl Into<String>) {
         self.add(Problem::warning(at, what));
     }

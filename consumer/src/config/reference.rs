@@ -4,10 +4,14 @@ use std::path::Path;
 
 use hookgate_config::reference;
 
-const SOURCE: &str = concat!(include_str!("file.rs"), include_str!("file/destination.rs"));
+const SOURCE: &str = concat!(
+    include_str!("file.rs"),
+    include_str!("file/destination.rs"),
+    include_str!("file/history.rs")
+);
 
 /// The TOML tables of the file, each with the name of the struct that it is deserialized into.
-const TABLES: [(&str, &str); 16] = [
+const TABLES: [(&str, &str); 17] = [
     ("[queue]", "Queue"),
     ("[retry]", "Retry"),
     ("[destinations.NAME]", "Destination"),
@@ -20,6 +24,7 @@ const TABLES: [(&str, &str); 16] = [
     ("[horizon]", "Horizon"),
     ("[queue.separate.NAME]", "SeparateQueue"),
     ("[parking]", "Parking"),
+    ("[history]", "History"),
     ("[outbox]", "Outbox"),
     ("[admin]", "Admin"),
     ("[aws]", "Aws"),

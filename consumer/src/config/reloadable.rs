@@ -8,6 +8,7 @@ use std::time::Duration;
 use hookgate_config::problem::{Problem, Problems};
 use hookgate_config::secret::{AwsSecret, Environment, ProcessEnvironment, SecretRef, SecretValue};
 use hookgate_config::watch::{WatchedFiles, config_path, read_regular};
+use hookgate_history::HistorySettings;
 use hookgate_net::aws::AwsSettings;
 use hookgate_net::aws::secret_cache::SecretCache;
 
@@ -112,6 +113,14 @@ impl ReloadableFile {
         }
         let (plan, problems) = active.plan(&Fetched(&self.secrets));
         Some((plan?, problems))
+    }
+
+    /// Returns the active `[history]` with the current secrets, if it exists and they are usable.
+    pub fn history(&self) -> Option<HistorySettings> {
+        self.active
+            .as_ref()?
+            .history(&Fetched(&self.secrets))
+            .ok()?
     }
 
     /// Describes each secret in AWS whose last fetch failed.

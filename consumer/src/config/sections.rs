@@ -6,15 +6,19 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{Environment, SecretRef};
+use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 
 use super::MigrationTargets;
 use super::coverage::{self, RoutedSource};
 use super::file::{
-    Database, Destination, File, Horizon, Parking, Queue, Retry, Route, Tenant, WorkerTable,
+    Database, Destination, File, History, Horizon, Parking, Queue, Retry, Route, Tenant,
+    WorkerTable,
 };
 use super::loader::{Loader, SecretSource};
-use super::{backoff, destinations, ignored_proxy, limits, migration_targets, parking, routes};
+use super::{
+    backoff, destinations, history, ignored_proxy, limits, migration_targets, parking, routes,
+};
 use crate::bounds;
 use crate::parking::any::ParkingSettings;
 use crate::routing::Routing;
@@ -30,6 +34,8 @@ pub struct ParsedSections {
     pub parking: Parking,
     /// `[horizon]`
     pub horizon: Horizon,
+    /// `[history]`
+    pub history: Option<History>,
     /// `[databases]`
     pub databases: BTreeMap<String, Database>,
     /// `[destinations]`
@@ -71,6 +77,7 @@ impl WorkerSections {
             retry: parsed.retry,
             parking: parsed.parking,
             horizon: parsed.horizon,
+            history: parsed.history,
             databases: parsed.databases,
             destinations: parsed.destinations,
             routes: parsed.routes,
@@ -118,6 +125,7 @@ impl WorkerSections {
             self.dead_letters().and_then(bounds::queue_url),
         );
         self.build(&mut loader);
+        history::read(&self.file, &mut loader);
         let routes = routes::read(&self.file, &mut loader);
         let is_valid = loader.first_error.is_none();
         let mut problems = loader.into_problems();
@@ -180,16 +188,51 @@ impl WorkerSections {
 
     /// Returns the references to the secrets of the parking store's database, if it has one.
     pub fn parking_references(&self) -> Vec<SecretRef> {
-        let database = self
-            .file
-            .parking
-            .database
-            .as_ref()
-            .and_then(|name| self.file.databases.get(name));
+        self.references_of(self.file.parking.database.as_ref())
+    }
+
+    /// Returns the references to the secrets of the history's database, if it has one.
+    pub fn history_references(&self) -> Vec<SecretRef> {
+        self.references_of(
+            self.file
+                .history
+                .as_ref()
+                .and_then(|history| history.database.as_ref()),
+        )
+    }
+
+    fn references_of(&self, database: Option<&String>) -> Vec<SecretRef> {
+        let database = database.and_then(|name| self.file.databases.get(name));
         database
             .into_iter()
             .flat_map(Database::references)
+            .map(|secret| secret.below(&self.directory))
             .collect()
+    }
+
+    /// Returns whether the file has `[history]`.
+    pub fn has_history(&self) -> bool {
+        self.file.history.is_some()
+    }
+
+    /// Returns the directory of the history, or `None` if there is none or it is in PostgreSQL.
+    pub fn history_directory(&self) -> Option<PathBuf> {
+        self.file.history.as_ref()?.directory(&self.directory)
+    }
+
+    /// Returns the settings of `[history]`, if the file has that section. Reads only the secrets of its database.
+    pub fn history(
+        &self,
+        environment: &dyn Environment,
+    ) -> Result<Option<HistorySettings>, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            Some(history::read(file, loader))
+        })
+    }
+
+    /// Returns the settings to record with if [`Self::history`] fails.
+    pub fn unavailable_history(&self) -> Option<HistorySettings> {
+        self.file.history.as_ref().map(history::unavailable)
     }
 
     /// Returns the location of the parking store. Reads only the secrets of its database.

@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Deliver;
 use super::pace::Pace;
 use crate::backoff::MAX_AGE;
-use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use crate::outcome::{Counting, FailedAttempt, Failure, FailureCause, ResponseCapture};
 use lazy_client::LazyClient;
 use oauth2::{OAuth2Settings, Token, TokenSource};
 use redact::Redactor;
@@ -152,7 +152,11 @@ impl Http {
     }
 
     /// Makes one attempt, and returns the status of a successful response.
-    pub(crate) async fn send(&self, event: &Received<'_>) -> Result<StatusCode, FailedAttempt> {
+    pub(crate) async fn send(
+        &self,
+        event: &Received<'_>,
+        capture: &mut ResponseCapture,
+    ) -> Result<StatusCode, FailedAttempt> {
         let deadline = Instant::now() + self.settings.timeout;
         let (response, token) = match &self.tokens {
             None => (self.exchange(event, None, deadline).await?, None),
@@ -171,7 +175,7 @@ impl Http {
             Some(token) => token.redactor.apply(self.redactor.apply(text)),
             None => self.redactor.apply(text),
         };
-        response::judge(response, &self.statuses, redact, now()).await
+        response::judge(response, &self.statuses, redact, now(), capture).await
     }
 
     async fn exchange(
@@ -247,7 +251,16 @@ impl Deliver for Http {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
-        self.send(event).await.map(drop)
+        self.try_deliver_capturing(event, &mut ResponseCapture::default())
+            .await
+    }
+
+    async fn try_deliver_capturing(
+        &self,
+        event: &Received<'_>,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
+        self.send(event, response).await.map(drop)
     }
 
     fn max_age(&self) -> Option<Duration> {

@@ -194,7 +194,13 @@ mod tests {
         let turn = to
             .turn(Retries::new(&to.breaker, false).probe_order())
             .await;
-        let rejected = to.attempt(&Event::read(&large).unwrap(), turn).await;
+        let rejected = to
+            .attempt(
+                &Event::read(&large).unwrap(),
+                turn,
+                &mut crate::outcome::ResponseCapture::default(),
+            )
+            .await;
         assert!(!rejected.unwrap_err().failure.may_pass());
         to.breaker.acquire().await.failed();
         assert!(to.breaker.is_open());

@@ -83,6 +83,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             }
             for Pulled { mut event, receipt } in pulled {
                 let after = places.remove(event.group());
+                telemetry.history.event(&event);
                 let outcome = match Box::pin(self.park_letter(&mut event, after)).await {
                     Ok(outcome) => outcome,
                     Err(error) => {
@@ -92,6 +93,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                         continue;
                     }
                 };
+                telemetry.history.flush().await;
                 if let Err(error) = dead.delete(&receipt).await {
                     if let Some(line) = telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
@@ -196,7 +198,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
         done.push((*name).to_owned());
         key.refresh().await?;
         key.add(&mut new, Some(&done)).await?;
-        work::log_parked(event, &failed);
+        work::report_parked(&backlog.work.telemetry, event, &failed);
         backlog.notify_of(&key);
         positions.push(new.position);
     }

@@ -1,7 +1,8 @@
 //! Runs operator commands on parked keys, one page of keys at a time. The same code runs against a stopped worker's
 //! file, against a shared store, and in a running worker's admin listener. Every change writes an audit record.
 
-mod filter;
+pub(crate) mod filter;
+mod removals;
 mod report;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -11,8 +12,10 @@ pub use super::change::{Audit, Change, CommandKind, Step};
 use super::view::ParkedView;
 use super::{EVENTS_PAGE, Key, KeyState, Parking, ParkingError};
 use crate::event::Event;
+use crate::history::WorkerHistory;
 use crate::parking::backlog::parked::ParkedScope;
 pub use filter::KeyFilter;
+use removals::Removals;
 pub use report::{Report, Row};
 
 /// The number of keys that are examined per page.
@@ -59,16 +62,31 @@ impl Command {
         !self.dry_run && !matches!(self.what, CommandKind::List | CommandKind::Show)
     }
 
+    /// Returns whether the command removes events without delivering them.
+    pub(crate) fn removes(&self) -> bool {
+        !self.dry_run && matches!(self.what, CommandKind::Skip | CommandKind::Drop)
+    }
+
     /// Runs the command on all pages and returns the combined report.
     pub async fn run(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
-        let mut report = self.page(parking, now).await?;
+        self.run_recorded(parking, &WorkerHistory::default(), now)
+            .await
+    }
+
+    pub(crate) async fn run_recorded(
+        &self,
+        parking: &impl Parking,
+        history: &WorkerHistory,
+        now: u64,
+    ) -> Result<Report, ParkingError> {
+        let mut report = self.page_at(parking, None, history, now).await?;
         while let after @ Some(_) = report.next.take() {
             report.extend(
                 Self {
                     after,
                     ..self.clone()
                 }
-                .page(parking, now)
+                .page_at(parking, None, history, now)
                 .await?,
             );
         }
@@ -77,7 +95,8 @@ impl Command {
 
     /// Runs the command on one page. A page may have no matching keys even if more pages follow.
     pub async fn page(&self, parking: &impl Parking, now: u64) -> Result<Report, ParkingError> {
-        self.page_at(parking, None, now).await
+        self.page_at(parking, None, &WorkerHistory::default(), now)
+            .await
     }
 
     /// Like [`Self::page`]. With a `destination`, selects only the events that are parked for that destination alone.
@@ -85,6 +104,7 @@ impl Command {
         &self,
         parking: &impl Parking,
         destination: Option<&str>,
+        history: &WorkerHistory,
         now: u64,
     ) -> Result<Report, ParkingError> {
         let parking = &ParkedView::new(
@@ -117,7 +137,7 @@ impl Command {
             }
         }
         if self.changes() && !report.keys.is_empty() {
-            self.change(parking, &report.keys, now).await?;
+            self.change(parking, &report.keys, history, now).await?;
             report.changed = true;
         }
         Ok(report)
@@ -187,10 +207,15 @@ impl Command {
         &self,
         parking: &ParkedView<'_, impl Parking>,
         rows: &[Row],
+        history: &WorkerHistory,
         now: u64,
     ) -> Result<(), ParkingError> {
-        let mut change = Change::new(self, now);
+        let (mut change, mut removals) = (Change::new(self, now), Removals::new(self, history));
         for row in rows {
+            if self.what == CommandKind::Skip && history.0.is_enabled() {
+                let copies = parking.located_events(&row.key, None, 1).await?.into_iter();
+                removals.add(copies.filter(|(_, parked)| parked.event.sequence == row.sequence));
+            }
             match self.what {
                 CommandKind::List | CommandKind::Show => {}
                 CommandKind::Retry | CommandKind::Replay => {
@@ -202,11 +227,15 @@ impl Command {
                     vec![(row.sequence.clone(), row.first.clone())],
                     KeyState::Retry,
                 ),
-                CommandKind::Drop => self.drop_events(parking, row, &mut change).await?,
+                CommandKind::Drop => {
+                    self.drop_events(parking, row, &mut change, &mut removals)
+                        .await?;
+                }
             }
         }
         if !change.steps.is_empty() {
             parking.change(&change).await?;
+            removals.record().await;
         }
         tracing::warn!(who = self.who, what = ?self.what, keys = rows.len(), "an operator changed the parked events");
         Ok(())
@@ -219,11 +248,12 @@ impl Command {
         parking: &ParkedView<'_, impl Parking>,
         row: &Row,
         change: &mut Change,
+        removals: &mut Removals<'_>,
     ) -> Result<(), ParkingError> {
         let mut left = usize::try_from(row.events).unwrap_or(usize::MAX);
         while left > 0 {
             let page = parking
-                .events(&row.key, None, left.min(EVENTS_PAGE))
+                .located_events(&row.key, None, left.min(EVENTS_PAGE))
                 .await?;
             left = if page.len() < EVENTS_PAGE {
                 0
@@ -232,15 +262,17 @@ impl Command {
             };
             let events = page
                 .iter()
-                .map(|parked| (parked.event.sequence.clone(), parked.event.id().to_owned()));
+                .map(|(_, parked)| (parked.event.sequence.clone(), parked.event.id().to_owned()));
             let state = if left == 0 {
                 KeyState::Retry
             } else {
                 KeyState::Parked
             };
             change.add(&row.key, events.collect(), state);
+            removals.add(page);
             if change.audit.removed.len() >= EVENTS_PAGE {
                 parking.change(change).await?;
+                removals.record().await;
                 *change = Change::new(self, change.audit.at);
             }
         }

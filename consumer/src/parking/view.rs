@@ -88,6 +88,25 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         }
     }
 
+    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    pub async fn located_events(
+        &self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
+        match self.scoped() {
+            Some(keys) => keys.located_events(group, after, limit).await,
+            None => Ok(self
+                .parking
+                .events(group, after, limit)
+                .await?
+                .into_iter()
+                .map(|parked| (None, parked))
+                .collect()),
+        }
+    }
+
     pub async fn change(&self, change: &Change) -> Result<(), ParkingError> {
         match self.backlog.clone() {
             Some(BacklogHandle(store)) => parked::change(store, self.scope, change).await,

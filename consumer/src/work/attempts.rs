@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 use super::age_record::AgeRecord;
 use super::{LOG_TARGET, Processor, Waiting, WorkLease};
 use crate::backoff::CONFLICTS;
-use crate::destination::{Deliver, Destination};
-use crate::outcome::Failure;
+use crate::destination::{Deliver, Destination, Turn};
+use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::backlog::record::FailureHistory;
 use crate::parking::{FailureRecord, Parking};
 use crate::retries::{NextStep, Retries, expiry_message};
@@ -231,14 +231,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             }
             failpoint::here(failpoint::BEFORE_EFFECT);
             let outage = destination.breaker.time_open();
-            let outcome = destination.attempt(event, turn).await;
-            let result = self.work.telemetry.attempted(name, &outcome);
-            self.active.attempted(
-                outcome
-                    .as_ref()
-                    .err()
-                    .map(|failed| failed.failure.to_string()),
-            );
+            let (outcome, result) = self.attempt(turn).await;
             let Err(failed) = outcome else {
                 self.log_delivery(outage);
                 return Ok(());
@@ -273,6 +266,27 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 Box::pin(self.save_age()).await;
             }
         }
+    }
+
+    /// Makes one attempt and records it. Also returns the `result` label.
+    async fn attempt(&self, turn: Turn<'_>) -> (Result<(), FailedAttempt>, &'static str) {
+        let telemetry = &self.work.telemetry;
+        let (mut response, began) = (telemetry.history.capture(self.event), Instant::now());
+        let outcome = self
+            .destination
+            .attempt(self.event, turn, &mut response)
+            .await;
+        telemetry
+            .history
+            .attempted((self.event, self.name), &outcome, response, began.elapsed());
+        self.active.attempted(
+            outcome
+                .as_ref()
+                .err()
+                .map(|failed| failed.failure.to_string()),
+        );
+        let result = telemetry.attempted(self.name, &outcome);
+        (outcome, result)
     }
 
     /// `outage` is the time for which the destination's circuit had been open.

@@ -75,7 +75,10 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                     .await
                 {
                     Ok(()) => failpoint::here(failpoint::AFTER_EFFECT),
-                    Err(Undelivered::Deselected) => continue 'routing,
+                    Err(Undelivered::Deselected) => {
+                        self.telemetry.history.rerouted(event, &name);
+                        continue 'routing;
+                    }
                     Err(Undelivered::Cancelled | Undelivered::Deferred(..)) => {
                         return Err(WorkError::Stopping);
                     }

@@ -14,6 +14,7 @@ use crate::event::Event;
 use crate::failpoint;
 use crate::parking::backlog::key::AddReason;
 use crate::parking::backlog::store::KeyLookup;
+use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
@@ -55,7 +56,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 let (label, DispatchProgress { done, is_noted, .. }) = (progress.label(), progress);
                 (lookup.done, was_noted) = (done, was_noted || is_noted);
                 if !matches!(mode, DispatchMode::ExistingOnly) {
-                    self.telemetry.event(label);
+                    self.count_done(event, label, &lookup.done);
                     return Ok(WorkOutcome::Done {
                         at: lookup.done,
                         is_noted: was_noted,
@@ -69,8 +70,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         };
         match delivered {
             DeliveryResult::Done { at, is_noted } => {
-                self.telemetry
-                    .event(if at.is_empty() { "dropped" } else { "done" });
+                self.count_done(event, if at.is_empty() { "dropped" } else { "done" }, &at);
                 Ok(WorkOutcome::Done {
                     at,
                     is_noted: was_noted || is_noted,
@@ -79,6 +79,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             DeliveryResult::Dead(failed, done) => {
                 Box::pin(self.park_for_all(event, failed, done, &**hold)).await
             }
+        }
+    }
+
+    /// Counts an event that has reached the destinations `at`, or their backlogs.
+    fn count_done(&self, event: &Event, label: &'static str, at: &[String]) {
+        self.telemetry.event(label);
+        if at.is_empty() {
+            self.telemetry.history.dropped_by_routes(event);
         }
     }
 
@@ -138,6 +146,19 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
         failpoint::here(failpoint::AFTER_PARK);
         let is_itself = |first: &Event| first.known_by() == event.known_by();
+        // After a redelivery, the event may be the one that parked the key.
+        let (history, parked) = (&self.telemetry.history, ParkedView::for_all(&*self.parking));
+        let first = match history.0.is_enabled() && event.receives > 1 {
+            true => parked.first(key).await.ok().flatten(),
+            false => None,
+        };
+        match first
+            .filter(|first| is_itself(&first.event))
+            .and_then(|first| first.failed)
+        {
+            Some(failed) => history.parked(event, &failed.destination, &failed.error),
+            None => history.waiting(event, "", true),
+        }
         self.insist(key, hold, || self.resume(event, is_itself))
             .await?;
         self.telemetry.event("followed");

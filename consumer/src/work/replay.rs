@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::attempts::Origin;
 use super::backlog::dispatch::DispatchMode;
 use super::delivery::DeliveryResult;
-use super::{Processor, WorkError, WorkLease, log_failed_again};
+use super::{Processor, WorkError, WorkLease, report_failed_again};
 use crate::destination::Deliver;
 use crate::event::Event;
 use crate::failpoint;
@@ -26,6 +26,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
     ) -> Result<bool, WorkError> {
         // An earlier retry that crashed may have reached more destinations than the parked record lists.
         let (event, mut lookup) = (&parked.event, self.look_up(&parked.event).await?);
+        self.telemetry.history.event(event);
         lookup.done.extend(parked.done.iter().cloned());
         lookup.done.sort_unstable();
         lookup.done.dedup();
@@ -37,7 +38,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 DispatchMode::ExistingOnly
             };
             match worker.dispatch(event, &lookup, &mode, hold).await? {
-                Ok(_) if is_enabled => return self.unpark(event, &**hold).await,
+                Ok(progress) if is_enabled => {
+                    return self.unpark(&parked, &progress.done, &**hold).await;
+                }
                 Ok(progress) => lookup.done = progress.done,
                 Err(failed) => return self.fail_again(parked, failed, lookup.done, &**hold).await,
             }
@@ -46,8 +49,8 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .deliver(event, lookup.done, Origin::Replay, &**hold)
             .await?
         {
-            DeliveryResult::Done { .. } => {
-                let continues = self.unpark(event, &**hold).await?;
+            DeliveryResult::Done { at, .. } => {
+                let continues = self.unpark(&parked, &at, &**hold).await?;
                 self.telemetry.event("retried");
                 Ok(continues)
             }
@@ -57,8 +60,22 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         }
     }
 
-    /// Removes an event. Returns whether its key has more events.
-    async fn unpark(&self, event: &Event, hold: &impl WorkLease) -> Result<bool, WorkError> {
+    /// Removes an event that has reached the destinations `at`, or their backlogs. Returns whether its key has more events.
+    async fn unpark(
+        &self,
+        parked: &ParkedEvent,
+        at: &[String],
+        hold: &impl WorkLease,
+    ) -> Result<bool, WorkError> {
+        let (event, history) = (&parked.event, &self.telemetry.history);
+        let failed_at = parked.failed.as_ref().map(|failed| &failed.destination);
+        if let Some(name) = failed_at.filter(|name| !name.is_empty() && !at.contains(name)) {
+            history.rerouted(event, name);
+        }
+        if at.is_empty() {
+            history.dropped_by_routes(event);
+        }
+        history.flush().await;
         failpoint::here(failpoint::AFTER_RETRY);
         let finish = || self.parking.finish(event.group(), &event.sequence);
         let is_unparked = self.insist(event.group(), hold, finish).await?;
@@ -73,7 +90,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         done: Vec<String>,
         hold: &impl WorkLease,
     ) -> Result<bool, WorkError> {
-        log_failed_again(&parked.event, &failed);
+        report_failed_again(&self.telemetry, &parked.event, &failed);
         let failed = Some(failed.after(parked.failed.as_ref()));
         let parked = ParkedEvent {
             failed,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use hookgate_history::Recorder;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -35,9 +36,14 @@ pub struct WorkerInstance<D = ConfiguredDestination> {
 }
 
 impl<D: Deliver> WorkerInstance<D> {
-    /// Opens the parking store. Cancelling `stop` starts the worker's shutdown.
-    pub async fn open(plan: WorkerPlan<D>, stop: CancellationToken) -> Result<Self, ParkingError> {
-        let telemetry = Telemetry::default();
+    /// Opens the parking store. Cancelling `stop` starts the worker's shutdown. Without the `history` of a gateway in
+    /// the same process, the worker has a recorder of its own.
+    pub async fn open(
+        plan: WorkerPlan<D>,
+        stop: CancellationToken,
+        history: Option<Recorder>,
+    ) -> Result<Self, ParkingError> {
+        let telemetry = history.map_or_else(Telemetry::default, Telemetry::with_history);
         telemetry.unavailable_destinations(plan.routing.newly_unavailable(None).len());
         let parking = AnyParking::open(&plan.parking, plan.aws_proxy).await?;
         let work = Processor {
@@ -58,6 +64,10 @@ impl<D: Deliver> WorkerInstance<D> {
     /// Returns the limits on in-flight messages.
     pub fn limits(&self) -> Limits {
         self.limits.clone()
+    }
+
+    pub(crate) fn history(&self) -> &Recorder {
+        &self.work.telemetry.history.0
     }
 
     fn admin_file(&self) -> Option<PathBuf> {

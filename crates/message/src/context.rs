@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::body::Encoding;
+use crate::message::{Message, attribute};
 
 /// The format version of the `hookgate` attribute. A consumer that supports only an older version cannot safely
 /// interpret the attribute.
@@ -21,6 +22,29 @@ pub const SAME_ID: &str = "same-id";
 pub const SAME_CONTENT: &str = "same-content";
 /// Flag: some request headers were dropped because they did not fit in the message.
 pub const HEADERS_CUT: &str = "headers-cut";
+/// Flag: the history must not store the event's headers and body, because its source has `store_bodies = false`.
+pub const METADATA_ONLY: &str = "metadata-only";
+
+/// The key `kept` of the `hookgate` attribute: the headers and query parameters that are in the message only because its
+/// source has `keep_signature`.
+#[derive(Debug, Default, Deserialize)]
+pub struct KeptNames {
+    #[serde(default)]
+    kept: Vec<String>,
+}
+
+impl KeptNames {
+    /// Reads the names from a message. There are none if the gateway is of an earlier release.
+    pub fn of(message: &Message) -> Self {
+        let context = message.attribute(attribute::HOOKGATE).unwrap_or_default();
+        serde_json::from_str(context).unwrap_or_default()
+    }
+
+    /// Returns whether a header or a query parameter is kept. The name is not case-sensitive.
+    pub fn contains(&self, name: &str) -> bool {
+        self.kept.iter().any(|kept| kept.eq_ignore_ascii_case(name))
+    }
+}
 
 /// The JSON in the `hookgate` message attribute, which describes the delivery (the inbound webhook request).
 ///
@@ -67,7 +91,8 @@ pub struct Context<'a> {
     /// The names and values of the forwarded request headers, in their original order.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`] and [`HEADERS_CUT`].
+    /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`] and
+    /// [`METADATA_ONLY`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub flags: Vec<Cow<'a, str>>,
 }

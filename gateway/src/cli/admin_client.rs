@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hookgate_history::{HistoryError, HistorySettings};
 use hookgate_net::address::connectable;
 use hookgate_process::admin::AdminToken;
 use serde::de::DeserializeOwned;
@@ -51,6 +52,8 @@ pub(super) enum AdminClientError {
     Client(#[from] ClientError),
     #[error(transparent)]
     Backup(#[from] BackupError),
+    #[error(transparent)]
+    History(#[from] HistoryError),
     #[error(
         "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
          hint: `serve` printed the address at startup; pass it with `--admin`",
@@ -107,6 +110,14 @@ impl AdminAddress {
         }
         let (loaded, _) = running_config(&self.config).map_err(AdminClientError::Config)?;
         Ok(Some(loaded.settings))
+    }
+
+    /// Reads `[history]`. Returns `None` if `--admin` was given.
+    pub(super) fn history(&self) -> Result<Option<HistorySettings>, AdminClientError> {
+        match self.admin {
+            Some(_) => Ok(None),
+            None => running_history(&self.config).map_err(AdminClientError::Config),
+        }
     }
 
     /// Like `resolve`, but continues without the token if it is stored in AWS and cannot be fetched quickly. `/readyz`
@@ -179,6 +190,13 @@ pub(super) fn running_config(
         return Err(loaded.problems);
     }
     Ok((loaded, fetched))
+}
+
+/// Reads `[history]` from the configuration of a running process, with the secrets of its database.
+pub(super) fn running_history(file: &Path) -> Result<Option<HistorySettings>, config::Problems> {
+    let (loaded, mut fetched) = running_config(file)?;
+    fetched.fetch_secrets(&loaded.settings, &loaded.settings.worker.history_secrets);
+    loaded.history(&fetched)
 }
 
 pub(super) fn runtime() -> io::Result<tokio::runtime::Runtime> {

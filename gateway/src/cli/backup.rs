@@ -2,11 +2,14 @@
 
 mod sources;
 
+use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use hookgate_history::HistoryError;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
 use crate::backup::BackupError;
@@ -16,6 +19,9 @@ use sources::BackupSource;
 
 /// The interval between progress lines.
 const PROGRESS: Duration = Duration::from_secs(2);
+
+/// The name of the history's directory in a backup.
+const HISTORY: &str = "history";
 
 /// The arguments of `backup`.
 #[derive(Debug, clap::Args)]
@@ -43,11 +49,18 @@ fn back_up(
     let directory = &command.directory;
     BackupTarget::expect_unused(directory)?;
     let sources = sources::open(&command.admin)?;
-    if sources.iter().all(|source| source.stores.is_empty()) {
+    let settings = command.admin.running_settings()?;
+    let history = settings
+        .as_ref()
+        .and_then(|settings| settings.worker.sections.history_directory());
+    let history = history.filter(|directory| directory.exists());
+    if sources.iter().all(|source| source.stores.is_empty()) && history.is_none() {
         return Err(BackupError::NoData.into());
     }
     let target = BackupTarget::create(directory)?;
     let copied = copy_all(sources, target.staging(), err)?;
+    // The history is last, so that it has all events of the other stores.
+    let history = history.map(|directory| copy_history(&directory, target.staging(), err));
     target.publish()?;
     for store in BackupStore::ALL {
         let name = store.name();
@@ -60,6 +73,20 @@ fn back_up(
                 "{name}: not included, because this configuration has no such store on this machine"
             ),
         }?;
+    }
+    match (history, settings) {
+        (Some(Ok(events)), _) => writeln!(
+            out,
+            "{HISTORY}: {events} event{} ({})",
+            if events == 1 { "" } else { "s" },
+            size(&directory.join(HISTORY))
+        )?,
+        (None, None) => writeln!(
+            out,
+            "{HISTORY}: not included, because it cannot be copied with `--admin`"
+        )?,
+        (None | Some(Err(HistoryError::Missing(_))), _) => {}
+        (Some(Err(error)), _) => return Err(BackupError::History(error).into()),
     }
     let (path, total) = (directory.display(), size(directory));
     Ok(writeln!(
@@ -74,20 +101,41 @@ fn copy_all(
     root: &Path,
     err: &mut dyn Write,
 ) -> Result<CopiedStores, BackupError> {
+    let jobs = sources
+        .into_iter()
+        .map(|source| move || copy_and_check(source, root));
+    Ok(with_progress(jobs, root, err)?.concat())
+}
+
+/// Returns the number of events in the copy.
+fn copy_history(directory: &Path, root: &Path, err: &mut dyn Write) -> Result<u64, HistoryError> {
+    let job = || hookgate_history::back_up(directory, &root.join(HISTORY));
+    // The other stores are worth keeping without it.
+    let copied = with_progress([job], root, err)
+        .inspect_err(|_| drop(fs::remove_dir_all(root.join(HISTORY))));
+    Ok(copied?.iter().sum())
+}
+
+/// Runs each job on a thread, and prints the size of `root` meanwhile. Returns the results in any order.
+fn with_progress<T: Send, E: Send>(
+    jobs: impl IntoIterator<Item = impl FnOnce() -> Result<T, E> + Send>,
+    root: &Path,
+    err: &mut dyn Write,
+) -> Result<Vec<T>, E> {
     let began = Instant::now();
     thread::scope(|scope| {
         let (sender, results) = mpsc::channel();
-        for source in sources {
+        for job in jobs {
             let sender = sender.clone();
             scope.spawn(move || {
-                let _ = sender.send(copy_and_check(source, root));
+                let _ = sender.send(job());
             });
         }
         drop(sender);
         let mut copied = Vec::new();
         loop {
             match results.recv_timeout(PROGRESS) {
-                Ok(result) => copied.extend(result?),
+                Ok(result) => copied.push(result?),
                 Err(RecvTimeoutError::Timeout) => {
                     let (written, seconds) = (size(root), began.elapsed().as_secs());
                     let _ = writeln!(err, "copying and checking: {written} after {seconds} s");

@@ -165,6 +165,48 @@ Exit codes:
   1   no event has that sequence number, or the gateway cannot be queried
   78  configuration error";
 
+pub(super) const HISTORY: &str = "\
+Examples:
+  hookgate history search --tenant acme --state parked
+  hookgate history show evt_123
+
+Exit codes:
+  0   success
+  1   the history cannot be read, or has no such event
+  78  configuration error";
+
+pub(super) const HISTORY_SEARCH: &str = "\
+Examples:
+  hookgate history search --source acme/stripe --since 2h
+  hookgate history search --field /data/object/customer=cus_123 --json
+  hookgate history search --state waiting --destination acme/app
+  hookgate history search --type 'github.*' --follow
+
+Exit codes:
+  0   success, even if no event matches
+  1   the history cannot be read
+  78  configuration error";
+
+pub(super) const HISTORY_SHOW: &str = "\
+Examples:
+  hookgate history show evt_123
+  hookgate history show 1042 --source acme/orders --json
+
+Exit codes:
+  0   success
+  1   the history cannot be read, or has no such event
+  78  configuration error";
+
+pub(super) const HISTORY_ERASE: &str = "\
+Examples:
+  hookgate history erase evt_123 --source acme/stripe
+  hookgate history erase --tenant acme --all
+
+Exit codes:
+  0   success
+  1   the history cannot be changed, has no such event, or has it in several sources
+  78  configuration error";
+
 pub(super) const REJECTS: &str = "\
 Examples:
   hookgate rejects list --source acme/orders

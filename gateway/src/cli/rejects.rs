@@ -1,15 +1,18 @@
-//! `hookgate rejects`: shows the deliveries that a running gateway most recently rejected, and the reasons.
+//! `hookgate rejects`: shows the deliveries that were most recently rejected, and the reasons.
 //!
 //! Any text printed here may come from an untrusted sender and must be escaped.
+
+mod merge;
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
+use hookgate_history::RejectionFilter;
 use hookgate_message::escape;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
@@ -70,11 +73,15 @@ pub struct RejectFilter {
 }
 
 impl RejectFilter {
+    fn source(&self) -> Option<&str> {
+        Some(self.source.as_ref()?.trim().trim_matches('/'))
+    }
+
     /// Returns the path and query that request up to `limit` matching rejections from the admin listener.
     fn target(&self, limit: usize) -> String {
         let mut target = format!("/rejects?limit={limit}");
-        if let Some(source) = &self.source {
-            let source = utf8_percent_encode(source.trim().trim_matches('/'), NON_ALPHANUMERIC);
+        if let Some(source) = self.source() {
+            let source = utf8_percent_encode(source, NON_ALPHANUMERIC);
             let _ = write!(target, "&source={source}");
         }
         if let Some(status) = self.status {
@@ -86,26 +93,66 @@ impl RejectFilter {
 
 /// Runs a `rejects` subcommand and returns its exit code.
 pub(super) fn run(command: &RejectsCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    exit_code(print(command, out), err)
+    exit_code(print(command, out, err), err)
 }
 
-fn print(command: &RejectsCommand, out: &mut dyn Write) -> Result<(), AdminClientError> {
-    let (RejectsCommand::List { admin, json, .. } | RejectsCommand::Show { admin, json, .. }) =
-        command;
-    let (from, runtime) = (admin.resolve()?, runtime()?);
-    let get = |target: String| runtime.block_on(from.get::<Value>(&target));
-    let found = match command {
-        RejectsCommand::List { limit, filter, .. } => get(filter.target(*limit))?,
-        RejectsCommand::Show {
-            delivery: Some(id), ..
-        } => get(format!("/rejects/{id}"))?,
-        RejectsCommand::Show { filter, .. } => {
-            let newest = get(filter.target(1))?["rejects"].get(0).cloned();
-            newest.ok_or_else(|| {
-                AdminClientError::Absent("the gateway has no record of a matching rejection".into())
-            })?
+fn print(
+    command: &RejectsCommand,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (RejectsCommand::List {
+        admin,
+        json,
+        filter,
+        ..
+    }
+    | RejectsCommand::Show {
+        admin,
+        json,
+        filter,
+        ..
+    }) = command;
+    let (limit, delivery) = match command {
+        RejectsCommand::List { limit, .. } => (*limit, None),
+        RejectsCommand::Show { delivery, .. } => (1, *delivery),
+    };
+    let get = |limit| -> Result<Value, AdminClientError> {
+        let (from, runtime) = (admin.resolve()?, runtime()?);
+        match delivery {
+            Some(id) => Ok(
+                json!({ "rejects": [runtime.block_on(from.get::<Value>(&format!("/rejects/{id}")))?] }),
+            ),
+            None => runtime.block_on(from.get(&filter.target(limit))),
         }
     };
+    let history = match admin.history() {
+        // Without the history's secrets, the gateway can still be asked. That reports any other error in the file.
+        Err(error) if admin.resolve().is_ok() => writeln!(
+            err,
+            "warning: only the running gateway's rejections are shown\n{error}"
+        )
+        .map(|()| None)?,
+        history => history?,
+    };
+    let mut found = match history {
+        None => get(limit)?,
+        Some(history) => {
+            let recent = get(usize::MAX).map(|page| items(&page["rejects"]).cloned().collect());
+            let stored = RejectionFilter {
+                delivery,
+                source: filter.source().map(str::to_owned),
+                status: filter.status,
+            };
+            merge::with_history(recent, (&history.location, &stored), limit, err)?
+        }
+    };
+    if let RejectsCommand::Show { .. } = command {
+        let newest = found["rejects"].get(0).cloned();
+        found = newest.ok_or_else(|| {
+            AdminClientError::Absent("the gateway has no record of a matching rejection".into())
+        })?;
+    }
     match command {
         _ if *json => writeln!(out, "{}", escape::lines(&format!("{found:#}")))?,
         RejectsCommand::List { .. } => list(&found, out)?,
@@ -166,6 +213,9 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
     let request = &reject["request"];
     if request.is_null() {
         let why = match reject["explanation"].is_null() {
+            _ if reject["metadata_only"] == true => {
+                "not kept: the source has `store_bodies = false`"
+            }
             true => "not kept: too many rejections arrived at the same time",
             false => {
                 "not kept: this was a duplicate that waited for another delivery of the same event"

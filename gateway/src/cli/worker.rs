@@ -7,9 +7,10 @@ use clap::{Args, Subcommand};
 use hookgate_consumer::hosted::commands::{self, CommandError, WorkerLocator};
 use hookgate_consumer::hosted::{AdminEndpoint, WorkerPlan};
 use hookgate_consumer::worker::ParkingSettings;
+use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 
-use super::admin_client::running_config;
+use super::admin_client::{running_config, running_history};
 use super::{CONFIG, OK, help};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, LoadedConfig, Problem, Problems};
@@ -120,6 +121,10 @@ impl WorkerLocator for WorkerConfig {
             .parking(&fetched)
             .map_err(|found| located(&loaded, found))?;
         Ok((parking, settings.secrets_at.proxy.clone()))
+    }
+
+    fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
+        running_history(&self.config).map_err(|problems| rejected(&problems))
     }
 
     fn destination_names(&self) -> Option<Vec<String>> {

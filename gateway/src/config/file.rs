@@ -51,10 +51,12 @@ pub(crate) struct Config {
     pub retry: tables::Retry,
     /// The worker's parking store.
     pub parking: tables::Parking,
-    /// The PostgreSQL databases of destinations and of the parking store, by name.
+    /// The PostgreSQL databases of destinations, the parking store and the history, by name.
     pub databases: BTreeMap<String, tables::Database>,
     /// How long a duplicate can wait before it reaches the worker.
     pub horizon: tables::Horizon,
+    /// The history of deliveries, events and attempts.
+    pub history: Option<tables::History>,
 }
 
 /// The listener that receives deliveries from providers.
@@ -347,6 +349,12 @@ pub(crate) struct Source {
     /// [verifies it](../guides/destinations.md#keeping-an-existing-handler). Anyone who can read the queue can then
     /// replay a delivery. Tokens are never kept. Default `false`.
     pub keep_signature: bool,
+    /// Whether the [history](../guides/history.md) stores the headers and bodies of events, and the responses to them.
+    /// With `false`, messages have the flag `metadata-only`. Default `true`.
+    pub store_bodies: Option<bool>,
+    /// Up to 16 JSON pointers into the body, such as `"/data/object/customer"`, by whose values `hookgate history search
+    /// --field` finds later events. Default: none.
+    pub search: Vec<String>,
 }
 
 impl Shape for Config {

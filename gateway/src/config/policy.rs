@@ -184,6 +184,7 @@ pub(super) fn policy(
             .in_flight
             .unwrap_or_else(|| provider.in_flight(floor)),
         claim_outage: source.claim_outage,
+        history: source.history.clone(),
         redelivery_after: source
             .redelivery
             .then(|| source.redelivery_after.unwrap_or(redelivery_after)),

@@ -20,7 +20,7 @@ const INTRO: &str = "\
      UPDATE=1 make test FILTER=config::reference -->
 
 This page describes the sections of `hookgate.toml` that receive and queue events. The sections that deliver them, such as
-`[destinations]`, `[[routes]]` and `[worker]`, are in the [worker's reference](worker.md).
+`[destinations]`, `[[routes]]` and `[worker]`, are in the [worker's reference](worker.md), and so is `[history]`.
 
 Hookgate is configured with one TOML file. Unknown keys are errors. Durations and sizes are strings with a unit, such as
 `\"300s\"`, `\"5m\"`, `\"15days\"`, `\"512KiB\"` or `\"1MiB\"`. A bare number is an error. Relative paths are resolved against the

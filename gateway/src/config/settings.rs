@@ -25,7 +25,7 @@ use crate::pipeline::Timing;
 use crate::providers::registry::PinnedDigests;
 use crate::queue::consume::QueuePolicy;
 use crate::tenants::{
-    ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, TenantLimits,
+    ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, SourceHistory, TenantLimits,
 };
 use crate::{http, pressure};
 
@@ -54,6 +54,8 @@ pub struct WorkerSettings {
     pub sections: Arc<WorkerSections>,
     /// References to the secrets and PEM files of destinations and databases.
     pub secrets: Vec<SecretRef>,
+    /// References to the secrets of the history's database, which every role needs.
+    pub history_secrets: Vec<SecretRef>,
     /// The admin listener's address in the worker role, if it differs from `admin.listen`.
     pub admin_listen: Option<SocketAddr>,
 }
@@ -178,6 +180,7 @@ impl Settings {
         self.source_secrets()
             .chain(self.access_keys())
             .chain(&self.worker.secrets)
+            .chain(&self.worker.history_secrets)
     }
 
     /// Returns the secret references of all sources.
@@ -357,6 +360,8 @@ pub struct SourceSettings {
     pub allow_weak_key: bool,
     /// Whether messages keep the provider's signature.
     pub keep_signature: bool,
+    /// What the history stores of the source's events.
+    pub history: SourceHistory,
 }
 
 impl SourceSettings {

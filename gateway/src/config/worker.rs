@@ -10,6 +10,7 @@ use hookgate_consumer::broker::sqs::QueueSettings as RemoteQueue;
 use hookgate_consumer::hosted::{
     ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
 };
+use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 
 use super::problem::{KeyPath, Problem, Problems};
@@ -40,6 +41,7 @@ impl WorkerSettings {
             retry: take(&mut config.retry),
             parking: take(&mut config.parking),
             horizon: take(&mut config.horizon),
+            history: config.history.take(),
             databases: take(&mut config.databases),
             destinations: take(&mut config.destinations),
             routes: take(&mut config.routes),
@@ -47,6 +49,7 @@ impl WorkerSettings {
         let sections = WorkerSections::new(parsed, directory, aws_proxy);
         Self {
             secrets: sections.references(),
+            history_secrets: sections.history_references(),
             sections: Arc::new(sections),
             admin_listen,
         }
@@ -104,6 +107,19 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
             what,
         ));
     }
+    let searched = settings
+        .sources
+        .iter()
+        .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
+    for source in searched {
+        found.add(
+            Problem::warning(
+                source.path().then("search"),
+                "this key has no effect without a history",
+            )
+            .hint("add a [history] section"),
+        );
+    }
     problems.extend_new(found);
 }
 
@@ -116,6 +132,23 @@ pub struct WorkerParts {
 }
 
 impl LoadedConfig {
+    /// Returns the settings of `[history]`, if the configuration has that section. Fails if the secrets of its database
+    /// are unusable.
+    pub fn history(
+        &self,
+        environment: &impl Environment,
+    ) -> Result<Option<HistorySettings>, Problems> {
+        self.settings
+            .worker
+            .sections
+            .history(environment)
+            .map_err(|found| {
+                let mut problems = self.problems.none();
+                problems.add_all(found);
+                self.located(problems)
+            })
+    }
+
     /// Reads the worker's secrets and builds its destinations. Returns `None` and an error if the secrets of its queue
     /// or parking store are unusable. Other errors concern single destinations, whose events then wait.
     pub fn worker(&self, environment: &impl Environment) -> (Option<WorkerParts>, Problems) {

@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_message::{
-    CONTEXT_VERSION, Context, Encoding, HEADERS_CUT, MAX_ATTRIBUTES, Message, NONCHARACTERS,
-    POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, attribute, is_queue_text,
+    CONTEXT_VERSION, Context, Encoding, HEADERS_CUT, MAX_ATTRIBUTES, METADATA_ONLY, Message,
+    NONCHARACTERS, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, attribute, is_queue_text,
 };
 use http::header::CONNECTION;
 use http::{HeaderName, HeaderValue, Method};
@@ -61,6 +61,10 @@ pub struct Envelope<'a> {
 
 /// The warnings that a message carries for consumers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent of each other"
+)]
 pub struct Flags {
     /// The event may have been sent before, and the queue may not have deduplicated this message.
     pub possible_duplicate: bool,
@@ -68,6 +72,8 @@ pub struct Flags {
     pub same_id: bool,
     /// The same content recently arrived under a different id, and the signature does not cover the id.
     pub same_content: bool,
+    /// The history must not store the headers and the body.
+    pub metadata_only: bool,
 }
 
 impl Envelope<'_> {
@@ -127,8 +133,7 @@ impl Envelope<'_> {
 
     /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
     fn context(&self, encoding: Encoding) -> String {
-        const LONGEST_END: &str =
-            r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut"]}"#;
+        const LONGEST_END: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only"]}"#;
         let (event, delivery) = (self.event, self.delivery);
         let sequence = event.sequence.as_deref().and_then(carried);
         let id = event.id.as_deref().and_then(as_sent);
@@ -174,6 +179,7 @@ impl Envelope<'_> {
         let mut json = Vec::with_capacity(1024);
         write_json(&mut json, &context);
         json.pop();
+        self.write_kept_names(&mut json);
         // The path and query are part of the event's content and are never truncated. The limit applies only to the
         // headers.
         let limit = MAX_CONTEXT.max(json.len() + HEADERS_AT_LEAST);
@@ -184,6 +190,7 @@ impl Envelope<'_> {
             (self.flags.same_id, SAME_ID),
             (self.flags.same_content, SAME_CONTENT),
             (is_cut, HEADERS_CUT),
+            (self.flags.metadata_only, METADATA_ONLY),
         ];
         let flags = flags.into_iter().filter(|(set, _)| *set);
         json.extend_from_slice(b"],\"flags\":");
@@ -198,6 +205,31 @@ impl Envelope<'_> {
         self.is_body_signed && self.tokens.is_empty()
     }
 
+    fn is_kept(&self, header: &HeaderName) -> bool {
+        self.kept_signatures.is_some_and(|kept| {
+            kept.includes(header, self.signature_headers, self.is_token_signature())
+        })
+    }
+
+    /// Appends the key `kept`, which tells the history what it must not show.
+    fn write_kept_names(&self, json: &mut Vec<u8>) {
+        if self.kept_signatures.is_some() {
+            let headers = self
+                .delivery
+                .headers
+                .keys()
+                .filter(|name| self.is_kept(name))
+                .map(HeaderName::as_str);
+            json.extend_from_slice(b",\"kept\":");
+            write_json(
+                json,
+                &headers
+                    .chain(self.hidden_parameters.iter().map(String::as_str))
+                    .collect::<Vec<_>>(),
+            );
+        }
+    }
+
     /// Appends `[name,value]` for each header that may be forwarded, until `json` would exceed `limit` bytes. Kept
     /// signatures are always appended. Returns whether headers were omitted because of the limit.
     fn write_headers(&self, json: &mut Vec<u8>, mut limit: usize) -> bool {
@@ -208,19 +240,13 @@ impl Envelope<'_> {
             }
             write_json(json, &(name.as_str(), header_text(value)));
         };
-        let is_kept = |name| {
-            let kept = self.kept_signatures;
-            kept.is_some_and(|kept| {
-                kept.includes(name, self.signature_headers, self.is_token_signature())
-            })
-        };
         let shown = || {
             headers
                 .iter()
                 .filter(|(_, value)| !redact::holds_token(value, self.tokens))
         };
         if self.kept_signatures.is_some() {
-            for (name, value) in shown().filter(|(name, _)| is_kept(name)) {
+            for (name, value) in shown().filter(|(name, _)| self.is_kept(name)) {
                 write(json, name, value);
             }
             limit = limit.max(json.len() + HEADERS_AT_LEAST);
@@ -237,7 +263,7 @@ impl Envelope<'_> {
             if self.signature_headers.contains(name)
                 || redact::is_withheld(name)
                 || hop_by_hop.contains(name)
-                || is_kept(name)
+                || self.is_kept(name)
             {
                 continue;
             }

@@ -41,6 +41,7 @@ impl<B: Backend> Gateway<B> {
             };
             let claim = self.accepted_claim(work, &grant, ClaimToken::new());
             let key = work.key.claim_key().to_owned();
+            let recorded = self.history.is_enabled().then(|| message.clone());
             failpoint::here(failpoint::BEFORE_CLAIM);
             let accepted = atomic
                 .accept(AcceptRequest {
@@ -53,6 +54,9 @@ impl<B: Backend> Gateway<B> {
             let found = match accepted {
                 Ok(AcceptResult::New) => {
                     self.outages.store_succeeded();
+                    if let Some(message) = recorded {
+                        self.record_queued(work, message);
+                    }
                     return StepResult::Ended(Outcome::Accepted(work.response.clone()));
                 }
                 Ok(AcceptResult::Open(claim)) if work.is_other_than(&claim) => {

@@ -100,7 +100,11 @@ impl<B: Backend> Gateway<B> {
             content,
             by_content,
             is_single,
-            flags: Flags::default(),
+            flags: Flags {
+                metadata_only: policy.history.is_metadata_only,
+                ..Flags::default()
+            },
+            search_fields: self.search_fields(source, &delivery, &verified),
             is_body_signed: verified.covers_body(&rules.unsigned),
             tokens: verified.tokens,
             ttl,
@@ -189,6 +193,7 @@ impl<B: Backend> Gateway<B> {
                 "known id, other body"
             );
         }
+        self.record_duplicate(&work.source, work.delivery.id, work.key.public_id());
         Outcome::Duplicate(claim.response.unwrap_or_else(|| work.response.clone()))
     }
 }

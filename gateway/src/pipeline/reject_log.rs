@@ -36,10 +36,17 @@ impl<B: Backend> Gateway<B> {
         self.refuse(source, delivery, cause, Outcome::Unavailable)
     }
 
-    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection.
-    pub(super) fn told(&self, source: &Source, delivery: &Delivery, outcome: Outcome) -> Outcome {
+    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection. `id` is
+    /// the event's id for the history.
+    pub(super) fn told(
+        &self,
+        source: &Source,
+        delivery: &Delivery,
+        id: String,
+        outcome: Outcome,
+    ) -> Outcome {
         match cause(source, &outcome) {
-            Some(cause) => self.refuse(source, delivery, cause, outcome),
+            Some(cause) => self.refuse(source, delivery, cause.of_event(id), outcome),
             None => outcome,
         }
     }
@@ -50,11 +57,15 @@ impl<B: Backend> Gateway<B> {
         &self,
         source: &Source,
         arrival: (Uuid, u64),
+        id: String,
         outcome: Outcome,
     ) -> Outcome {
         if let Some(cause) = cause(source, &outcome) {
-            let reject = RejectedDelivery::new(arrival, Some(source), &outcome, cause, None);
+            let reject =
+                RejectedDelivery::new(arrival, Some(source), &outcome, cause.of_event(id), None);
             self.rejects.keep(reject);
+        } else if matches!(outcome, Outcome::Duplicate(_)) {
+            self.record_duplicate(source, arrival.0, &id);
         }
         outcome
     }

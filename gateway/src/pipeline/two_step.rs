@@ -359,6 +359,7 @@ impl<B: Backend> Gateway<B> {
                 self.telemetry
                     .step(&work.source.metrics, Step::Enqueue, started.elapsed());
                 self.outages.queue_succeeded();
+                self.record_queued(work, message);
                 return Ok(grant);
             };
             self.outages.queue_failed(&error);

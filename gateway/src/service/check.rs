@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_consumer::broker::sqs::Redrive;
+use hookgate_consumer::hosted::check_history;
 use hookgate_plugin_host::SandboxError;
 use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::time::timeout;
@@ -61,15 +62,7 @@ impl ProblemPolicy for CheckPolicy {
                     || !matches!(problem.path.keys(), [_, _, _, _, key] if key == "plugin")
             });
         }
-        let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
-        for unasked in found.iter().filter(|problem| is_unasked(problem)) {
-            self.problems.add(Problem {
-                severity: Severity::Note,
-                ..unasked.clone()
-            });
-        }
-        found.retain(|problem| !is_unasked(problem));
-        self.problems.extend_new(found);
+        add_found(&mut self.problems, found);
         Ok(())
     }
 
@@ -90,6 +83,22 @@ impl ProblemPolicy for CheckPolicy {
         self.lacks_plugins &= plugins.names().all(|name| plugins.file(name).is_none());
         Ok(())
     }
+}
+
+/// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
+fn add_found(all: &mut Problems, mut found: Problems) {
+    let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
+    for unasked in found.iter().filter(|problem| is_unasked(problem)) {
+        let note = Problem {
+            severity: Severity::Note,
+            ..unasked.clone()
+        };
+        if !all.iter().any(|known| *known == note) {
+            all.add(note);
+        }
+    }
+    found.retain(|problem| !is_unasked(problem));
+    all.extend_new(found);
 }
 
 /// Returns every problem with a configuration. Runs the startup stages, and then queries the backends if `reach` is
@@ -134,7 +143,20 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     if !problems.has_errors_in(&["store", "queue"]) {
         problems.extend(loaded.embedded_limits());
     }
+    let history = loaded.history(&fetched).unwrap_or_else(|found| {
+        add_found(&mut problems, found);
+        None
+    });
     if reach == CheckScope::Live {
+        let mut found = problems.none();
+        found.add_all(
+            history
+                .as_ref()
+                .and_then(check_history)
+                .into_iter()
+                .collect(),
+        );
+        problems.extend(loaded.located(found));
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);
         if knows_backends && loaded.settings.backend.is_remote() {

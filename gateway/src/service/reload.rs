@@ -19,11 +19,11 @@ use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::Instant;
 
-use super::ActiveConfig;
 use super::backends::Backends;
 use super::change::{self, ReloadPolicy};
 use super::start::{self, StartInputs};
 use super::worker::WorkerHost;
+use super::{ActiveConfig, history};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::secret::SecretRef;
 use crate::config::{self, Settings};
@@ -283,6 +283,7 @@ impl Reloader {
         if let Some(worker) = parts.worker {
             self.worker.apply(worker)?;
         }
+        history::configure(&self.gateway.history, &parts.loaded, fetched);
         for problem in change.warnings.iter() {
             tracing::warn!(target: target::RELOAD, "{problem}");
         }

@@ -146,6 +146,7 @@ impl Service {
             }
             let is_settled = self.gateway.drain(DRAIN).await;
             self.worker.stop().await;
+            self.gateway.history.close().await;
             is_settled
         };
         let drained = tokio::select! {

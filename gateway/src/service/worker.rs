@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use hookgate_consumer::hosted::{RemoteQueues, WorkerInstance, WorkerPlan};
+use hookgate_history::Recorder;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +27,7 @@ pub(super) struct WorkerHost {
     /// Set if the worker reaches its queue over the network.
     remote: OnceLock<RemoteQueues>,
     embedded: Option<Arc<Embedded>>,
+    history: Recorder,
     runtime: Handle,
     /// The admin listener's address, which is set once the process serves.
     admin: OnceLock<SocketAddr>,
@@ -36,11 +38,12 @@ pub(super) struct WorkerHost {
 
 impl WorkerHost {
     /// Creates a host without a worker. `embedded` is the queue, if it is in this process.
-    pub fn new(embedded: Option<Arc<Embedded>>, runtime: Handle) -> Self {
+    pub fn new(embedded: Option<Arc<Embedded>>, history: Recorder, runtime: Handle) -> Self {
         Self {
             slot: WorkerSlot::default(),
             remote: OnceLock::new(),
             embedded,
+            history,
             runtime,
             admin: OnceLock::new(),
             stop: CancellationToken::new(),
@@ -66,9 +69,11 @@ impl WorkerHost {
             return Err("the worker cannot read an in-memory queue".into());
         }
         self.warn_of_new_parking_store(&plan);
-        let opened = self
-            .runtime
-            .block_on(WorkerInstance::open(plan, self.stop.clone()));
+        let opened = self.runtime.block_on(WorkerInstance::open(
+            plan,
+            self.stop.clone(),
+            Some(self.history.clone()),
+        ));
         let _ = self.slot.set(opened.map_err(|error| error.to_string())?);
         if let Some(queues) = queues {
             self.remote.get_or_init(|| queues);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hookgate_history::RecorderMetrics;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -65,6 +66,7 @@ impl Default for Telemetry {
                 .map(|step| steps.get_or_create_owned(&StepLabels { step: step.name() })),
             source_steps: SourceSteps::default(),
             consumers: consumers::ConsumerMetrics::default(),
+            history: RecorderMetrics::default(),
             unroutable_lines: LogLimiter::of(&lines),
             connection_lines: RejectionLimiters::of(&lines),
             key_lines: LogLimiter::of(&lines),
@@ -94,6 +96,7 @@ impl Default for Telemetry {
         all.register_backends();
         all.register_limits();
         all.consumers.clone().register(&mut all.registry);
+        all.history.clone().register(&mut all.registry);
         all
     }
 }

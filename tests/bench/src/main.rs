@@ -15,6 +15,7 @@
 //! | `single` | measures the path from provider to application in one and two processes (see [`single`]) |
 //! | `builds` | compares builds of the single program on that path |
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
+//! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
 //! | `postgres` | measures delivery into a database (see [`postgres`]) |
 //! | `hot-row` | measures concurrent writers of one row (see [`hot_row`]) |
@@ -23,6 +24,7 @@
 
 mod crowd;
 mod decision;
+mod history;
 mod hot_row;
 mod isolation;
 mod open_loop;
@@ -99,6 +101,10 @@ fn main() {
         ["single", gateway, worker] => single::compare(gateway, worker).expect("a measurement"),
         ["builds", ref gateways @ ..] => single::compare_builds(gateways).expect("a measurement"),
         ["isolation", gateway] => isolation::outages(gateway).expect("a measurement"),
+        ["history-ingest", gateway] => history::ingest(gateway).expect("a measurement"),
+        ["history-search", gateway, events] => {
+            history::search::measure(gateway, number(events)).expect("a measurement");
+        }
         ["drain", gateway, events] => {
             isolation::large_backlog(gateway, number(events)).expect("a measurement");
         }

@@ -16,6 +16,9 @@ use crate::queue::Result;
 /// The unit of CPU time in `/proc`.
 const TICK: Duration = Duration::from_millis(10);
 
+/// The length of the text that makes an event 2 KiB long.
+pub const TEXT_LENGTH: usize = 1990;
+
 pub const HEAD: &str =
     "server.listen = '127.0.0.1:0'\nadmin.listen = '127.0.0.1:0'\nplugins.directory = '.'\n";
 pub const SOURCE: &str = "sources.gh = { plugin = 'github', secrets.secret = ['env:SECRET'] }\n";
@@ -81,10 +84,13 @@ pub fn destination(url: &str) -> String {
 
 /// Returns a signed GitHub event of 2 KiB for a tenant's [`SOURCE`]. Its id is `KEY-N`.
 pub fn github_event(tenant: &str, key: u32, n: u32) -> Request<Full<Bytes>> {
-    let body = format!(
-        r#"{{"action":"opened","repository":{{"id":{key}}},"n":{n},"text":"{}"}}"#,
-        "x".repeat(1990)
-    );
+    github_event_with(tenant, key, n, &"x".repeat(TEXT_LENGTH))
+}
+
+/// Like [`github_event`], with this text in the body.
+pub fn github_event_with(tenant: &str, key: u32, n: u32, text: &str) -> Request<Full<Bytes>> {
+    let body =
+        format!(r#"{{"action":"opened","repository":{{"id":{key}}},"n":{n},"text":"{text}"}}"#);
     let request = Request::post(format!("/in/{tenant}/gh"))
         .header("host", "ladder")
         .header("content-type", "application/json")

@@ -7,6 +7,7 @@
 
 mod commands;
 mod first_run;
+mod history;
 mod isolation;
 mod kills;
 mod limits;

@@ -11,7 +11,7 @@ const DEEPEST: usize = 16;
 const BYTES: usize = 256;
 
 /// Returns a description of the payload's format, and the formatted text. Control characters are not escaped.
-pub(super) fn readable(body: &[u8]) -> (&'static str, String) {
+pub fn readable(body: &[u8]) -> (&'static str, String) {
     match str::from_utf8(body) {
         Ok(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => {
             ("JSON, indented here", indented(text))

@@ -14,6 +14,7 @@ use super::store::{PROGRESS, ParkingAccess};
 use super::{RetryArgs, Selection};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed, runtime};
+use crate::history::WorkerHistory;
 use crate::parking::KeyState;
 use crate::parking::command::{Command, CommandKind, Report, Row};
 use crate::program;
@@ -69,7 +70,7 @@ impl<L: WorkerLocator> ReplayCommand<L> {
                 return Err(failed("no worker is running here\n\
                     hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
-            let report = store.run(&command, which.destination.as_deref(), err).await?;
+            let report = store.run((&command, which.destination.as_deref()), &WorkerHistory::default(), err).await?;
             let failed = match report.changed {
                 true => watch(&store, which, &report, err).await?,
                 false => Vec::new(),
@@ -124,7 +125,11 @@ async fn watch(
     list.which.key.clone_from(&which.filter.key);
     while !left.is_empty() {
         let page = store
-            .page(&list, which.destination.as_deref())
+            .page(
+                &list,
+                which.destination.as_deref(),
+                &WorkerHistory::default(),
+            )
             .await
             .map_err(|(code, what)| {
                 (

@@ -15,6 +15,7 @@ use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed};
 use crate::clock::wall_ms;
 use crate::config::admin::AdminEndpoint;
+use crate::history::WorkerHistory;
 use crate::parking::any::AnyParking;
 use crate::parking::command::{Audit, Command, Report};
 use crate::parking::file::FileParking;
@@ -56,11 +57,14 @@ impl ParkingAccess {
         &self,
         command: &Command,
         destination: Option<&str>,
+        history: &WorkerHistory,
     ) -> Result<Report, CommandError> {
         match (self, destination) {
-            (Self::Store(parking), _) => Box::pin(command.page_at(parking, destination, wall_ms()))
-                .await
-                .map_err(failed),
+            (Self::Store(parking), _) => {
+                Box::pin(command.page_at(parking, destination, history, wall_ms()))
+                    .await
+                    .map_err(failed)
+            }
             (Self::Worker(worker), None) => post(worker, "/parked/page", command).await,
             // An older worker would ignore an additional field, and change the events of all destinations.
             (Self::Worker(worker), Some(name)) => {
@@ -79,8 +83,8 @@ impl ParkingAccess {
     /// Runs a command page by page, up to its limit, and prints progress to `err`.
     pub async fn run(
         &self,
-        command: &Command,
-        destination: Option<&str>,
+        (command, destination): (&Command, Option<&str>),
+        history: &WorkerHistory,
         err: &mut dyn Write,
     ) -> Result<Report, CommandError> {
         let (mut report, mut rest, began) = (Report::default(), command.clone(), Instant::now());
@@ -91,7 +95,7 @@ impl ParkingAccess {
             let tell = || {
                 let _ = writeln!(err, "{so_far} after {} s", began.elapsed().as_secs());
             };
-            match telling(self.page(&rest, destination), &mut ticks, tell).await {
+            match telling(self.page(&rest, destination, history), &mut ticks, tell).await {
                 Ok(page) => report.extend(page),
                 Err((code, what)) if report.changed => {
                     return Err((

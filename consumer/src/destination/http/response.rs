@@ -1,4 +1,5 @@
-//! Reads a destination's HTTP response. Its status decides the result, and its body is used only in the error message.
+//! Reads a destination's HTTP response. Its status decides the result, and its body is used only in the error message and
+//! the history.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,7 +10,7 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 
 use super::status::StatusRules;
-use crate::outcome::FailedAttempt;
+use crate::outcome::{FailedAttempt, ResponseCapture};
 
 /// The maximum number of bytes of the body that are included in an error message.
 const KEPT: usize = 4 << 10;
@@ -27,9 +28,14 @@ pub(super) async fn judge(
     rules: &StatusRules,
     redact: impl Fn(String) -> String,
     now: SystemTime,
+    capture: &mut ResponseCapture,
 ) -> Result<StatusCode, FailedAttempt> {
     let (head, body) = answer.into_parts();
     let (status, said) = (head.status, read(body).await);
+    capture.status = Some(status);
+    if capture.wants_body && !said.is_empty() {
+        capture.body = redact(String::from_utf8_lossy(&said).into_owned());
+    }
     if status.is_success() {
         return Ok(status);
     }

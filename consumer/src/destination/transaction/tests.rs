@@ -40,7 +40,13 @@ async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure
         to.turn(crate::retries::Retries::new(&to.breaker, false).probe_order())
             .await,
     );
-    let outcome = to.attempt(&Event::read(&whole).unwrap(), turn).await;
+    let outcome = to
+        .attempt(
+            &Event::read(&whole).unwrap(),
+            turn,
+            &mut crate::outcome::ResponseCapture::default(),
+        )
+        .await;
     outcome.map_err(|failed| failed.failure)
 }
 

@@ -153,10 +153,22 @@ impl<'a> ParkedKeys<'a> {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<ParkedEvent>, ParkingError> {
-        let mut events = match self.scope.includes_for_all() {
+        let located = self.located_events(group, after, limit).await?;
+        Ok(located.into_iter().map(|(_, parked)| parked).collect())
+    }
+
+    /// Like [`Self::events`]. Each event comes with its destination, unless it is parked for all of them.
+    pub async fn located_events(
+        self,
+        group: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(Option<String>, ParkedEvent)>, ParkingError> {
+        let for_all = match self.scope.includes_for_all() {
             true => self.store.events_for_all(group, after, limit).await?,
             false => Vec::new(),
         };
+        let mut events: Vec<_> = for_all.into_iter().map(|parked| (None, parked)).collect();
         let (records, from) = (
             self.records(group).await?,
             after.map(after_position).unwrap_or_default(),
@@ -167,17 +179,18 @@ impl<'a> ParkedKeys<'a> {
         });
         for record in selected {
             let entries = self.store.entries(&record.id, &from, limit).await?;
-            events.extend(
-                entries
-                    .into_iter()
-                    .map(|entry| parked_event(entry, record, &records)),
-            );
+            events.extend(entries.into_iter().map(|entry| {
+                (
+                    Some(record.id.destination.clone()),
+                    parked_event(entry, record, &records),
+                )
+            }));
         }
-        events.sort_by(|one, other| sort_key(one).cmp(&sort_key(other)));
+        events.sort_by(|(_, one), (_, other)| sort_key(one).cmp(&sort_key(other)));
         let last = events
             .get(limit.saturating_sub(1))
-            .map(|last| last.event.sequence.clone());
-        events.retain(|parked| {
+            .map(|(_, last)| last.event.sequence.clone());
+        events.retain(|(_, parked)| {
             last.as_ref()
                 .is_none_or(|last| parked.event.sequence <= *last)
         });

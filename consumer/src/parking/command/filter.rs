@@ -22,15 +22,15 @@ pub struct KeyFilter {
     #[arg(long = "type", value_name = "TYPE")]
     pub kind: Option<String>,
     /// Select only keys parked at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
-    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub since: Option<u64>,
     /// Select only keys parked before this time
-    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub until: Option<u64>,
 }
 
 /// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
-fn milliseconds(text: &str) -> Result<u64, &'static str> {
+pub fn parse_time(text: &str) -> Result<u64, &'static str> {
     let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     if let Ok(ago) = humantime::parse_duration(text.trim()) {
         return Ok(wall_ms().saturating_sub(ms(ago)));
@@ -88,13 +88,13 @@ mod tests {
             " 2026-01-31 ",
             "2026-01-31T01:00:00+01:00",
         ] {
-            assert_eq!(milliseconds(text), Ok(1_769_817_600_000), "{text}");
+            assert_eq!(parse_time(text), Ok(1_769_817_600_000), "{text}");
         }
-        let then = milliseconds("7d").unwrap();
+        let then = parse_time("7d").unwrap();
         assert_eq!((wall_ms() - then) / 3_600_000, 7 * 24);
         for text in ["", "yesterday", "2026", "2026-02-30"] {
             assert!(
-                milliseconds(text).unwrap_err().starts_with("write a time"),
+                parse_time(text).unwrap_err().starts_with("write a time"),
                 "{text}"
             );
         }

@@ -300,7 +300,12 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
     assert_eq!(listed, ["a 5", "a! 2", "b 2"]);
 
     let dropped = command(CommandKind::Drop, None)
-        .page_at(parking, Some("two"), NOON)
+        .page_at(
+            parking,
+            Some("two"),
+            &crate::history::WorkerHistory::default(),
+            NOON,
+        )
         .await
         .unwrap();
     assert_eq!((dropped.events(), ids(parking, "a").await.len()), (4, 3));

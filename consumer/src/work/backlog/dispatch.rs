@@ -28,7 +28,7 @@ use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
 use crate::work::delivery::{NO_ROUTE, unattempted};
-use crate::work::{WorkError, WorkLease, log_parked};
+use crate::work::{WorkError, WorkLease, report_parked};
 use crate::{failpoint, guard};
 
 /// What happens at the destinations at which an event's key has no backlog yet.
@@ -428,12 +428,19 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         work.parking_succeeded();
         let outcome = match (&new.reason, key.state()) {
             (AddReason::Failed(failed), _) => {
-                log_parked(self.event, failed);
+                report_parked(&work.telemetry, self.event, failed);
                 DispatchOutcome::Parked
             }
             (_, Some(BacklogState::Parked | BacklogState::Retry)) => DispatchOutcome::Followed,
             _ => DispatchOutcome::Backlogged,
         };
+        if outcome != DispatchOutcome::Parked {
+            work.telemetry.history.waiting(
+                self.event,
+                target.destination,
+                outcome == DispatchOutcome::Followed,
+            );
+        }
         (progress.done, progress.is_noted) = (done, true);
         (progress.remaining, progress.outcome) =
             (progress.remaining - 1, progress.outcome.max(outcome));

@@ -20,7 +20,7 @@ use crate::parking::{FailureRecord, Parking, ParkingError};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered, removal_message};
 use crate::work::delivery::{NO_ROUTE, unattempted};
 use crate::work::rate::RateSchedule;
-use crate::work::{LOG_TARGET, WorkLease as _, log_failed_again, log_parked};
+use crate::work::{LOG_TARGET, WorkLease as _, report_failed_again, report_parked};
 
 /// How long a waiting key may keep its place while other keys of its destination are due.
 const TIME_SLICE: Duration = Duration::from_secs(1);
@@ -161,6 +161,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<EntryResult, ParkingError> {
         let (name, message) = (&*record.id.destination, entry.entry.event.whole());
         let history = record.failure_at(&entry.position);
+        if history.is_none() {
+            self.work.telemetry.history.event(&entry.entry.event);
+        }
         let park = async |failed: FailureRecord| {
             let failed = FailureRecord {
                 destination: name.to_owned(),
@@ -259,6 +262,13 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             EntryResult::Kept(release) => Some(release.clone()),
             EntryResult::Delivered | EntryResult::Rerouted | EntryResult::Dropped => None,
         };
+        let history = &self.work.telemetry.history;
+        if matches!(result, EntryResult::Rerouted | EntryResult::Dropped) {
+            history.rerouted(&entry.entry.event, &key.id().destination);
+        }
+        if release.is_none() {
+            history.flush().await;
+        }
         match &release {
             None => failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY)),
             Some(Release::Unchanged) => {}
@@ -294,10 +304,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
             (EntryResult::Dropped, _) => self.work.telemetry.event("dropped"),
             (_, Some(Release::Parked(failed))) if is_retry => {
-                log_failed_again(event, failed);
+                report_failed_again(&self.work.telemetry, event, failed);
             }
             (_, Some(Release::Parked(failed))) if key.state() == Some(BacklogState::Parked) => {
-                log_parked(event, failed);
+                report_parked(&self.work.telemetry, event, failed);
                 self.work.telemetry.event("parked");
             }
             _ => {}

@@ -12,7 +12,7 @@ use crate::parking::TAKEN;
 use crate::parking::backlog::key::{KeyBacklog, LeaseResult};
 use crate::parking::backlog::record::{BacklogState, PlacedEntry};
 use crate::telemetry::Telemetry;
-use crate::work::{LOG_TARGET, Waiting, WorkLease, log_parked};
+use crate::work::{LOG_TARGET, Waiting, WorkLease, report_parked};
 
 /// How long after a write an operator's retry may continue without checking that it has not been stopped.
 const FRESH_RETRY: Duration = Duration::from_millis(100);
@@ -73,7 +73,7 @@ impl<'a> EntryLease<'a> {
             }
             Ok(LeaseResult::Denied) => self.over.cancel(),
             Ok(LeaseResult::Parked(failed)) => {
-                log_parked(&self.entry.entry.event, &failed);
+                report_parked(self.telemetry, &self.entry.entry.event, &failed);
                 self.telemetry.event("parked");
                 self.over.cancel();
             }

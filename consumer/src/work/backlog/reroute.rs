@@ -130,6 +130,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 return Ok(later(SHORT_WAIT + LONG_WAIT.mul_f64(fastrand::f64())));
             }
             key.add(&mut new, None).await?;
+            self.work
+                .telemetry
+                .history
+                .waiting(&stored.event, name, false);
             self.notify_of(&key);
         }
         let records = self

@@ -39,6 +39,7 @@ fn source() -> SourceSettings {
         sign_challenges: false,
         allow_weak_key: false,
         keep_signature: false,
+        history: crate::tenants::SourceHistory::default(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hookgate_plugin_host::json::is_pointer;
 use hookgate_plugin_host::keys::HostPattern;
 
 use super::{fixed, public_url};
@@ -10,7 +11,10 @@ use crate::config::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::config::units::Ttl;
 use crate::config::{Config, Redelivery, SecretRefs, Source};
 use crate::delivery::Name;
-use crate::tenants::TenantLimits;
+use crate::tenants::{SourceHistory, TenantLimits};
+
+/// The maximum number of JSON pointers in `search`.
+const MAX_SEARCH_FIELDS: usize = 16;
 
 pub(super) fn sources(
     config: &Config,
@@ -26,6 +30,7 @@ pub(super) fn sources(
             // skipped, because further errors would only be consequences.
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
+                check_search(&written.search, &path.then("search"), problems);
             }
             if let Some(url) = &written.public_url {
                 let route = format!("/in/{tenant}/{source}");
@@ -111,6 +116,21 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
     }
 }
 
+fn check_search(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
+    if pointers.len() > MAX_SEARCH_FIELDS {
+        let what = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
+        return problems.add_new(Problem::error(path.clone(), what));
+    }
+    for pointer in pointers
+        .iter()
+        .filter(|pointer| pointer.is_empty() || !is_pointer(pointer))
+    {
+        let problem = Problem::error(path.clone(), format!("{pointer:?} is not a JSON pointer"));
+        problems
+            .add_new(problem.hint("start each name with a slash, as in \"/data/object/customer\""));
+    }
+}
+
 fn source_settings(
     tenant: Name,
     name: Name,
@@ -157,6 +177,10 @@ fn source_settings(
         sign_challenges: source.sign_challenges,
         allow_weak_key: source.allow_weak_key,
         keep_signature: source.keep_signature,
+        history: SourceHistory {
+            is_metadata_only: source.store_bodies == Some(false),
+            fields: source.search.clone(),
+        },
     }
 }
 

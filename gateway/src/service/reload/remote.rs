@@ -15,6 +15,7 @@ use crate::config::secret::SecretRef;
 use crate::readiness::HealthProblems;
 use crate::service::ActiveConfig;
 use crate::service::consumers::ConsumerListenerConfig;
+use crate::service::history;
 use crate::telemetry::target;
 use crate::tenants::{Source, Tenants};
 
@@ -94,6 +95,9 @@ impl AwsRefresher {
         }
         if settings.worker.secrets.iter().any(is_changed) {
             self.renew_destinations(&live, to);
+        }
+        if settings.worker.history_secrets.iter().any(is_changed) {
+            history::configure(&to.gateway.history, &live.loaded, &self.fetched);
         }
         for at in settings.fixed_secrets().filter(|at| is_changed(at)) {
             tracing::warn!(target: target::RELOAD, "the new value of {at} takes effect at the next start");

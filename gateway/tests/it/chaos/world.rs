@@ -353,6 +353,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
             claim_ttl_follows_queue: false,
             claim_outage: ClaimOutage::Reject,
             redelivery_after: None,
+            history: hookgate::tenants::SourceHistory::default(),
         },
     })
 }

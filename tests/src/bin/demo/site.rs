@@ -32,6 +32,8 @@ listen = "127.0.0.1:0"
 [plugins]
 cache = "compiled"
 
+[history]
+
 [worker]
 visibility = "3s"
 

@@ -51,6 +51,17 @@ pub async fn show(book: &mut Book, gateway: Gateway, directory: &Path) -> Result
         parked(directory).await?.is_empty(),
     );
     gateway.terminate().await?;
+
+    say(&format!(
+        "\nThe history shows what became of order {POISON}"
+    ));
+    let timeline = operate(directory, &format!("history show {POISON}")).await?;
+    book.check(
+        "its timeline has the rejection, the parking and the delivery",
+        ["total is not a number", "  parked ", "  delivered "]
+            .iter()
+            .all(|part| timeline.contains(part)),
+    );
     Ok(Count::of(&shop.effects(), &promised))
 }
 
@@ -171,13 +182,14 @@ async fn command(directory: &Path, line: &str) -> Result<[String; 2], Failure> {
     }
 }
 
-/// Runs a `hookgate` command and prints it with its output, as an operator would see it.
-async fn operate(directory: &Path, line: &str) -> Result<(), Failure> {
+/// Runs a `hookgate` command and prints it with its output, as an operator would see it. Returns the output.
+async fn operate(directory: &Path, line: &str) -> Result<String, Failure> {
     say(&format!("  $ hookgate {line}"));
-    for printed in command(directory, line).await?.concat().lines() {
-        say(&format!("  {printed}"));
+    let output = command(directory, line).await?.concat();
+    for printed in output.lines() {
+        say(format!("  {printed}").trim_end());
     }
-    Ok(())
+    Ok(output)
 }
 
 /// Returns the parked keys.

@@ -1,0 +1,126 @@
+//! Converts what the worker does with an event to the records of the history.
+
+use std::time::Duration;
+
+use hookgate_history::{EventRecord, Recorder, Step, StepKind};
+use hookgate_message::{METADATA_ONLY, Received};
+
+use crate::event::Event;
+use crate::outcome::{FailedAttempt, FailureCause, ResponseCapture};
+
+/// The worker's side of the history. Its methods do nothing while the history is off.
+#[derive(Clone, Default)]
+pub(crate) struct WorkerHistory(pub Recorder);
+
+/// Returns whether responses and errors are stored for an event. They can quote its body.
+fn stores_details(event: &Received<'_>) -> bool {
+    !event.context.has_flag(METADATA_ONLY)
+}
+
+impl WorkerHistory {
+    /// Records the event itself, in case the gateway could not.
+    pub fn event(&self, event: &Event) {
+        if self.0.is_enabled() {
+            self.0.event(EventRecord {
+                message: event.whole(),
+                queued_at: 0,
+                fields: Vec::new(),
+            });
+        }
+    }
+
+    /// Calls `step` unless the history is off or the message is not in the gateway's format.
+    fn record(&self, event: &Event, step: impl FnOnce(&Received<'_>) -> Step) {
+        if self.0.is_enabled()
+            && let Ok(received) = Event::read(&event.message)
+        {
+            self.0.step(&received, step(&received));
+        }
+    }
+
+    /// Records a step. An empty `destination` stands for all of them.
+    pub fn step(&self, event: &Event, kind: StepKind, destination: &str, reason: &str) {
+        self.record(event, |_| Step::new(kind, destination, reason));
+    }
+
+    pub fn waiting(&self, event: &Event, destination: &str, is_key_parked: bool) {
+        let place = if is_key_parked {
+            "behind a parked event of its key"
+        } else {
+            "in the backlog"
+        };
+        self.step(event, StepKind::Waiting, destination, place);
+    }
+
+    pub fn rerouted(&self, event: &Event, destination: &str) {
+        self.step(
+            event,
+            StepKind::Rerouted,
+            destination,
+            "the routes no longer select this destination",
+        );
+    }
+
+    pub fn dropped_by_routes(&self, event: &Event) {
+        self.step(
+            event,
+            StepKind::Dropped,
+            "",
+            "its routes have no destination",
+        );
+    }
+
+    pub fn parked(&self, event: &Event, destination: &str, error: &str) {
+        self.record(event, |event| {
+            let is_shown = stores_details(event) || destination.is_empty();
+            Step::new(
+                StepKind::Parked,
+                destination,
+                if is_shown { error } else { "" },
+            )
+        });
+    }
+
+    /// Returns the place for the response of an attempt.
+    pub fn capture(&self, event: &Received<'_>) -> ResponseCapture {
+        ResponseCapture::new(self.0.is_enabled() && stores_details(event))
+    }
+
+    pub fn attempted(
+        &self,
+        (event, destination): (&Received<'_>, &str),
+        outcome: &Result<(), FailedAttempt>,
+        response: ResponseCapture,
+        latency: Duration,
+    ) {
+        if !self.0.is_enabled() {
+            return;
+        }
+        let (kind, detail) = match outcome {
+            Ok(()) => (StepKind::Delivered, response.body),
+            Err(failed) if matches!(failed.cause, Some(FailureCause::Status(_))) => {
+                (StepKind::Failed, response.body)
+            }
+            Err(failed) if failed.cause.is_some() || stores_details(event) => {
+                (StepKind::Failed, failed.failure.to_string())
+            }
+            Err(_) => (StepKind::Failed, String::new()),
+        };
+        let (status, latency) = (response.status.map(u16::from), Some(latency));
+        self.0.step(
+            event,
+            Step {
+                status,
+                latency,
+                ..Step::new(kind, destination, &detail)
+            },
+        );
+    }
+
+    /// Waits up to a second for the earlier records. An event is removed from the queue or a backlog only after this.
+    pub async fn flush(&self) {
+        if self.0.is_enabled() {
+            Box::pin(self.0.flush()).await;
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The errors of the history store.
+
+use std::io;
+use std::path::PathBuf;
+
+/// The reason why the history could not be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// No process has created the store yet.
+    #[error(
+        "there is no history in {0}\nhint: the gateway or the worker creates it when it starts with [history]"
+    )]
+    Missing(String),
+    /// A later release has changed the schema.
+    #[error(
+        "the history needs a release that supports its schema version {needed}, and this one supports {supported}\n\
+         hint: run the release that last wrote the history"
+    )]
+    Version {
+        /// The oldest schema version whose releases can use the store.
+        needed: i64,
+        /// The schema version of this release.
+        supported: i64,
+    },
+    /// A file or directory cannot be used.
+    #[error("cannot use {}: {reason}", path.display())]
+    File {
+        /// The file or directory.
+        path: PathBuf,
+        /// The operating system's error.
+        reason: io::Error,
+    },
+    /// The rest of the disk is left to the queue and the parking store.
+    #[error(
+        "the disk of {} has only {} MiB free, which is left to the queue\nhint: free some space, or lower `history.max_size`",
+        path.display(), free >> 20
+    )]
+    DiskFull {
+        /// The history's directory.
+        path: PathBuf,
+        /// The free space in bytes.
+        free: u64,
+    },
+    /// SQLite returned an error.
+    #[error("SQLite: {0}")]
+    Sqlite(#[from] rusqlite::Error),
+    /// PostgreSQL is unreachable or returned an error.
+    #[error("{0}")]
+    Postgres(String),
+    /// A partition is gone. Retention causes this if it removes one during an operation.
+    #[error(
+        "the partition {0} of the history is missing\nhint: if the error persists, remove the history and restart"
+    )]
+    PartitionMissing(i64),
+    /// Erased rows are still in SQLite's write-ahead log.
+    #[error(
+        "the records were deleted, but a long read keeps copies of them in SQLite's log\nhint: the log is emptied when all processes have closed the history"
+    )]
+    NotPurged,
+    /// A stored value is not in the expected form.
+    #[error("the history contains a damaged record")]
+    Damaged,
+}
+
+impl HistoryError {
+    pub(crate) fn at(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |reason| Self::File { path, reason }
+    }
+}
+
+pub(crate) type Result<T> = std::result::Result<T, HistoryError>;

@@ -1,0 +1,42 @@
+//! The event history, which answers "what became of this event?".
+//!
+//! Gateways and workers pass records to a [`Recorder`], which never blocks them. Its thread writes the records in
+//! batches to a [`HistoryStore`]. Commands open the store themselves, so they need no running process.
+//!
+//! The store is divided into time partitions. Everything about an event is in the partition of the time at which the
+//! event was received, and retention removes whole partitions. SQLite and PostgreSQL run the same statements.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `record` | The records that gateways and workers produce |
+//! | `recorder` | The bounded buffer, its writer thread, sampling, gaps and metrics |
+//! | `store` | Writing, searching, timelines, retention and erasure, for any database |
+//! | `database` | The interface to a database, and its implementations for SQLite and PostgreSQL |
+//! | `key` | The keys by which records are ordered and found |
+//! | `payload` | The stored form of a message, and its display without signatures |
+//! | `settings`, `error` | The settings of `[history]`, and the error type |
+
+mod database;
+mod error;
+mod key;
+mod payload;
+mod record;
+mod recorder;
+mod settings;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use database::postgres::{Connect, Connecting};
+pub use database::sqlite::back_up;
+pub use error::HistoryError;
+pub use payload::Payload;
+pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
+pub use recorder::{Recorder, RecorderMetrics};
+pub use settings::{HistorySettings, Location, Retention};
+pub use store::HistoryStore;
+pub use store::gaps::Gap;
+pub use store::partitions::Maintenance;
+pub use store::rejections::RejectionFilter;
+pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
+pub use store::timeline::{Timeline, TimelineEntry};

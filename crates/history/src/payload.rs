@@ -1,0 +1,149 @@
+//! The stored form of a message, and its display without the provider's signatures.
+//!
+//! The stored form is the message without its body as JSON, a line feed, and the request's body. It is compressed as one
+//! LZ4 block, after its original length as four little-endian bytes.
+
+use data_encoding::BASE64;
+use hookgate_message::{KeptNames, Message, Received, attribute};
+use percent_encoding::percent_decode_str;
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
+
+use crate::error::{HistoryError, Result};
+
+const MASK: &str = "***";
+
+/// The minimum length of a signature that is also masked where a response quotes it.
+const MIN_QUOTED: usize = 16;
+
+pub(crate) fn encode(message: &Message, body: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(2048 + body.len());
+    // Writing strings to a `Vec` cannot fail.
+    let _ = serde_json::to_writer(&mut plain, message);
+    plain.push(b'\n');
+    plain.extend_from_slice(body);
+    lz4_flex::block::compress_prepend_size(&plain)
+}
+
+/// An event's request. Tokens were removed by the gateway, and kept signatures are masked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Payload {
+    /// The method, the path after the source's name, and the query.
+    pub request: String,
+    /// The names and values of the headers.
+    pub headers: Vec<(String, String)>,
+    /// The message's flags.
+    pub flags: Vec<String>,
+    /// The body, exactly as it was queued.
+    pub body: Vec<u8>,
+}
+
+/// The signatures that were masked in a [`Payload`].
+#[derive(Default)]
+pub(crate) struct Signatures(Vec<String>);
+
+impl Signatures {
+    /// Masks the signatures in a response that quotes its request. A value such as `t=TIME,v1=DIGEST` is masked by its
+    /// parts, in the spellings that they have in JSON and URLs.
+    pub fn mask(&self, text: String) -> String {
+        let parts = self
+            .0
+            .iter()
+            .flat_map(|value| value.split([',', ';', ' ', '=', '"']));
+        let spellings = parts
+            .filter(|part| part.len() >= MIN_QUOTED)
+            .flat_map(|part| {
+                let decoded = percent_decode_str(part).decode_utf8_lossy();
+                let decoded = decoded.trim_end_matches('=');
+                [
+                    part.to_owned(),
+                    decoded.to_owned(),
+                    decoded.replace('/', r"\/"),
+                    decoded.replace('/', "%2F").replace('+', "%2B"),
+                ]
+            });
+        spellings
+            .filter(|spelling| !spelling.is_empty())
+            .fold(text, |text, spelling| text.replace(&spelling, MASK))
+    }
+}
+
+pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
+    let mut plain =
+        lz4_flex::block::decompress_size_prepended(stored).map_err(|_| HistoryError::Damaged)?;
+    let end = plain
+        .iter()
+        .position(|byte| *byte == b'\n')
+        .ok_or(HistoryError::Damaged)?;
+    let body = plain.split_off(end + 1);
+    let message: Message = serde_json::from_slice(&plain).map_err(|_| HistoryError::Damaged)?;
+    let event = Received::read(&message).map_err(|_| HistoryError::Damaged)?;
+    let (context, kept) = (&event.context, KeptNames::of(&message));
+    let mut signatures = Signatures::default();
+    let mut shown = |name: &str, value: &str| {
+        // A gateway of an earlier release does not name the signatures that it keeps.
+        let is_signature = ["signature", "hmac"]
+            .iter()
+            .any(|part| name.to_ascii_lowercase().contains(part));
+        if is_signature || kept.contains(name) {
+            signatures.0.push(value.to_owned());
+            return MASK.to_owned();
+        }
+        value.to_owned()
+    };
+    let mut request = format!(
+        "{} /in/{}/{}{}",
+        context.method.as_deref().unwrap_or("POST"),
+        event.tenant,
+        event.source,
+        context.path
+    );
+    for (index, pair) in context
+        .query
+        .iter()
+        .flat_map(|query| query.split('&'))
+        .enumerate()
+    {
+        request.push(if index == 0 { '?' } else { '&' });
+        match pair.split_once('=') {
+            Some((name, value)) => request.extend([
+                name,
+                "=",
+                &shown(&percent_decode_str(name).decode_utf8_lossy(), value),
+            ]),
+            None => request.push_str(pair),
+        }
+    }
+    let own = [attribute::CONTENT_TYPE, attribute::TRACEPARENT]
+        .into_iter()
+        .filter(|name| context.header(name).is_none());
+    let own = own.filter_map(|name| Some((name, message.attribute(name)?)));
+    let forwarded = context
+        .headers
+        .iter()
+        .map(|(name, value)| (&**name, &**value));
+    let payload = Payload {
+        request,
+        headers: own
+            .chain(forwarded)
+            .map(|(name, value)| (name.to_owned(), shown(name, value)))
+            .collect(),
+        flags: context.flags.iter().map(ToString::to_string).collect(),
+        body,
+    };
+    Ok((payload, signatures))
+}
+
+/// The body is written as `body` if it is UTF-8, and otherwise as `body_base64`.
+impl Serialize for Payload {
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(4))?;
+        map.serialize_entry("request", &self.request)?;
+        map.serialize_entry("headers", &self.headers)?;
+        map.serialize_entry("flags", &self.flags)?;
+        match str::from_utf8(&self.body) {
+            Ok(text) => map.serialize_entry("body", text)?,
+            Err(_) => map.serialize_entry("body_base64", &BASE64.encode(&self.body))?,
+        }
+        map.end()
+    }
+}

@@ -1,0 +1,211 @@
+//! The records that gateways and workers produce.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use hookgate_message::Message;
+use serde::Serialize;
+use uuid::Uuid;
+
+/// Something that the history stores.
+#[derive(Debug, Clone)]
+pub enum Record {
+    /// An event. Recording it again changes nothing, so both the gateway and the worker do.
+    Event(EventRecord),
+    /// A delivery that did not queue an event.
+    Delivery(DeliveryRecord),
+    /// Something that happened to an event in a worker.
+    Step {
+        /// The event's key.
+        event: Uuid,
+        /// The event's tenant.
+        tenant: String,
+        /// The time in milliseconds since the Unix epoch.
+        at: u64,
+        /// Orders the steps of one millisecond, and makes a repeated write harmless.
+        serial: u32,
+        /// What happened.
+        step: Step,
+    },
+}
+
+/// An event that is in the queue.
+#[derive(Debug, Clone)]
+pub struct EventRecord {
+    /// The event's message, with its body.
+    pub message: Message,
+    /// When the queue confirmed the message, in milliseconds since the Unix epoch, or 0 if that is unknown.
+    pub queued_at: u64,
+    /// The JSON pointers and values by which the event can be found.
+    pub fields: Vec<(String, String)>,
+}
+
+/// A duplicate or a rejected delivery.
+#[derive(Debug, Clone, Default)]
+pub struct DeliveryRecord {
+    /// The delivery's id.
+    pub delivery: Uuid,
+    /// The source as `TENANT/SOURCE`, or nothing if the path matched no source.
+    pub source: String,
+    /// The event's `ce-id`, or nothing if the delivery was not authenticated.
+    pub id: String,
+    /// The status of a rejection, or 0 for a duplicate.
+    pub status: u16,
+    /// A rejection as a JSON object, with its `kind` and `reason`.
+    pub rejection: Vec<u8>,
+}
+
+/// Something that happened to an event at one destination, or at all of them.
+#[derive(Debug, Clone)]
+pub struct Step {
+    /// What happened.
+    pub kind: StepKind,
+    /// The destination's name, or nothing if the step applies to all destinations.
+    pub destination: String,
+    /// The HTTP status of an attempt's response.
+    pub status: Option<u16>,
+    /// The duration of an attempt.
+    pub latency: Option<Duration>,
+    /// The start of the response's body, or the reason.
+    pub detail: String,
+}
+
+impl Step {
+    /// The maximum length of [`Self::detail`] in bytes.
+    pub const MAX_DETAIL: usize = 4 << 10;
+
+    /// Creates a step that is not an attempt.
+    pub fn new(kind: StepKind, destination: &str, detail: &str) -> Self {
+        Self {
+            kind,
+            destination: destination.to_owned(),
+            status: None,
+            latency: None,
+            detail: detail[..detail.floor_char_boundary(Self::MAX_DETAIL)].to_owned(),
+        }
+    }
+}
+
+/// The kinds of [`Step`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepKind {
+    /// An attempt succeeded.
+    Delivered,
+    /// An attempt failed.
+    Failed,
+    /// The event was stored in a backlog, or behind a parked event.
+    Waiting,
+    /// The event was parked.
+    Parked,
+    /// The routes or an operator dropped the event.
+    Dropped,
+    /// The event left a backlog for other destinations.
+    Rerouted,
+}
+
+impl StepKind {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            other => other.state().name(),
+        }
+    }
+
+    /// Returns the state after such a step.
+    pub(crate) fn state(self) -> State {
+        match self {
+            Self::Delivered => State::Delivered,
+            Self::Failed | Self::Waiting => State::Waiting,
+            Self::Parked => State::Parked,
+            Self::Dropped => State::Dropped,
+            Self::Rerouted => State::Rerouted,
+        }
+    }
+}
+
+/// The state of an event at a destination. Of several states, the first in this list describes the event as a whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum State {
+    /// The event failed, and waits for an operator.
+    Parked,
+    /// The event waits for another attempt, in a backlog, or behind a parked event.
+    Waiting,
+    /// No worker has reported on the event.
+    Queued,
+    /// The destination has accepted the event. This state is final.
+    Delivered,
+    /// The routes or an operator dropped the event.
+    Dropped,
+    /// The routes sent the waiting event to other destinations.
+    Rerouted,
+}
+
+impl State {
+    const ALL: [Self; 6] = [
+        Self::Queued,
+        Self::Waiting,
+        Self::Delivered,
+        Self::Parked,
+        Self::Dropped,
+        Self::Rerouted,
+    ];
+
+    /// Returns the name in the store and in commands.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Parked => "parked",
+            Self::Waiting => "waiting",
+            Self::Queued => "queued",
+            Self::Delivered => "delivered",
+            Self::Dropped => "dropped",
+            Self::Rerouted => "rerouted",
+        }
+    }
+}
+
+impl FromStr for State {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = Self::ALL
+            .into_iter()
+            .find(|state| state.name().eq_ignore_ascii_case(text.trim()));
+        found.ok_or_else(|| format!("the states are {}", Self::ALL.map(Self::name).join(", ")))
+    }
+}
+
+impl Record {
+    /// Returns the approximate memory usage in bytes.
+    pub(crate) fn size(&self) -> usize {
+        const OVERHEAD: usize = 256;
+        OVERHEAD
+            + match self {
+                Self::Event(EventRecord {
+                    message, fields, ..
+                }) => {
+                    message.size()
+                        + fields
+                            .iter()
+                            .map(|(pointer, value)| pointer.len() + value.len())
+                            .sum::<usize>()
+                }
+                Self::Delivery(delivery) => delivery.id.len() + delivery.rejection.len(),
+                Self::Step { step, .. } => step.detail.len(),
+            }
+    }
+
+    /// Returns when the record's delivery arrived, or `None` for a message that is not in the gateway's format.
+    pub(crate) fn time(&self) -> Option<u64> {
+        Some(crate::key::time(match self {
+            Self::Event(event) => {
+                let context = event
+                    .message
+                    .attribute(hookgate_message::attribute::HOOKGATE)?;
+                crate::key::of(&serde_json::from_str(context).ok()?)
+            }
+            Self::Delivery(delivery) => delivery.delivery,
+            Self::Step { event, .. } => *event,
+        }))
+    }
+}

@@ -1,0 +1,277 @@
+//! Buffers records for the thread that writes them.
+//!
+//! Recording never waits for the store. If the buffer is full, the record is discarded and counted in a gap. Only
+//! [`Recorder::flush`] waits, and only while the store keeps up.
+
+mod buffer;
+mod metrics;
+mod sampler;
+mod writer;
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hookgate_message::Received;
+use hookgate_process::clock::{SharedClock, SystemClock, millis};
+use hookgate_process::outage::OutageLog;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::key;
+use crate::record::{DeliveryRecord, EventRecord, Record, Step};
+use crate::settings::{HistorySettings, Location};
+use buffer::{Buffer, Change, Target};
+pub use metrics::RecorderMetrics;
+use sampler::Sampler;
+
+/// The maximum time that [`Recorder::flush`] waits.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The maximum time that [`Recorder::close`] waits.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A smaller body is copied, because it may be part of a much larger read buffer, which it would keep alive.
+const SHARED_BODY: usize = 64 << 10;
+
+/// How far the writer has come.
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
+    /// The number of records that have been written or given up.
+    finished: u64,
+    /// Set from a failure or a timeout until the store responds quickly again.
+    is_behind: bool,
+}
+
+/// The state that a recorder shares with its writer.
+struct Shared {
+    buffer: Mutex<Buffer>,
+    /// Wakes the writer.
+    wake: Condvar,
+    progress: watch::Sender<Progress>,
+    metrics: RecorderMetrics,
+    outage: OutageLog,
+    clock: SharedClock,
+}
+
+impl Shared {
+    fn buffer(&self) -> MutexGuard<'_, Buffer> {
+        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stops the waits of [`Recorder::flush`], and counts a gap from `since`.
+    fn fall_behind(&self, since: u64) {
+        self.buffer().extend_gap(since, self.clock.wall_ms(), 0);
+        self.progress.send_modify(|progress| {
+            progress.is_behind = true;
+            self.metrics.behind.set(1);
+        });
+        self.wake.notify_one();
+    }
+}
+
+struct RecorderState {
+    shared: Arc<Shared>,
+    is_enabled: AtomicBool,
+    has_writer: AtomicBool,
+    serial: AtomicU32,
+    duplicates: Sampler,
+    rejections: Sampler,
+}
+
+impl Drop for RecorderState {
+    fn drop(&mut self) {
+        self.shared.buffer().is_closed = true;
+        self.shared.wake.notify_one();
+    }
+}
+
+/// A handle through which a process records its history. It does nothing until it is [configured](Self::configure).
+#[derive(Clone)]
+pub struct Recorder(Arc<RecorderState>);
+
+impl Default for Recorder {
+    fn default() -> Self {
+        Self::new(Arc::new(SystemClock), RecorderMetrics::default())
+    }
+}
+
+impl Recorder {
+    /// Creates a recorder that is off.
+    pub fn new(clock: SharedClock, metrics: RecorderMetrics) -> Self {
+        Self(Arc::new(RecorderState {
+            shared: Arc::new(Shared {
+                buffer: Mutex::default(),
+                wake: Condvar::new(),
+                progress: watch::Sender::default(),
+                metrics,
+                outage: OutageLog::new(Arc::clone(&clock)),
+                clock,
+            }),
+            is_enabled: AtomicBool::new(false),
+            has_writer: AtomicBool::new(false),
+            // Half of the range is left, so that the numbers rarely wrap.
+            serial: AtomicU32::new(fastrand::u32(..1 << 31)),
+            duplicates: Sampler::new(u32::MAX),
+            rejections: Sampler::new(sampler::REJECTIONS_IN_TOTAL),
+        }))
+    }
+
+    /// Turns recording on or off, or changes its settings. The writer opens the store, and logs any error.
+    pub fn configure(&self, settings: Option<HistorySettings>) {
+        if let Some(HistorySettings { retention, .. }) = settings {
+            self.0.duplicates.limit(retention);
+            self.0.rejections.limit(retention);
+        }
+        self.set_target(settings.map(|settings| (settings.location, Some(settings.retention))));
+    }
+
+    /// Records to an existing store without creating anything in it. This is for commands, which may run as another user.
+    pub fn attach(&self, location: Location) {
+        self.set_target(Some((location, None)));
+    }
+
+    fn set_target(&self, target: Option<Target>) {
+        let (state, shared) = (&*self.0, &self.0.shared);
+        if target.is_some() && !state.has_writer.swap(true, Relaxed) {
+            let writer = writer::Writer::new(Arc::clone(shared));
+            if let Err(error) = std::thread::Builder::new()
+                .name("history".into())
+                .spawn(|| writer.run())
+            {
+                state.has_writer.store(false, Relaxed);
+                return tracing::error!(%error, "the history cannot be recorded");
+            }
+        }
+        state.is_enabled.store(target.is_some(), Relaxed);
+        shared.buffer().change = Some(Change(target));
+        shared.wake.notify_one();
+    }
+
+    /// Returns whether records are stored. Callers check this before they build a record.
+    pub fn is_enabled(&self) -> bool {
+        self.0.is_enabled.load(Relaxed)
+    }
+
+    fn push(&self, record: Record) {
+        let shared = &self.0.shared;
+        let mut buffer = shared.buffer();
+        let pushed = buffer.push(record);
+        drop(buffer);
+        match pushed {
+            Ok(true) => shared.wake.notify_one(),
+            Ok(false) => {}
+            Err(record) => {
+                let (now, at) = (shared.clock.wall_ms(), record.time());
+                shared.buffer().extend_gap(at.unwrap_or(now), now, 1);
+                shared.metrics.lost.inc();
+            }
+        }
+    }
+
+    /// Records an event.
+    pub fn event(&self, mut record: EventRecord) {
+        if record.message.body.len() < SHARED_BODY && !record.message.body.is_unique() {
+            record.message.body = record.message.body.to_vec().into();
+        }
+        self.push(Record::Event(record));
+    }
+
+    /// Records what has just happened to an event.
+    pub fn step(&self, event: &Received<'_>, step: Step) {
+        self.push(Record::Step {
+            event: key::of(&event.context),
+            tenant: event.tenant.to_owned(),
+            at: self.0.shared.clock.wall_ms(),
+            serial: self.0.serial.fetch_add(1, Relaxed),
+            step,
+        });
+    }
+
+    /// Returns whether to record another duplicate of an event. Anyone who has captured a delivery can repeat it.
+    pub fn samples_duplicate(&self, source: (&str, &str), id: &str) -> bool {
+        self.samples(&self.0.duplicates, (source, id))
+    }
+
+    /// Returns whether to record another rejection of this kind for a source.
+    pub fn samples_rejection(&self, source: &str, kind: &str) -> bool {
+        self.samples(&self.0.rejections, (source, kind))
+    }
+
+    fn samples(&self, sampler: &Sampler, class: impl std::hash::Hash) -> bool {
+        if !self.is_enabled() {
+            return false;
+        }
+        let is_sampled = sampler.admits(class, self.0.shared.clock.monotonic());
+        if !is_sampled {
+            self.0.shared.metrics.unsampled.inc();
+        }
+        is_sampled
+    }
+
+    /// Records a duplicate or a rejection that has been sampled.
+    pub fn delivery(&self, record: DeliveryRecord) {
+        let sampler = if record.status == 0 {
+            &self.0.duplicates
+        } else {
+            &self.0.rejections
+        };
+        let record = Record::Delivery(record);
+        sampler.count_bytes(record.size() as u64);
+        self.push(record);
+    }
+
+    /// Has the buffered records written now, and returns the number of records that they complete.
+    fn hurry(&self) -> u64 {
+        let (target, is_news) = self.0.shared.buffer().hurry();
+        if is_news {
+            self.0.shared.wake.notify_one();
+        }
+        target
+    }
+
+    /// Waits up to a second for the earlier records to be stored. After a timeout or a failure, calls return at once
+    /// until the store keeps up again.
+    pub async fn flush(&self) {
+        let shared = &self.0.shared;
+        if !self.is_enabled() || shared.progress.borrow().is_behind {
+            return;
+        }
+        let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
+        let stored =
+            progress.wait_for(|progress| progress.finished >= target || progress.is_behind);
+        if timeout(FLUSH_TIMEOUT, stored).await.is_err() {
+            shared.fall_behind(shared.clock.wall_ms().saturating_sub(millis(FLUSH_TIMEOUT)));
+            if let Some(line) = shared.outage.failed("slow") {
+                tracing::warn!(
+                    left_out = line.left_out,
+                    "the history store is too slow: events no longer wait for it"
+                );
+            }
+        }
+    }
+
+    /// Waits a few seconds for the remaining records at shutdown, and logs what is lost.
+    pub async fn close(&self) {
+        if !self.is_enabled() {
+            return;
+        }
+        let shared = &self.0.shared;
+        let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
+        let stored =
+            progress.wait_for(|progress| progress.finished >= target && !progress.is_behind);
+        if timeout(CLOSE_TIMEOUT, stored).await.is_err() {
+            let unwritten = target.saturating_sub(shared.progress.borrow().finished);
+            let gap = shared.buffer().unstored_gap().map(|(_, gap)| gap);
+            let (lost, since_ms) = (
+                unwritten + gap.map_or(0, |gap| gap.lost),
+                gap.map(|gap| gap.from),
+            );
+            tracing::error!(
+                lost,
+                since_ms,
+                "the history is incomplete, and searches will not report this gap"
+            );
+        }
+    }
+}

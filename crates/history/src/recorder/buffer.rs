@@ -1,0 +1,133 @@
+//! The records that wait for the writer, the gap that has yet to be stored, and a change of the store.
+
+use std::collections::VecDeque;
+
+use crate::record::Record;
+use crate::settings::{Location, Retention};
+use crate::store::gaps::Gap;
+
+/// The maximum size of the waiting records in bytes.
+const MAX_BYTES: usize = 32 << 20;
+
+/// The size in bytes at which a batch is full. It limits the time that one transaction takes.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// Failures that are less than this many milliseconds apart belong to one gap.
+const SAME_GAP: u64 = 60_000;
+
+/// A store, with its limits if this process creates and maintains it.
+pub(super) type Target = (Location, Option<Retention>);
+
+/// A new target, or none to stop recording.
+pub(super) struct Change(pub Option<Target>);
+
+#[derive(Default)]
+pub(super) struct Buffer {
+    records: VecDeque<Record>,
+    bytes: usize,
+    /// The number of records that have ever been added.
+    pushed: u64,
+    is_urgent: bool,
+    /// The latest gap, with its id in the store.
+    gap: Option<(i64, Gap)>,
+    stored_gap: Option<(i64, Gap)>,
+    pub change: Option<Change>,
+    pub is_closed: bool,
+}
+
+/// Records that the writer has taken.
+pub(super) struct Batch {
+    pub records: Vec<Record>,
+    pub bytes: usize,
+    /// The number of records that have ever been added, up to the last of these.
+    pub end: u64,
+}
+
+impl Buffer {
+    /// Adds a record, and returns whether to wake the writer. Returns the record if there is no room.
+    pub fn push(&mut self, record: Record) -> Result<bool, Box<Record>> {
+        let size = record.size();
+        if self.bytes + size > MAX_BYTES {
+            return Err(record.into());
+        }
+        self.records.push_back(record);
+        (self.bytes, self.pushed) = (self.bytes + size, self.pushed + 1);
+        Ok(self.records.len() == 1 || (self.bytes >= BATCH_BYTES && self.hurry().1))
+    }
+
+    /// Marks the records as urgent. Returns the number of all records so far, and whether to wake the writer.
+    pub fn hurry(&mut self) -> (u64, bool) {
+        (
+            self.pushed,
+            !self.records.is_empty() && !std::mem::replace(&mut self.is_urgent, true),
+        )
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// Returns whether the writer has work that must not wait for more records.
+    pub fn is_urgent(&self) -> bool {
+        self.is_urgent || self.is_closed || self.change.is_some()
+    }
+
+    pub fn take(&mut self) -> Batch {
+        let (mut records, mut bytes) = (Vec::with_capacity(self.records.len()), 0);
+        while bytes < BATCH_BYTES
+            && let Some(record) = self.records.pop_front()
+        {
+            bytes += record.size();
+            records.push(record);
+        }
+        (self.bytes, self.is_urgent) = (self.bytes - bytes, !self.records.is_empty());
+        Batch {
+            records,
+            bytes,
+            end: self.pushed - self.records.len() as u64,
+        }
+    }
+
+    /// Returns whether the next batch can take all records.
+    pub fn is_short(&self) -> bool {
+        self.bytes < BATCH_BYTES
+    }
+
+    /// Adds the period from `from` to `now`, and a number of lost records, to the gap.
+    pub fn extend_gap(&mut self, from: u64, now: u64, lost: u64) {
+        let is_unstored = self.unstored_gap().is_some();
+        let current = self
+            .gap
+            .filter(|(_, gap)| is_unstored || now < gap.to + SAME_GAP);
+        let (id, gap) = current.unwrap_or_else(|| {
+            (
+                fastrand::i64(..),
+                Gap {
+                    from,
+                    to: now,
+                    lost: 0,
+                },
+            )
+        });
+        self.gap = Some((
+            id,
+            Gap {
+                from: gap.from.min(from),
+                to: gap.to.max(now),
+                lost: gap.lost + lost,
+            },
+        ));
+    }
+
+    pub fn unstored_gap(&self) -> Option<(i64, Gap)> {
+        self.gap.filter(|_| self.gap != self.stored_gap)
+    }
+
+    pub fn forget_gap(&mut self) {
+        self.gap = None;
+    }
+
+    pub fn gap_is_stored(&mut self, gap: (i64, Gap)) {
+        self.stored_gap = Some(gap);
+    }
+}

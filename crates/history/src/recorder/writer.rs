@@ -1,0 +1,187 @@
+//! The thread that writes the buffered records, stores gaps, and maintains the partitions.
+
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::buffer::{Batch, Change, Target};
+use super::{FLUSH_TIMEOUT, Shared};
+use crate::error::Result;
+use crate::record::Record;
+use crate::settings::Retention;
+use crate::store::HistoryStore;
+
+/// How long records wait for more, unless somebody waits for them.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// The delay after a failure.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// How long a batch is retried, so that one that can never be written does not block the later ones.
+const MAX_RETRY: Duration = Duration::from_mins(2);
+
+/// The longest and the shortest interval between checks of the partitions.
+const MAINTENANCE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(200));
+
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    target: Option<Target>,
+    store: Option<HistoryStore>,
+    next_maintenance: Instant,
+    /// The size of the records that have been written since the last check of the partitions.
+    written_bytes: u64,
+}
+
+impl Writer {
+    pub fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            shared,
+            target: None,
+            store: None,
+            next_maintenance: Instant::now(),
+            written_bytes: 0,
+        }
+    }
+
+    pub fn run(mut self) {
+        loop {
+            let (batch, is_closed) = self.next_batch();
+            let is_keeping_up = self.write_with_retries(&batch) && self.shared.buffer().is_short();
+            self.shared.progress.send_modify(|progress| {
+                progress.finished = batch.end;
+                progress.is_behind &= !is_keeping_up;
+                self.shared.metrics.behind.set(progress.is_behind.into());
+            });
+            if is_closed {
+                return;
+            }
+        }
+    }
+
+    /// Waits until records or other work are due. Also returns whether this is the last batch.
+    fn next_batch(&self) -> (Batch, bool) {
+        let shared = &self.shared;
+        let mut idle = self
+            .next_maintenance
+            .saturating_duration_since(Instant::now());
+        if shared.progress.borrow().is_behind {
+            idle = idle.min(LINGER);
+        }
+        let waited = shared
+            .wake
+            .wait_timeout_while(shared.buffer(), idle, |buffer| {
+                buffer.is_empty() && !buffer.is_urgent() && buffer.unstored_gap().is_none()
+            });
+        let (buffer, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let waited = shared.wake.wait_timeout_while(buffer, LINGER, |buffer| {
+            !buffer.is_empty() && !buffer.is_urgent()
+        });
+        let (mut buffer, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        (buffer.take(), buffer.is_closed && buffer.is_empty())
+    }
+
+    /// Writes a batch or gives it up. Returns whether the store was fast enough for callers to wait for it.
+    fn write_with_retries(&mut self, batch: &Batch) -> bool {
+        let (shared, began) = (Arc::clone(&self.shared), Instant::now());
+        let began_at = shared.clock.wall_ms();
+        loop {
+            let change = shared.buffer().change.take();
+            if let Some(Change(target)) = change {
+                (self.target, self.store) = (target, None);
+            }
+            let (was_open, attempt_began) = (self.store.is_some(), Instant::now());
+            let error = match self.write(batch) {
+                Ok(()) => {
+                    if let Some(failures) = shared.outage.succeeded() {
+                        tracing::info!(failures, "the history store works again");
+                    }
+                    return attempt_began.elapsed() < FLUSH_TIMEOUT / 2;
+                }
+                Err(error) => error,
+            };
+            self.store = None;
+            // The server may have closed an idle connection.
+            if was_open {
+                continue;
+            }
+            shared.fall_behind(began_at);
+            if let Some(line) = shared.outage.failed("write") {
+                tracing::warn!(%error, left_out = line.left_out, "the history cannot be written: events are still delivered");
+            }
+            let waited = shared
+                .wake
+                .wait_timeout_while(shared.buffer(), RETRY_DELAY, |buffer| {
+                    !buffer.is_closed && buffer.change.is_none()
+                });
+            let is_closed = waited.unwrap_or_else(PoisonError::into_inner).0.is_closed;
+            if is_closed || batch.records.is_empty() || began.elapsed() >= MAX_RETRY {
+                let (from, lost) = (
+                    batch.records.iter().filter_map(Record::time).min(),
+                    batch.records.len() as u64,
+                );
+                shared
+                    .buffer()
+                    .extend_gap(from.unwrap_or(began_at), shared.clock.wall_ms(), lost);
+                shared.metrics.lost.inc_by(lost);
+                return false;
+            }
+        }
+    }
+
+    fn write(&mut self, batch: &Batch) -> Result<()> {
+        let (shared, now) = (&*self.shared, Instant::now());
+        let is_due = self.store.is_none() || now >= self.next_maintenance;
+        if is_due {
+            self.next_maintenance = now + MAINTENANCE.0;
+        }
+        let Some((location, retention)) = &self.target else {
+            shared.buffer().forget_gap();
+            return Ok(());
+        };
+        let store = match (&mut self.store, retention) {
+            (Some(store), _) => store,
+            (closed, Some(_)) => closed.insert(HistoryStore::create(location)?),
+            (closed, None) => closed.insert(HistoryStore::open(location)?),
+        };
+        if let Some(retention) = retention
+            .filter(|retention| is_due || self.written_bytes >= retention.partition_size() / 4)
+        {
+            let interval = Duration::from_millis(retention.partition_span())
+                .clamp(MAINTENANCE.1, MAINTENANCE.0);
+            (self.next_maintenance, self.written_bytes) = (now + interval, 0);
+            maintain(shared, store, retention)?;
+        }
+        // The gap is reported even if the batch cannot be written.
+        store_gap(shared, store)?;
+        store.write(&batch.records)?;
+        if shared.progress.borrow().is_behind {
+            shared
+                .buffer()
+                .extend_gap(shared.clock.wall_ms(), shared.clock.wall_ms(), 0);
+            store_gap(shared, store)?;
+        }
+        self.written_bytes += batch.bytes as u64;
+        shared.metrics.written.inc_by(batch.records.len() as u64);
+        Ok(())
+    }
+}
+
+fn maintain(shared: &Shared, store: &mut HistoryStore, retention: Retention) -> Result<()> {
+    let result = store.maintain(retention, shared.clock.wall_ms())?;
+    shared.metrics.size.set(result.size.cast_signed());
+    shared.metrics.removed_early.inc_by(result.removed_early);
+    if result.removed_early > 0 {
+        tracing::warn!(
+            "the history has reached `max_size`, so its oldest events were removed before the end of `retention`"
+        );
+    }
+    Ok(())
+}
+
+fn store_gap(shared: &Shared, store: &mut HistoryStore) -> Result<()> {
+    let unstored = shared.buffer().unstored_gap();
+    if let Some((id, gap)) = unstored {
+        store.write_gap(id, gap)?;
+        shared.buffer().gap_is_stored((id, gap));
+    }
+    Ok(())
+}

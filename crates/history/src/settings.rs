@@ -1,0 +1,64 @@
+//! The settings of `[history]`.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::Connect;
+
+/// Where the history is stored, and how much of it is kept.
+#[derive(Debug, Clone)]
+pub struct HistorySettings {
+    /// The store.
+    pub location: Location,
+    /// The limits on age and size.
+    pub retention: Retention,
+}
+
+/// The limits beyond which the oldest partitions are removed.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// How long after its arrival an event is kept.
+    pub max_age: Duration,
+    /// The total size in bytes.
+    pub max_size: u64,
+}
+
+/// A history store.
+#[derive(Clone)]
+pub enum Location {
+    /// A directory of SQLite files.
+    Directory(PathBuf),
+    /// A schema in PostgreSQL.
+    Postgres {
+        /// The schema's name, which must contain only letters, digits and `_`.
+        schema: String,
+        /// Opens a connection.
+        connect: Connect,
+    },
+}
+
+impl Location {
+    /// Returns the directory, or `None` if the store is not on this machine.
+    pub fn directory(&self) -> Option<&Path> {
+        match self {
+            Self::Directory(directory) => Some(directory),
+            Self::Postgres { .. } => None,
+        }
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory(directory) => directory.display().fmt(f),
+            Self::Postgres { schema, .. } => write!(f, "the schema `{schema}`"),
+        }
+    }
+}
+
+impl fmt::Debug for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,247 @@
+//! Erases one event, or all records of a tenant.
+//!
+//! The erased range is stored first. A worker that still has one of the events then cannot record it again.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use uuid::Uuid;
+
+use super::search::Filter;
+use super::timeline::Lookup;
+use super::{COMMAND_TIMEOUT, HistoryStore};
+use crate::database::{Access, Database, Row, Scope, Value, row};
+use crate::error::{HistoryError, Result};
+use crate::key;
+
+/// The number of events that one transaction deletes. Writers wait meanwhile.
+const CHUNK: usize = 500;
+
+/// The interval between attempts to remove deleted rows from the disk.
+const PURGE_INTERVAL: Duration = Duration::from_millis(200);
+
+const DELETE_STEPS: [&str; 2] = [
+    "DELETE FROM {steps} WHERE event {key}",
+    "DELETE FROM {states} WHERE event {key}",
+];
+const DELETE_EVENT: [&str; 2] = [
+    "DELETE FROM {payloads} WHERE event {key}",
+    "DELETE FROM {events} WHERE event {key}",
+];
+const DELETE_DELIVERY: &str = "DELETE FROM {deliveries} WHERE delivery {key}";
+
+/// The ranges of keys that have been erased, by tenant.
+pub(super) struct Erasures(HashMap<String, Vec<(Uuid, Uuid)>>);
+
+impl Erasures {
+    /// Reads the ranges that overlap the keys from `lowest` to `highest`.
+    pub fn read(database: &mut dyn Database, lowest: Uuid, highest: Uuid) -> Result<Self> {
+        let sql = "SELECT tenant, first_key, last_key FROM {erasures} WHERE last_key >= $1 AND first_key <= $2";
+        let mut ranges = HashMap::<_, Vec<_>>::new();
+        for row in database.query(Scope::Catalog, sql, &row![lowest, highest].0)? {
+            ranges
+                .entry(row.text(0)?.to_owned())
+                .or_default()
+                .push((row.key(1)?, row.key(2)?));
+        }
+        Ok(Self(ranges))
+    }
+
+    pub fn covers(&self, tenant: &str, key: Uuid) -> bool {
+        self.0
+            .get(tenant)
+            .into_iter()
+            .flatten()
+            .any(|(first, last)| (*first..=*last).contains(&key))
+    }
+}
+
+/// Runs each statement for all keys.
+fn delete(
+    database: &mut dyn Database,
+    scope: Scope,
+    statements: &[&str],
+    keys: &[Row],
+) -> Result<()> {
+    database.write(
+        scope,
+        &statements
+            .iter()
+            .map(|sql| (*sql, keys.to_vec()))
+            .collect::<Vec<_>>(),
+    )
+}
+
+impl HistoryStore {
+    /// Erases the events that [`Self::timelines`] finds, with their deliveries and attempts. Returns their number.
+    pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
+        let (statements, mut erased) = (
+            [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat(),
+            0,
+        );
+        // A lookup returns a limited number of deliveries.
+        loop {
+            let found = self.transact(Access::Read, |database, partitions| {
+                Lookup {
+                    database,
+                    partitions,
+                }
+                .find(id, within)
+            })?;
+            if found.is_empty() {
+                return Ok(erased);
+            }
+            erased += found
+                .iter()
+                .filter(|event| erased == 0 || !event.messages.is_empty())
+                .count() as u64;
+            let changed = self.transact(Access::Exclusive, |database, partitions| {
+                let (mut ranges, mut keys) = (Vec::new(), BTreeMap::<i64, Vec<Row>>::new());
+                for event in &found {
+                    let tenant = event.source.split('/').next().unwrap_or_default();
+                    ranges.extend(
+                        event
+                            .messages
+                            .iter()
+                            .map(|message| row![message.delivery, message.delivery, tenant, now]),
+                    );
+                    for (key, partition) in event
+                        .keys()
+                        .filter_map(|key| Some((key, partitions.of(key)?)))
+                    {
+                        keys.entry(partition.id).or_default().push(row![key]);
+                    }
+                }
+                database.write(
+                    Scope::Catalog,
+                    &[("INSERT INTO {erasures} {values}", ranges)],
+                )?;
+                keys.iter()
+                    .map(|(id, keys)| {
+                        delete(database, Scope::Partition(*id), &statements, keys).map(|()| *id)
+                    })
+                    .collect::<Result<Vec<_>>>()
+            })?;
+            changed
+                .into_iter()
+                .try_for_each(|id| self.finish_erasure(id))?;
+        }
+    }
+
+    /// Erases all records of a tenant that arrived until `now`. Calls `progress` with the number of events erased so
+    /// far, and returns the total.
+    pub fn erase_tenant(
+        &mut self,
+        tenant: &str,
+        now: u64,
+        mut progress: impl FnMut(u64),
+    ) -> Result<u64> {
+        let last = key::first_at(now + 1);
+        let partitions = self.transact(Access::Exclusive, |database, partitions| {
+            database.write(
+                Scope::Catalog,
+                &[(
+                    "INSERT INTO {erasures} {values}",
+                    vec![row![last, Uuid::nil(), tenant, now]],
+                )],
+            )?;
+            Ok(partitions.clone())
+        })?;
+        let (parameters, mut erased) = (row![tenant, last].0, 0);
+        let events = format!(
+            "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
+        );
+        let deliveries = "SELECT delivery FROM {deliveries} WHERE tenant = $1 AND delivery <= $2";
+        // After a gap, an event can have steps but no row that names its tenant.
+        let orphans = "SELECT event FROM {states} s WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = s.event)";
+        for id in partitions.all().iter().map(|partition| partition.id) {
+            while let count @ 1.. = self.delete_found(
+                id,
+                &events,
+                &parameters,
+                &[DELETE_STEPS.as_slice(), &DELETE_EVENT].concat(),
+            )? {
+                erased += count;
+                progress(erased);
+            }
+            self.delete_found(id, deliveries, &parameters, &[DELETE_DELIVERY])?;
+            self.delete_found(id, orphans, &[], &DELETE_STEPS)?;
+            self.finish_erasure(id)?;
+        }
+        Ok(erased)
+    }
+
+    /// Runs a transaction on a partition, unless retention has removed that.
+    fn in_partition<T: Default>(
+        &mut self,
+        id: i64,
+        access: Access,
+        mut work: impl FnMut(&mut dyn Database, Scope) -> Result<T>,
+    ) -> Result<T> {
+        let began = Instant::now();
+        let result = self.transact(access, |database, current| {
+            match current.all().iter().any(|partition| partition.id == id) {
+                true => work(database, Scope::Partition(id)),
+                false => Ok(T::default()),
+            }
+        });
+        if access != Access::Read {
+            // SQLite's lock is not fair. This leaves it to the recorders for half of the time.
+            pause(began.elapsed());
+        }
+        result
+    }
+
+    /// Runs `statements` for the keys that a query returns, and returns their number.
+    fn delete_found(
+        &mut self,
+        id: i64,
+        query: &str,
+        parameters: &[Value],
+        statements: &[&str],
+    ) -> Result<u64> {
+        let keys = self.in_partition(id, Access::Read, |database, scope| {
+            database.query(scope, query, parameters)
+        })?;
+        for chunk in keys.chunks(CHUNK) {
+            self.in_partition(id, Access::Write, |database, scope| {
+                delete(database, scope, statements, chunk)
+            })?;
+        }
+        Ok(keys.len() as u64)
+    }
+
+    /// Deletes the terms that have no event, and removes the deleted rows from the disk.
+    fn finish_erasure(&mut self, id: i64) -> Result<()> {
+        let orphans =
+            "FROM {terms} AS t WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = t.event)";
+        let terms = self.in_partition(id, Access::Read, |database, scope| {
+            database.query(scope, &format!("SELECT DISTINCT term {orphans}"), &[])
+        })?;
+        for chunk in terms.chunks(CHUNK) {
+            let sql = format!("DELETE {orphans} AND term {{key}}");
+            self.in_partition(id, Access::Write, |database, scope| {
+                delete(database, scope, &[&sql], chunk)
+            })?;
+        }
+        let began = Instant::now();
+        loop {
+            match self.database.purge(id) {
+                Ok(true) | Err(HistoryError::PartitionMissing(_)) => return Ok(()),
+                Ok(false) if began.elapsed() >= COMMAND_TIMEOUT => {
+                    return Err(HistoryError::NotPurged);
+                }
+                Ok(false) => pause(PURGE_INTERVAL),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the store blocks its thread, and has no runtime"
+)]
+fn pause(length: Duration) {
+    std::thread::sleep(length);
+}

@@ -1,0 +1,258 @@
+//! Starts new partitions, and removes those that are beyond the limits on age and size.
+//!
+//! A new partition starts right after the last record of the current one, so a record never changes its partition. All
+//! processes do this work, under the catalog's lock.
+
+use std::collections::HashMap;
+
+use hookgate_process::clock::millis;
+use uuid::Uuid;
+
+use super::HistoryStore;
+use crate::database::{Access, Database, Scope, row};
+use crate::error::Result;
+use crate::key;
+use crate::settings::Retention;
+
+/// The number of partitions into which the retention period is divided.
+const PARTS_BY_AGE: u64 = 30;
+
+/// The number of partitions into which the maximum size is divided.
+const PARTS_BY_SIZE: u64 = 16;
+
+/// How far ahead of this machine's clock another process may have stored records, in milliseconds.
+const MAX_SKEW: u64 = 10 * 60 * 1000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Partition {
+    pub id: i64,
+    start: u64,
+    created_at: u64,
+}
+
+impl Partition {
+    pub fn scope(self) -> Scope {
+        Scope::Partition(self.id)
+    }
+}
+
+/// The partitions in the catalog, oldest first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Partitions(Vec<Partition>);
+
+impl Partitions {
+    pub fn read(database: &mut dyn Database) -> Result<Self> {
+        let rows = database.query(
+            Scope::Catalog,
+            "SELECT id, start, created_at FROM {partitions} ORDER BY start",
+            &[],
+        )?;
+        let all = rows.iter().map(|row| {
+            Ok(Partition {
+                id: row.int(0)?,
+                start: row.unsigned(1)?,
+                created_at: row.unsigned(2)?,
+            })
+        });
+        all.collect::<Result<_>>().map(Self)
+    }
+
+    pub fn all(&self) -> &[Partition] {
+        &self.0
+    }
+
+    pub fn start(&self) -> u64 {
+        self.0.first().map_or(0, |first| first.start)
+    }
+
+    /// Returns the number of partitions that start no later than `time`.
+    fn count_until(&self, time: u64) -> usize {
+        self.0.partition_point(|partition| partition.start <= time)
+    }
+
+    /// Returns the partition of a key, or `None` if that has been removed.
+    pub fn of(&self, key: Uuid) -> Option<Partition> {
+        Some(self.0[self.count_until(key::time(key)).checked_sub(1)?])
+    }
+
+    /// Returns the partitions that can have keys from `low` to `high`.
+    pub fn between(&self, low: Uuid, high: Uuid) -> &[Partition] {
+        let (first, end) = (
+            self.count_until(key::time(low)).saturating_sub(1),
+            self.count_until(key::time(high)),
+        );
+        self.0.get(first..end).unwrap_or_default()
+    }
+
+    fn last_id(&self) -> i64 {
+        self.0
+            .iter()
+            .map(|partition| partition.id)
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+/// The result of [`HistoryStore::maintain`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Maintenance {
+    /// The size of the remaining partitions in bytes.
+    pub size: u64,
+    /// The number of partitions that were removed because of the maximum size, before the end of the retention period.
+    pub removed_early: u64,
+}
+
+impl Retention {
+    /// Returns the time after which a new partition is started, in milliseconds.
+    pub(crate) fn partition_span(self) -> u64 {
+        millis(self.max_age) / PARTS_BY_AGE
+    }
+
+    /// Returns the size at which a new partition is started.
+    pub(crate) fn partition_size(self) -> u64 {
+        self.max_size / PARTS_BY_SIZE
+    }
+
+    /// Returns the time before which records have expired.
+    pub(crate) fn cutoff(self, now: u64) -> u64 {
+        now.saturating_sub(millis(self.max_age))
+    }
+}
+
+/// Returns the time of a partition's last record.
+fn last_time(database: &mut dyn Database, partition: Partition) -> Result<Option<u64>> {
+    let mut last = None;
+    for sql in [
+        "SELECT event FROM {events} ORDER BY event DESC LIMIT 1",
+        "SELECT delivery FROM {deliveries} ORDER BY delivery DESC LIMIT 1",
+    ] {
+        for row in database.query(partition.scope(), sql, &[])? {
+            last = last.max(Some(key::time(row.key(0)?)));
+        }
+    }
+    Ok(last)
+}
+
+/// Returns the partitions that should exist now.
+fn plan(
+    database: &mut dyn Database,
+    current: &Partitions,
+    sizes: &HashMap<i64, u64>,
+    retention: Retention,
+    now: u64,
+) -> Result<(Partitions, Maintenance)> {
+    let size = |partition: &Partition| sizes.get(&partition.id).copied().unwrap_or(0);
+    let new_id = now.cast_signed().max(current.last_id() + 1);
+    // Partitions beyond this one were started while a clock was far ahead.
+    let (mut planned, in_use) = (current.0.clone(), current.count_until(now + MAX_SKEW));
+    if let Some(&latest) = planned[..in_use].last()
+        && (size(&latest) >= retention.partition_size()
+            || !(now.saturating_sub(retention.partition_span())..now + MAX_SKEW)
+                .contains(&latest.created_at))
+        && let Some(last) = last_time(database, latest)?
+        && planned.get(in_use).is_none_or(|next| last + 1 < next.start)
+    {
+        planned.insert(
+            in_use,
+            Partition {
+                id: new_id,
+                start: last + 1,
+                created_at: now,
+            },
+        );
+    }
+    let mut result = Maintenance {
+        size: planned.iter().map(size).sum(),
+        removed_early: 0,
+    };
+    while let [oldest, next, ..] = planned[..] {
+        let is_expired = next.start <= retention.cutoff(now);
+        if !is_expired && result.size <= retention.max_size {
+            break;
+        }
+        result.removed_early += u64::from(!is_expired);
+        result.size -= size(&oldest);
+        planned.remove(0);
+    }
+    if planned
+        .first()
+        .is_none_or(|oldest| oldest.start > now + MAX_SKEW)
+    {
+        planned.insert(
+            0,
+            Partition {
+                id: new_id + 1,
+                start: 0,
+                created_at: now,
+            },
+        );
+    }
+    Ok((Partitions(planned), result))
+}
+
+fn apply(database: &mut dyn Database, current: &Partitions, planned: &Partitions) -> Result<()> {
+    for removed in current
+        .0
+        .iter()
+        .filter(|partition| !planned.0.contains(partition))
+    {
+        database.query(
+            Scope::Catalog,
+            "DELETE FROM {partitions} WHERE id = $1",
+            &[removed.id.into()],
+        )?;
+    }
+    for new in planned
+        .0
+        .iter()
+        .filter(|partition| !current.0.contains(partition))
+    {
+        database.create(new.scope(), include_str!("partition.sql"))?;
+        database.write(
+            Scope::Catalog,
+            &[(
+                "INSERT INTO {partitions} {values}",
+                vec![row![new.id, new.start, new.created_at]],
+            )],
+        )?;
+    }
+    database.query(
+        Scope::Catalog,
+        "DELETE FROM {gaps} WHERE last_at < $1",
+        &[planned.start().into()],
+    )?;
+    database.query(
+        Scope::Catalog,
+        "DELETE FROM {erasures} WHERE last_key < $1",
+        &[key::first_at(planned.start()).into()],
+    )?;
+    Ok(())
+}
+
+impl HistoryStore {
+    /// Starts a partition if one is due, and removes the oldest ones as far as `retention` requires. Nothing can be
+    /// written before the first call.
+    pub fn maintain(&mut self, retention: Retention, now: u64) -> Result<Maintenance> {
+        let mut sizes = HashMap::new();
+        let (mut planned, mut result, is_due) =
+            self.transact(Access::Read, |database, current| {
+                sizes = database.partition_sizes()?.into_iter().collect();
+                let (planned, result) = plan(database, current, &sizes, retention, now)?;
+                let is_due = planned != *current;
+                Ok((planned, result, is_due))
+            })?;
+        if is_due {
+            (planned, result) = self.transact(Access::Exclusive, |database, current| {
+                let (planned, result) = plan(database, current, &sizes, retention, now)?;
+                apply(database, current, &planned).map(|()| (planned, result))
+            })?;
+        }
+        // A partition with a higher id is being created by another process.
+        for id in sizes.into_keys().filter(|id| *id < planned.last_id()) {
+            if planned.0.iter().all(|partition| partition.id != id) {
+                self.database.remove_partition(id)?;
+            }
+        }
+        Ok(result)
+    }
+}

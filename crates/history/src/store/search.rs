@@ -1,0 +1,414 @@
+//! Finds events by a filter, one page at a time.
+//!
+//! A search follows the index of its most selective condition in key order, and checks the other conditions by key. It
+//! visits one partition after another until the page is full.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::HistoryStore;
+use super::gaps::{self, Gap};
+use super::partitions::Partitions;
+use crate::database::{Access, Database, Row, Scope, Value, parameter_list};
+use crate::error::{HistoryError, Result};
+use crate::key;
+use crate::record::State;
+
+/// The maximum number of events in a page.
+pub const MAX_PAGE: usize = 1000;
+
+/// Excludes a message that the queue discarded as a copy of one that a worker has processed. A gateway sends such a
+/// copy if it cannot tell whether an earlier delivery's message was queued.
+const IS_NO_COPY: &str = "
+    ((SELECT 1 FROM {states} s WHERE s.event = e.event AND s.destination = '' AND s.state = 'queued') IS NULL
+     OR (SELECT 1 FROM {events} o WHERE o.id_term = e.id_term AND o.effect = e.effect
+         AND (SELECT 1 FROM {states} s WHERE s.event = o.event AND s.state <> 'queued' LIMIT 1) = 1 LIMIT 1) IS NULL)";
+
+/// Selects events. An event must match every condition that is set.
+#[derive(Debug, Clone, Default)]
+pub struct Filter {
+    /// The tenant's name.
+    pub tenant: Option<String>,
+    /// The source as `TENANT/SOURCE`, or only its name.
+    pub source: Option<String>,
+    /// The event type. A `*` at the end matches any text.
+    pub kind: Option<String>,
+    /// The `ce-id` or the provider's id.
+    pub id: Option<String>,
+    /// The ordering key or the message group.
+    pub key: Option<String>,
+    /// The state at [`Self::destination`], or at any destination.
+    pub state: Option<State>,
+    /// A destination that has attempted or stored the event.
+    pub destination: Option<String>,
+    /// The earliest time of arrival, in milliseconds since the Unix epoch.
+    pub since: Option<u64>,
+    /// The time before which the event arrived.
+    pub until: Option<u64>,
+    /// JSON pointers that the source names in `search`, with their values.
+    pub fields: Vec<(String, String)>,
+}
+
+/// The order of events by their arrival.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// The latest event is first.
+    NewestFirst,
+    /// The earliest event is first.
+    OldestFirst,
+}
+
+/// An event and its states.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct EventSummary {
+    /// The id of the delivery that queued the event.
+    pub delivery: Uuid,
+    /// The time of arrival in milliseconds since the Unix epoch.
+    pub received_at: u64,
+    /// When the queue confirmed the event, if the gateway has recorded that.
+    pub queued_at: Option<u64>,
+    /// The source as `TENANT/SOURCE`.
+    pub source: String,
+    /// The event type.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The `ce-id`.
+    pub id: String,
+    /// The provider's id, or else the `ce-id` without the digest of the content.
+    pub provider_id: String,
+    /// The ordering key.
+    pub key: Option<String>,
+    /// The message group, which the `parked` commands call the key.
+    pub group: String,
+    /// The idempotency key.
+    pub effect: String,
+    /// The size of the body.
+    pub body_bytes: u64,
+    /// The state of the event as a whole.
+    pub state: State,
+    /// The state at each destination.
+    pub destinations: BTreeMap<String, State>,
+}
+
+/// A part of a search's result.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Page {
+    /// The matching events.
+    pub events: Vec<EventSummary>,
+    /// The value of `after` for the next page, if more events match.
+    pub next: Option<Uuid>,
+    /// The gaps in the period that this page covers.
+    pub gaps: Vec<Gap>,
+}
+
+/// An index, as its table and first column, and the value to find.
+type IndexEntry = (&'static str, &'static str, Value);
+
+impl Filter {
+    fn qualified_source(&self) -> Option<String> {
+        match (self.source.as_deref()?, &self.tenant) {
+            (source, _) if source.contains('/') => Some(source.to_owned()),
+            (source, tenant) => Some(format!("{}/{source}", tenant.as_ref()?)),
+        }
+    }
+
+    /// Returns the index entries of which every matching event has at least one. The list is empty if there is no index.
+    fn index_entries(&self) -> Vec<IndexEntry> {
+        let by_term = |term: i64| ("{terms}", "term", term.into());
+        let by_id = |id: &str| ("{events}", "id_term", key::id_term(id).into());
+        if let Some(id) = &self.id {
+            return vec![by_id(id), by_term(key::provider_id_term(id))];
+        }
+        if let Some((pointer, value)) = self.fields.first() {
+            return vec![by_term(key::field_term(pointer, value))];
+        }
+        if let Some(name) = &self.key {
+            let of_group = key::group_value(name)
+                .into_iter()
+                .flat_map(|value| [by_term(key::key_term(value)), by_id(value)]);
+            return of_group.chain([by_term(key::key_term(name))]).collect();
+        }
+        let (state, source) = (self.state.map(State::name), self.qualified_source());
+        let candidates = [
+            (
+                "{states}",
+                "state",
+                state.filter(|_| self.state != Some(State::Delivered)),
+            ),
+            ("{events}", "source", source.as_deref()),
+            ("{events}", "tenant", self.tenant.as_deref()),
+            ("{states}", "destination", self.destination.as_deref()),
+            (
+                "{events}",
+                "kind",
+                self.kind.as_deref().filter(|kind| !kind.ends_with('*')),
+            ),
+            ("{states}", "state", state),
+        ];
+        Vec::from_iter(
+            candidates
+                .into_iter()
+                .find_map(|(table, column, value)| Some((table, column, value?.into()))),
+        )
+    }
+
+    /// Returns the conditions on the row `e` of the events, and adds their parameters.
+    ///
+    /// Conditions on other tables are scalar subqueries, which no planner turns into a join.
+    fn conditions(&self, parameters: &mut Vec<Value>) -> String {
+        let mut sql = String::new();
+        let mut add = |condition: &str, values: &[Value]| {
+            let mut condition = condition.to_owned();
+            for (value, placeholder) in values.iter().zip(["$a", "$b"]) {
+                parameters.push(value.clone());
+                condition = condition.replace(placeholder, &format!("${}", parameters.len()));
+            }
+            let _ = write!(sql, " AND ({condition})");
+        };
+        if let Some(tenant) = self.tenant.as_deref() {
+            add("e.tenant = $a", &[tenant.into()]);
+        }
+        match self.source.as_deref() {
+            Some(source) if source.contains('/') => add("e.source = $a", &[source.into()]),
+            Some(source) => add("e.source = e.tenant || '/' || $a", &[source.into()]),
+            None => {}
+        }
+        match self
+            .kind
+            .as_deref()
+            .map(|kind| kind.strip_suffix('*').ok_or(kind))
+        {
+            Some(Ok(prefix)) => add("substr(e.kind, 1, length($a)) = $a", &[prefix.into()]),
+            Some(Err(kind)) => add("e.kind = $a", &[kind.into()]),
+            None => {}
+        }
+        match self.id.as_deref() {
+            Some(id) if key::base_id(id) == id => add(
+                "e.id_term = $a OR e.provider_id = $b",
+                &[key::id_term(id).into(), id.into()],
+            ),
+            Some(id) => add("e.id = $a OR e.provider_id = $a", &[id.into()]),
+            None => {}
+        }
+        if let Some(name) = self.key.as_deref() {
+            add("e.subject = $a OR e.message_group = $a", &[name.into()]);
+        }
+        for (pointer, value) in &self.fields {
+            add(
+                "(SELECT 1 FROM {terms} t WHERE t.term = $a AND t.event = e.event) = 1",
+                &[key::field_term(pointer, value).into()],
+            );
+        }
+        let in_states = |condition| {
+            format!(
+                "(SELECT 1 FROM {{states}} s WHERE s.event = e.event AND {condition} LIMIT 1) = 1"
+            )
+        };
+        match (self.state.map(State::name), self.destination.as_deref()) {
+            (Some(state), Some(name)) => add(
+                &in_states("s.state = $a AND s.destination = $b"),
+                &[state.into(), name.into()],
+            ),
+            (Some(state), None) => add(&in_states("s.state = $a"), &[state.into()]),
+            (None, Some(name)) => add(&in_states("s.destination = $a"), &[name.into()]),
+            (None, None) => {}
+        }
+        sql
+    }
+}
+
+/// One page's search.
+pub(super) struct Search<'a> {
+    pub filter: &'a Filter,
+    pub order: Order,
+    pub after: Option<Uuid>,
+    pub limit: usize,
+    /// Whether to include the messages that [`IS_NO_COPY`] excludes.
+    pub has_copies: bool,
+}
+
+impl Search<'_> {
+    /// Returns the keys between which the events are. Neither is included.
+    fn range(&self) -> (Uuid, Uuid) {
+        let low = Uuid::from_u128(
+            key::first_at(self.filter.since.unwrap_or(0))
+                .as_u128()
+                .saturating_sub(1),
+        );
+        let high = self.filter.until.map_or(Uuid::max(), key::first_at);
+        match (self.after, self.order) {
+            (None, _) => (low, high),
+            (Some(after), Order::NewestFirst) => (low, high.min(after)),
+            (Some(after), Order::OldestFirst) => (low.max(after), high),
+        }
+    }
+
+    fn statement(&self, entry: Option<IndexEntry>) -> (String, Vec<Value>) {
+        let (low, high) = self.range();
+        let mut parameters = vec![low.into(), high.into()];
+        let (table, indexed) =
+            entry.map_or(("{events}", String::new()), |(table, column, value)| {
+                parameters.push(value);
+                (table, format!("d.{column} = $3 AND"))
+            });
+        let mut conditions = self.filter.conditions(&mut parameters);
+        if !self.has_copies {
+            conditions.extend([" AND ", IS_NO_COPY]);
+        }
+        let (direction, limit) = (
+            if self.order == Order::NewestFirst {
+                "DESC"
+            } else {
+                "ASC"
+            },
+            self.limit,
+        );
+        let sql = format!(
+            "SELECT DISTINCT d.event FROM {table} d WHERE {indexed} d.event > $1 AND d.event < $2
+             AND (SELECT 1 FROM {{events}} e WHERE e.event = d.event {conditions}) = 1 ORDER BY d.event {direction} LIMIT {limit}"
+        );
+        (sql, parameters)
+    }
+
+    pub fn run(
+        &self,
+        database: &mut dyn Database,
+        partitions: &Partitions,
+    ) -> Result<Vec<EventSummary>> {
+        let mut statements: Vec<_> = self
+            .filter
+            .index_entries()
+            .into_iter()
+            .map(|entry| self.statement(Some(entry)))
+            .collect();
+        if statements.is_empty() {
+            statements.push(self.statement(None));
+        }
+        let ((low, high), mut events) = (self.range(), Vec::new());
+        for partition in self.ordered(partitions.between(low, high).to_vec()) {
+            let mut keys = Vec::new();
+            for (sql, parameters) in &statements {
+                for row in database.query(partition.scope(), sql, parameters)? {
+                    keys.push(row.key(0)?);
+                }
+            }
+            keys.sort_unstable();
+            keys.dedup();
+            let mut keys = self.ordered(keys);
+            keys.truncate(self.limit - events.len());
+            events.extend(self.ordered(summaries(database, partition.scope(), &keys)?));
+            if events.len() == self.limit {
+                break;
+            }
+        }
+        Ok(events)
+    }
+
+    /// Puts a list that has its oldest item first in the search's order.
+    fn ordered<T>(&self, mut items: Vec<T>) -> Vec<T> {
+        if self.order == Order::NewestFirst {
+            items.reverse();
+        }
+        items
+    }
+}
+
+fn summary(row: &Row) -> Result<EventSummary> {
+    let optional = |column| {
+        row.text(column)
+            .map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()))
+    };
+    let (delivery, id) = (row.key(0)?, row.text(5)?);
+    Ok(EventSummary {
+        delivery,
+        received_at: key::time(delivery),
+        queued_at: Some(row.unsigned(1)?).filter(|at| *at != 0),
+        body_bytes: row.unsigned(2)?,
+        source: row.text(3)?.to_owned(),
+        kind: row.text(4)?.to_owned(),
+        id: id.to_owned(),
+        provider_id: optional(6)?.unwrap_or_else(|| key::base_id(id).to_owned()),
+        key: optional(7)?,
+        group: row.text(8)?.to_owned(),
+        effect: row.text(9)?.to_owned(),
+        // The last of all states, which any stored one replaces.
+        state: State::Rerouted,
+        destinations: BTreeMap::new(),
+    })
+}
+
+/// Reads the events with these keys from a partition, oldest first.
+pub(super) fn summaries(
+    database: &mut dyn Database,
+    scope: Scope,
+    keys: &[Uuid],
+) -> Result<Vec<EventSummary>> {
+    if keys.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (list, keys) = (
+        parameter_list(keys.len()),
+        keys.iter().map(|key| Value::from(*key)).collect::<Vec<_>>(),
+    );
+    let sql = format!(
+        "SELECT event, queued_at, body_bytes, source, kind, id, provider_id, subject, message_group, effect
+         FROM {{events}} WHERE event IN ({list})"
+    );
+    let mut events = BTreeMap::new();
+    for row in database.query(scope, &sql, &keys)? {
+        events.insert(row.key(0)?, summary(&row)?);
+    }
+    for row in database.query(
+        scope,
+        &format!("SELECT event, destination, state FROM {{states}} WHERE event IN ({list})"),
+        &keys,
+    )? {
+        let (destination, state) = (
+            row.text(1)?,
+            row.text(2)?.parse().map_err(|_| HistoryError::Damaged)?,
+        );
+        if let Some(event) = events.get_mut(&row.key(0)?) {
+            event.state = event.state.min(state);
+            event
+                .destinations
+                .extend((!destination.is_empty()).then(|| (destination.to_owned(), state)));
+        }
+    }
+    Ok(events.into_values().collect())
+}
+
+impl HistoryStore {
+    /// Returns up to `limit` matching events that follow the event whose delivery is `after`. `limit` is at least 1, and
+    /// at most [`MAX_PAGE`].
+    pub fn search(
+        &mut self,
+        filter: &Filter,
+        order: Order,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> Result<Page> {
+        let limit = limit.clamp(1, MAX_PAGE);
+        let search = Search {
+            filter,
+            order,
+            after,
+            limit: limit + 1,
+            has_copies: false,
+        };
+        self.transact(Access::Read, |database, partitions| {
+            let mut events = search.run(database, partitions)?;
+            let next = events.get(limit).map(|_| events[limit - 1].delivery);
+            events.truncate(limit);
+            let (low, high) = match (search.range(), next, order) {
+                (range, None, _) => range,
+                ((_, high), Some(next), Order::NewestFirst) => (next, high),
+                ((low, _), Some(next), Order::OldestFirst) => (low, next),
+            };
+            let gaps = gaps::overlapping(database, key::time(low), key::time(high))?;
+            Ok(Page { events, next, gaps })
+        })
+    }
+}

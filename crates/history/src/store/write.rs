@@ -1,0 +1,277 @@
+//! Writes a batch of records. Writing a record again changes nothing.
+//!
+//! Rows are written in the order of their keys, so that the transactions of several processes do not deadlock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hookgate_message::{METADATA_ONLY, Received};
+use uuid::Uuid;
+
+use super::HistoryStore;
+use super::erase::Erasures;
+use crate::database::{Access, Database, Row, Scope, row};
+use crate::error::{HistoryError, Result};
+use crate::record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
+use crate::{key, payload};
+
+const SET_QUEUED_AT: &str = "
+    INSERT INTO {events} AS e {values} ON CONFLICT (event) DO UPDATE SET queued_at = excluded.queued_at WHERE e.queued_at = 0";
+
+const UPSERT_STATE: &str = "
+    INSERT INTO {states} AS s {values}
+    ON CONFLICT (event, destination) DO UPDATE SET state = excluded.state, changed_at = excluded.changed_at
+    WHERE s.state <> 'delivered' AND (excluded.changed_at >= s.changed_at OR excluded.state = 'delivered')";
+
+/// The records of one partition.
+#[derive(Default)]
+struct Batch<'a> {
+    events: BTreeMap<Uuid, (&'a EventRecord, &'a Received<'a>)>,
+    terms: BTreeSet<(i64, Uuid)>,
+    /// The latest state of each event at each destination, with its time.
+    states: BTreeMap<(Uuid, &'a str), (State, u64)>,
+    /// The events whose state for all destinations is replaced by states for single ones.
+    routed: BTreeSet<Uuid>,
+    /// The events that were dropped for all destinations.
+    dropped: BTreeSet<Uuid>,
+    steps: Vec<Row>,
+    deliveries: Vec<Row>,
+}
+
+/// Returns the provider's id, unless the `ce-id` starts with it.
+fn other_provider_id<'a>(event: &'a Received<'_>) -> Option<&'a str> {
+    event
+        .context
+        .id
+        .as_deref()
+        .filter(|id| *id != key::base_id(event.id))
+}
+
+fn tenant_of(delivery: &DeliveryRecord) -> &str {
+    delivery.source.split('/').next().unwrap_or_default()
+}
+
+fn event_row(key: Uuid, record: &EventRecord, event: &Received<'_>) -> Row {
+    row![
+        key,
+        key::id_term(event.id),
+        record.queued_at,
+        event.body.len() as u64,
+        event.tenant,
+        &*format!("{}/{}", event.tenant, event.source),
+        event.kind,
+        event.id,
+        other_provider_id(event).unwrap_or_default(),
+        event.subject.unwrap_or_default(),
+        event.group,
+        &*event.effect(),
+    ]
+}
+
+impl<'a> Batch<'a> {
+    fn add_event(&mut self, key: Uuid, record: &'a EventRecord, event: &'a Received<'a>) {
+        let known = self.events.entry(key).or_insert((record, event));
+        if known.0.queued_at == 0 {
+            *known = (record, event);
+        }
+        // A search derives the term of any other group from the group's name.
+        let has_own_term = key::group_value(event.group)
+            .is_none_or(|value| Some(value) != event.subject && value != event.id);
+        let keys = event
+            .subject
+            .into_iter()
+            .chain(has_own_term.then_some(event.group))
+            .map(key::key_term);
+        let fields = record
+            .fields
+            .iter()
+            .map(|(pointer, value)| key::field_term(pointer, value));
+        let terms = keys
+            .chain(other_provider_id(event).map(key::provider_id_term))
+            .chain(fields);
+        self.terms.extend(terms.map(|term| (term, key)));
+    }
+
+    fn add_step(&mut self, event: Uuid, at: u64, serial: u32, step: &'a Step) {
+        // A latency of 0 means that the step is not an attempt.
+        let latency = step.latency.map_or(0, |latency| {
+            u64::try_from(latency.as_micros())
+                .unwrap_or(u64::MAX)
+                .max(1)
+        });
+        self.steps.push(row![
+            event,
+            at,
+            i64::from(serial),
+            i64::from(step.status.unwrap_or(0)),
+            latency,
+            step.kind.name(),
+            &*step.destination,
+            step.detail.clone().into_bytes(),
+        ]);
+        if !step.destination.is_empty() {
+            self.routed.insert(event);
+            self.states.remove(&(event, ""));
+        } else if step.kind == StepKind::Dropped {
+            self.dropped.insert(event);
+        }
+        let state = self
+            .states
+            .entry((event, &step.destination))
+            .or_insert((State::Queued, at));
+        if state.0 != State::Delivered {
+            *state = (step.kind.state(), at);
+        }
+    }
+
+    fn add_delivery(&mut self, record: &DeliveryRecord) {
+        self.deliveries.push(row![
+            record.delivery,
+            key::id_term(&record.id),
+            i64::from(record.status),
+            tenant_of(record),
+            &*record.source,
+            &*record.id,
+            record.rejection.clone(),
+        ]);
+    }
+
+    fn write(mut self, database: &mut dyn Database, scope: Scope) -> Result<()> {
+        let events = self
+            .events
+            .iter()
+            .map(|(key, (record, event))| event_row(*key, record, event));
+        let mut payloads = Vec::new();
+        for key in database.insert_new(
+            scope,
+            &(
+                "INSERT INTO {events} {values} ON CONFLICT DO NOTHING",
+                events.collect(),
+            ),
+        )? {
+            let (record, event) = self.events.remove(&key).ok_or(HistoryError::Damaged)?;
+            if !event.context.has_flag(METADATA_ONLY) {
+                payloads.push(row![key, payload::encode(&record.message, &event.body)]);
+            }
+            if !self.routed.contains(&key) {
+                self.states.entry((key, "")).or_insert((State::Queued, 0));
+            }
+        }
+        // The gateway knows the time of queueing, but a worker may have recorded the event first.
+        let known = self
+            .events
+            .iter()
+            .filter(|(_, (record, _))| record.queued_at != 0);
+        let known = known.map(|(key, (record, event))| event_row(*key, record, event));
+        let dropped = self.dropped.into_iter().map(|event| row![event]);
+        let states = self
+            .states
+            .into_iter()
+            .map(|((event, destination), (state, at))| row![event, destination, state.name(), at]);
+        let terms = self
+            .terms
+            .into_iter()
+            .map(|(term, event)| row![term, event]);
+        let routed = self.routed.into_iter().map(|event| row![event]);
+        database.write(
+            scope,
+            &[
+ (SET_QUEUED_AT, known.collect()),
+                (
+                    "INSERT INTO {payloads} {values} ON CONFLICT DO NOTHING",
+                    payloads,
+                ),
+                (
+                    "INSERT INTO {terms} {values} ON CONFLICT DO NOTHING",
+                    terms.collect(),
+                ),
+                (
+                    "DELETE FROM {states} WHERE event {key} AND destination = ''",
+                    routed.collect(),
+                ),
+                (UPSERT_STATE, states.collect()),
+                ("UPDATE {states} SET state = 'dropped' WHERE event {key} AND state IN ('waiting', 'parked')", dropped.collect()),
+                (
+                    "INSERT INTO {steps} {values} ON CONFLICT DO NOTHING",
+                    self.steps,
+                ),
+                (
+                    "INSERT INTO {deliveries} {values} ON CONFLICT DO NOTHING",
+                    self.deliveries,
+                ),
+            ],
+        )
+    }
+}
+
+/// A record with its key and its tenant. An event's message has been parsed.
+struct KeyedRecord<'a> {
+    key: Uuid,
+    tenant: &'a str,
+    record: &'a Record,
+    event: Option<Received<'a>>,
+}
+
+impl<'a> KeyedRecord<'a> {
+    /// Returns `None` for a message that is not in the gateway's format.
+    fn of(record: &'a Record) -> Option<Self> {
+        let (key, tenant, event) = match record {
+            Record::Event(event) => {
+                let event = Received::read(&event.message).ok()?;
+                (key::of(&event.context), event.tenant, Some(event))
+            }
+            Record::Delivery(delivery) => (delivery.delivery, tenant_of(delivery), None),
+            Record::Step { event, tenant, .. } => (*event, tenant.as_str(), None),
+        };
+        Some(Self {
+            key,
+            tenant,
+            record,
+            event,
+        })
+    }
+}
+
+impl HistoryStore {
+    /// Stores records, except those that have been erased or whose partition has been removed.
+    pub fn write(&mut self, records: &[Record]) -> Result<()> {
+        let records: Vec<_> = records.iter().filter_map(KeyedRecord::of).collect();
+        let keys = || records.iter().map(|record| record.key);
+        let Some((lowest, highest)) = keys().min().zip(keys().max()) else {
+            return Ok(());
+        };
+        self.database.check_space()?;
+        self.transact(Access::Write, |database, partitions| {
+            let erasures = Erasures::read(database, lowest, highest)?;
+            let mut batches = BTreeMap::<i64, Batch<'_>>::new();
+            for KeyedRecord {
+                key,
+                tenant,
+                record,
+                event,
+            } in &records
+            {
+                let Some(partition) = partitions
+                    .of(*key)
+                    .filter(|_| !erasures.covers(tenant, *key))
+                else {
+                    continue;
+                };
+                let batch = batches.entry(partition.id).or_default();
+                match (record, event) {
+                    (Record::Event(record), Some(event)) => batch.add_event(*key, record, event),
+                    (Record::Event(_), None) => {}
+                    (Record::Delivery(record), _) => batch.add_delivery(record),
+                    (
+                        Record::Step {
+                            at, serial, step, ..
+                        },
+                        _,
+                    ) => batch.add_step(*key, *at, *serial, step),
+                }
+            }
+            batches
+                .into_iter()
+                .try_for_each(|(id, batch)| batch.write(database, Scope::Partition(id)))
+        })
+    }
+}

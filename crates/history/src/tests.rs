@@ -1,0 +1,240 @@
+//! The contract that both stores pass, and the tests of the recorder. This file contains their setup.
+
+mod recorder;
+mod retention;
+mod search;
+mod timeline;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_message::{Encoding, Message, attribute};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use uuid::Uuid;
+
+use crate::*;
+
+/// The time at which the tests begin.
+const START: u64 = 1_800_000_000_000;
+
+const DAY: u64 = 86_400_000;
+
+const RETENTION: Retention = Retention {
+    max_age: Duration::from_hours(30 * 24),
+    max_size: 1 << 30,
+};
+
+/// A place for a store, which does not exist yet.
+struct Site {
+    location: Location,
+    _directory: Option<TempDir>,
+}
+
+impl Site {
+    fn sqlite() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        Self {
+            location: Location::Directory(directory.path().join("history")),
+            _directory: Some(directory),
+        }
+    }
+
+    fn postgres() -> Self {
+        Self::at(Postgres::shared().url("postgres"))
+    }
+
+    fn at(url: String) -> Self {
+        let connect = move || -> Connecting {
+            let url = url.clone();
+            Box::pin(async move {
+                let (client, socket) = tokio_postgres::connect(&url, tokio_postgres::NoTls)
+                    .await
+                    .map_err(|error| error.to_string())?;
+                tokio::spawn(socket);
+                Ok(client)
+            })
+        };
+        let schema = format!("history_{}", fastrand::u64(..));
+        Self {
+            location: Location::Postgres {
+                schema,
+                connect: Arc::new(connect),
+            },
+            _directory: None,
+        }
+    }
+
+    fn store(&self) -> HistoryStore {
+        let mut store = HistoryStore::create(&self.location).unwrap();
+        store.maintain(RETENTION, START).unwrap();
+        store
+    }
+}
+
+/// Defines a module with one test for each store.
+macro_rules! contract {
+    ($(fn $name:ident($site:ident) $body:block)*) => {$(
+        fn $name($site: &Site) $body
+
+        mod $name {
+            #[test]
+            fn sqlite() {
+                super::$name(&super::Site::sqlite());
+            }
+
+            #[test]
+            fn postgres() {
+                super::$name(&super::Site::postgres());
+            }
+        }
+    )*};
+}
+use contract;
+
+fn delivery_at(time: u64) -> Uuid {
+    uuid::Builder::from_unix_timestamp_millis(time, &std::array::from_fn(|_| fastrand::u8(..)))
+        .into_uuid()
+}
+
+/// An event of the tests, whose fields can be changed before it is recorded.
+#[derive(Clone)]
+struct Sample {
+    delivery: Uuid,
+    source: &'static str,
+    kind: &'static str,
+    id: String,
+    key: Option<&'static str>,
+    body: Vec<u8>,
+    /// Further keys of the attribute `hookgate`.
+    context: Value,
+    fields: Vec<(String, String)>,
+}
+
+impl Sample {
+    /// Creates an event that arrived `after` milliseconds after [`START`].
+    fn new(id: &str, after: u64) -> Self {
+        Self {
+            delivery: delivery_at(START + after),
+            source: "acme/orders",
+            kind: "shop.paid",
+            id: id.into(),
+            key: None,
+            body: format!("the body of {id}").into(),
+            context: json!({}),
+            fields: Vec::new(),
+        }
+    }
+
+    fn message(&self) -> Message {
+        let (body, encoding) = Encoding::encode(self.body.clone().into());
+        let mut context = json!({
+            "v": 1, "encoding": encoding, "received_at": key::time(self.delivery), "delivery": self.delivery, "generation": 0,
+            "plugin": { "name": "shop", "version": "1" }, "effect": format!("{} {}", self.source, self.id),
+        });
+        context
+            .as_object_mut()
+            .unwrap()
+            .extend(self.context.as_object().unwrap().clone());
+        let attributes = [
+            (attribute::ID, self.id.clone()),
+            (attribute::SOURCE, format!("/{}", self.source)),
+            (attribute::TYPE, self.kind.into()),
+            (attribute::TIME, "2027-01-15T08:00:00Z".into()),
+            (attribute::HOOKGATE, context.to_string()),
+        ];
+        let attributes = attributes
+            .into_iter()
+            .chain(self.key.map(|key| (attribute::SUBJECT, key.into())));
+        Message {
+            deduplication_id: "d".into(),
+            group_id: format!(
+                "{}.{}",
+                self.source.replace('/', "."),
+                self.key.unwrap_or(&self.id)
+            ),
+            attributes: attributes
+                .map(|(name, value)| (name.into(), value))
+                .collect(),
+            body,
+        }
+    }
+
+    fn event(&self) -> EventRecord {
+        EventRecord {
+            message: self.message(),
+            queued_at: key::time(self.delivery) + 1,
+            fields: self.fields.clone(),
+        }
+    }
+
+    fn record(&self) -> Record {
+        Record::Event(self.event())
+    }
+
+    /// Returns a step that happened `after` milliseconds after the event's arrival.
+    fn step(&self, after: u32, kind: StepKind, destination: &str, detail: &str) -> Record {
+        Record::Step {
+            event: self.delivery,
+            tenant: self.source.split('/').next().unwrap().into(),
+            at: key::time(self.delivery) + u64::from(after),
+            serial: after,
+            step: Step::new(kind, destination, detail),
+        }
+    }
+
+    /// Returns another delivery of the event: a duplicate if `status` is 0, and otherwise a rejection.
+    fn again(&self, after: u64, status: u16) -> DeliveryRecord {
+        let rejection = json!({ "kind": "overloaded", "reason": "too many", "after": after })
+            .to_string()
+            .into();
+        DeliveryRecord {
+            delivery: delivery_at(START + after),
+            source: self.source.into(),
+            id: self.id.clone(),
+            status,
+            rejection: if status == 0 { Vec::new() } else { rejection },
+        }
+    }
+}
+
+/// Returns the ids of all matching events, oldest first.
+fn ids(store: &mut HistoryStore, filter: &Filter) -> Vec<String> {
+    let page = store
+        .search(filter, Order::OldestFirst, None, MAX_PAGE)
+        .unwrap();
+    page.events.into_iter().map(|event| event.id).collect()
+}
+
+fn timelines(store: &mut HistoryStore, id: &str) -> Vec<Timeline> {
+    store.timelines(id, &Filter::default(), 100).unwrap().0
+}
+
+contract! {
+    fn a_store_is_created_only_by_a_recorder(site) {
+        HistoryStore::check(&site.location).unwrap();
+        assert!(matches!(HistoryStore::open(&site.location), Err(HistoryError::Missing(_))));
+        site.store().write(&[Sample::new("a", 0).record()]).unwrap();
+        HistoryStore::check(&site.location).unwrap();
+        assert_eq!(ids(&mut HistoryStore::open(&site.location).unwrap(), &Filter::default()), ["a"]);
+    }
+
+    fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
+        let mut store = site.store();
+        store.execute("INSERT INTO {schema_versions} VALUES (2, 1)");
+        HistoryStore::create(&site.location).unwrap();
+        store.execute("INSERT INTO {schema_versions} VALUES (3, 3)");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 3, supported: 1 })));
+    }
+}
+
+#[test]
+fn a_transaction_pooler_works() {
+    let pooler = Postgres::shared().pooler().unwrap();
+    let mut store = Site::at(pooler.url("postgres")).store();
+    for n in 0..5 {
+        store.write(&[Sample::new("a", n).record()]).unwrap();
+    }
+    assert_eq!(ids(&mut store, &Filter::default()).len(), 5);
+}

@@ -1,0 +1,97 @@
+//! Tests the recorder while its store works, is locked and is unavailable.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use futures_util::FutureExt as _;
+use hookgate_process::clock::ManualClock;
+use tokio::runtime::{Builder, Runtime};
+
+use super::*;
+
+fn recorder(location: &Location) -> (Recorder, Runtime) {
+    let recorder = Recorder::new(ManualClock::at(START + 5000), RecorderMetrics::default());
+    recorder.configure(Some(HistorySettings {
+        location: location.clone(),
+        retention: RETENTION,
+    }));
+    (
+        recorder,
+        Builder::new_current_thread().enable_time().build().unwrap(),
+    )
+}
+
+/// Polls until the store has `count` events and a gap, and returns the gap.
+fn gap_after_recovery(site: &Site, runtime: &Runtime, count: usize) -> Gap {
+    for _ in 0..1500 {
+        let page = HistoryStore::open(&site.location).and_then(|mut store| {
+            store.search(&Filter::default(), Order::NewestFirst, None, MAX_PAGE)
+        });
+        match page
+            .as_ref()
+            .map(|page| (page.events.len(), &page.gaps[..]))
+        {
+            Ok((found, [gap])) if found == count => return *gap,
+            _ => runtime.block_on(async { tokio::time::sleep(Duration::from_millis(20)).await }),
+        }
+    }
+    panic!("the store does not have {count} events and one gap");
+}
+
+contract! {
+    fn closing_stores_the_remaining_records(site) {
+        let mut store = site.store();
+        let (recorder, runtime) = recorder(&site.location);
+        recorder.event(Sample::new("a", 0).event());
+        runtime.block_on(recorder.close());
+        assert_eq!(ids(&mut store, &Filter::default()), ["a"]);
+    }
+
+    fn only_one_flush_waits_for_a_locked_store_and_nothing_is_lost(site) {
+        let lock = site.store().lock();
+        let (recorder, runtime) = recorder(&site.location);
+        recorder.event(Sample::new("a", 0).event());
+        runtime.block_on(recorder.flush());
+        recorder.event(Sample::new("b", 1).event());
+        assert!(recorder.flush().now_or_never().is_some());
+        drop(lock);
+        assert_eq!(gap_after_recovery(site, &runtime, 2).lost, 0);
+    }
+}
+
+#[test]
+fn records_beyond_the_buffer_are_counted_in_a_gap_that_covers_them() {
+    let (site, is_up) = (Site::postgres(), Arc::new(AtomicBool::new(false)));
+    let Location::Postgres { schema, connect } = site.location.clone() else {
+        unreachable!()
+    };
+    let switch = Arc::clone(&is_up);
+    let connect = move || {
+        if switch.load(Relaxed) {
+            connect()
+        } else {
+            Box::pin(async { Err("down".to_owned()) })
+        }
+    };
+    let (recorder, runtime) = recorder(&Location::Postgres {
+        schema,
+        connect: Arc::new(connect),
+    });
+    recorder.event(Sample::new("early", 0).event());
+    runtime.block_on(recorder.flush());
+    recorder.event(
+        Sample {
+            body: vec![b'x'; 33 << 20],
+            ..Sample::new("too much", 7)
+        }
+        .event(),
+    );
+    is_up.store(true, Relaxed);
+    assert_eq!(
+        gap_after_recovery(&site, &runtime, 1),
+        Gap {
+            from: START + 7,
+            to: START + 5000,
+            lost: 1
+        }
+    );
+}

@@ -1,0 +1,79 @@
+//! Tests the limits on age and size, and backups.
+
+use super::*;
+
+fn large(n: u64, random: &mut fastrand::Rng) -> Record {
+    Sample {
+        body: std::iter::repeat_with(|| random.u8(..))
+            .take(400_000)
+            .collect(),
+        ..Sample::new(&n.to_string(), n)
+    }
+    .record()
+}
+
+contract! {
+    fn an_event_is_removed_within_a_thirtieth_of_the_period_after_it_expires(site) {
+        let (mut store, mut reader) = (site.store(), site.store());
+        let first = Sample::new("0", 0);
+        store.write_gap(1, Gap { from: START, to: START, lost: 1 }).unwrap();
+        for day in 0..34 {
+            store.write(&[Sample::new(&day.to_string(), day * DAY).record()]).unwrap();
+            store.maintain(RETENTION, START + day * DAY + DAY / 2).unwrap();
+        }
+        store.write(&[first.record()]).unwrap();
+        let oldest: u64 = ids(&mut reader, &Filter::default())[0].parse().unwrap();
+        assert!((3..=4).contains(&oldest) && reader.gaps(0, u64::MAX).unwrap().is_empty(), "{oldest}");
+        // The gateway was stopped for longer than the period.
+        let result = store.maintain(RETENTION, START + 90 * DAY).unwrap();
+        assert!(ids(&mut reader, &Filter::default()).is_empty() && result.removed_early == 0);
+    }
+
+    fn the_oldest_events_make_room_below_the_maximum_size(site) {
+        let (retention, mut random) = (Retention { max_size: 4 << 20, ..RETENTION }, fastrand::Rng::with_seed(1));
+        let (mut store, mut removed) = (site.store(), 0);
+        for n in 0..20 {
+            store.write(&[large(n, &mut random)]).unwrap();
+            let result = store.maintain(retention, START + n).unwrap();
+            assert!(result.size <= retention.max_size);
+            removed += result.removed_early;
+        }
+        let kept = ids(&mut store, &Filter::default());
+        assert!(kept.len() >= 5 && kept.len() as u64 + removed == 20 && kept.last().unwrap() == "19", "{kept:?}");
+        drop(store);
+        let files = site.location.directory().into_iter().flat_map(|directory| std::fs::read_dir(directory).unwrap());
+        assert!(files.map(|file| file.unwrap().metadata().unwrap().len()).sum::<u64>() < retention.max_size + (256 << 10));
+    }
+
+    fn recording_and_retention_continue_after_a_clock_was_far_ahead(site) {
+        let mut store = site.store();
+        store.write(&[Sample::new("future", 900 * DAY).record()]).unwrap();
+        store.maintain(RETENTION, START + 999 * DAY).unwrap();
+        store.maintain(RETENTION, START).unwrap();
+        store.write(&[Sample::new("now", 1).record()]).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["now"]);
+        store.maintain(RETENTION, START + 31 * DAY).unwrap();
+        assert!(ids(&mut store, &Filter::default()).is_empty());
+    }
+}
+
+#[test]
+fn a_backup_of_a_store_in_use_can_be_read_and_written() {
+    let (original, copy) = (Site::sqlite(), Site::sqlite());
+    let mut store = original.store();
+    store.write(&[Sample::new("a", 0).record()]).unwrap();
+    store.maintain(RETENTION, START + 2 * DAY).unwrap();
+    store.write(&[Sample::new("b", 1).record()]).unwrap();
+    let _writer = store.lock();
+    assert_eq!(
+        back_up(
+            original.location.directory().unwrap(),
+            copy.location.directory().unwrap()
+        )
+        .unwrap(),
+        2
+    );
+    let mut restored = copy.store();
+    restored.write(&[Sample::new("c", 2).record()]).unwrap();
+    assert_eq!(ids(&mut restored, &Filter::default()), ["a", "b", "c"]);
+}

@@ -1,0 +1,267 @@
+//! `hookgate history`: searches, shows and erases past events. The commands open the store themselves.
+//!
+//! Any text printed here may come from an untrusted sender and must be escaped.
+
+mod search;
+mod show;
+
+use std::io::{self, Write};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use clap::{Args, Subcommand};
+use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
+use hookgate_message::escape;
+use hookgate_process::clock::{Clock as _, SystemClock};
+
+use super::admin_client::{AdminClientError, exit_code, running_history};
+use super::{ConfigFile, help};
+use crate::config::problem::KeyPath;
+use crate::config::{Problem, Problems};
+
+/// The maximum number of timelines that `show` prints.
+const MAX_TIMELINES: usize = 20;
+
+/// The maximum number of gaps that are printed as text.
+const MAX_GAPS: usize = 5;
+
+/// The interval between progress lines.
+const PROGRESS: Duration = Duration::from_secs(2);
+
+/// The subcommands of `history`.
+#[derive(Debug, Subcommand)]
+pub enum HistoryCommand {
+    /// List the events that match all given filters, newest first
+    #[command(after_help = help::HISTORY_SEARCH)]
+    Search(Box<search::SearchCommand>),
+    /// Print an event's timeline and its request
+    #[command(after_help = help::HISTORY_SHOW)]
+    Show {
+        /// The provider's id, the ce-id, or the id of one of the event's deliveries
+        #[arg(value_parser = trimmed)]
+        id: String,
+        #[command(flatten)]
+        within: SourceFilter,
+        /// Print one JSON object with `timelines` and `total`
+        #[arg(long)]
+        json: bool,
+    },
+    /// Erase one event, or everything about a tenant. This does not stop the delivery of any event
+    #[command(after_help = help::HISTORY_ERASE)]
+    Erase {
+        /// The provider's id, the ce-id, or the id of one of the event's deliveries
+        #[arg(value_parser = trimmed, required_unless_present = "all")]
+        id: Option<String>,
+        #[command(flatten)]
+        within: SourceFilter,
+        /// Erase all events, duplicates and rejections of the tenant
+        #[arg(long, requires = "tenant", conflicts_with_all = ["id", "source"])]
+        all: bool,
+    },
+}
+
+/// The arguments that all subcommands have.
+#[derive(Debug, Args)]
+pub struct SourceFilter {
+    /// Only events of this tenant
+    #[arg(long, value_parser = name)]
+    tenant: Option<String>,
+    /// Only events of this source; the tenant may be omitted
+    #[arg(long, value_name = "TENANT/SOURCE", value_parser = name)]
+    source: Option<String>,
+    #[command(flatten)]
+    file: ConfigFile,
+}
+
+fn trimmed(text: &str) -> Result<String, &'static str> {
+    Some(text.trim().to_owned())
+        .filter(|text| !text.is_empty())
+        .ok_or("the value is empty")
+}
+
+fn name(text: &str) -> Result<String, &'static str> {
+    trimmed(&text.trim().trim_matches('/').to_ascii_lowercase())
+}
+
+impl SourceFilter {
+    fn filter(&self) -> Filter {
+        Filter {
+            tenant: self.tenant.clone(),
+            source: self.source.clone(),
+            ..Filter::default()
+        }
+    }
+
+    fn open(&self) -> Result<HistoryStore, AdminClientError> {
+        let Some(settings) =
+            running_history(&self.file.config).map_err(AdminClientError::Config)?
+        else {
+            let mut problems = Problems::of(&self.file.config);
+            let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
+            problems.add(problem.hint("add a [history] section; events are recorded from then on"));
+            return Err(AdminClientError::Config(problems));
+        };
+        Ok(HistoryStore::open(&settings.location)?)
+    }
+}
+
+impl HistoryCommand {
+    /// Returns whether the command runs until its output is closed.
+    pub(super) fn is_endless(&self) -> bool {
+        matches!(self, Self::Search(search) if search.follow)
+    }
+}
+
+/// Runs a `history` subcommand and returns its exit code.
+pub(super) fn run(command: &HistoryCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let result = match command {
+        HistoryCommand::Search(search) => search.run(out, err),
+        HistoryCommand::Show { id, within, json } => show(id, within, *json, out, err),
+        HistoryCommand::Erase {
+            id: Some(id),
+            within,
+            ..
+        } => erase_event(id, within, out, err),
+        HistoryCommand::Erase {
+            id: None, within, ..
+        } => erase_tenant(within, out, err),
+    };
+    exit_code(result, err)
+}
+
+/// Returns the timelines of an id and their total number, or an error if there is none.
+fn find(
+    store: &mut HistoryStore,
+    id: &str,
+    within: &SourceFilter,
+    err: &mut dyn Write,
+) -> Result<(Vec<Timeline>, usize), AdminClientError> {
+    let found = store.timelines(id, &within.filter(), MAX_TIMELINES)?;
+    if !found.0.is_empty() {
+        return Ok(found);
+    }
+    warn_of_gaps(&store.gaps(0, u64::MAX)?, err)?;
+    let hint = match store.start()? {
+        0 => "`hookgate history search` lists the recorded events".to_owned(),
+        start => format!(
+            "events that arrived before {} have been removed",
+            time(start)
+        ),
+    };
+    Err(AdminClientError::Absent(format!(
+        "the history has no event or delivery with the id `{}`\nhint: {hint}",
+        escape::line(id)
+    )))
+}
+
+fn show(
+    id: &str,
+    within: &SourceFilter,
+    json: bool,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (timelines, total) = find(&mut within.open()?, id, within, err)?;
+    if json {
+        let all = serde_json::json!({ "timelines": timelines, "total": total });
+        return Ok(writeln!(out, "{}", escape::lines(&format!("{all:#}")))?);
+    }
+    for (index, timeline) in timelines.iter().enumerate() {
+        if index > 0 {
+            writeln!(out)?;
+        }
+        show::write(timeline, out)?;
+        warn_of_gaps(&timeline.gaps, err)?;
+    }
+    if total > timelines.len() {
+        writeln!(
+            out,
+            "\nthe newest {} of {total} events with this id; to select one, use its delivery id",
+            timelines.len()
+        )?;
+    }
+    Ok(())
+}
+
+fn erase_event(
+    id: &str,
+    within: &SourceFilter,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let mut store = within.open()?;
+    let (timelines, _) = find(&mut store, id, within, err)?;
+    let source = &timelines[0].source;
+    if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
+        let (source, other) = (escape::line(source), escape::line(&other.source));
+        return Err(AdminClientError::Absent(format!(
+            "both {source} and {other} have an event with this id\nhint: select one with `--source`"
+        )));
+    }
+    let own_source = Filter {
+        source: Some(source.clone()),
+        ..Filter::default()
+    };
+    let erased = store.erase_event(id, &own_source, SystemClock.wall_ms())?;
+    Ok(writeln!(out, "erased {}", count(erased, "event"))?)
+}
+
+fn erase_tenant(
+    within: &SourceFilter,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (tenant, mut printed) = (within.tenant.as_deref().unwrap_or_default(), Instant::now());
+    let progress = |erased| {
+        if printed.elapsed() >= PROGRESS {
+            printed = Instant::now();
+            let _ = writeln!(err, "{} erased so far", count(erased, "event"));
+        }
+    };
+    let erased = within
+        .open()?
+        .erase_tenant(tenant, SystemClock.wall_ms(), progress)?;
+    Ok(writeln!(
+        out,
+        "erased {} of {}, and its duplicates and rejections",
+        count(erased, "event"),
+        escape::line(tenant)
+    )?)
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+fn time(ms: u64) -> String {
+    // RFC 3339 ends with the year 9999.
+    humantime::format_rfc3339_millis(
+        UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_999)),
+    )
+    .to_string()
+}
+
+/// Prints the latest gaps.
+fn warn_of_gaps(gaps: &[Gap], err: &mut dyn Write) -> io::Result<()> {
+    let (earlier, latest) = gaps.split_at(gaps.len().saturating_sub(MAX_GAPS));
+    if !earlier.is_empty() {
+        let lost = count(earlier.iter().map(|gap| gap.lost).sum(), "record");
+        writeln!(
+            err,
+            "warning: the history has {} with {lost} lost before the following ones",
+            count(earlier.len() as u64, "gap")
+        )?;
+    }
+    for gap in latest {
+        let effect = match gap.lost {
+            0 => "the store was unavailable, and records were written late".to_owned(),
+            lost => format!("{} could not be written", count(lost, "record")),
+        };
+        writeln!(
+            err,
+            "warning: the history has a gap from {} to {}: {effect}",
+            time(gap.from),
+            time(gap.to)
+        )?;
+    }
+    Ok(())
+}

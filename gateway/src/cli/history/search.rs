@@ -1,0 +1,241 @@
+//! `hookgate history search`: prints one page of matching events, or follows new ones.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use hookgate_consumer::hosted::commands::parse_time;
+use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, Page, State};
+use hookgate_message::escape;
+use hookgate_process::clock::{Clock as _, SystemClock, millis};
+use uuid::Uuid;
+
+use super::{SourceFilter, count, time, trimmed, warn_of_gaps};
+use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::table;
+
+/// The interval at which `--follow` searches.
+const POLL: Duration = Duration::from_millis(500);
+
+/// How long after its arrival `--follow` still finds an event. Records are not written in the order of arrival.
+const LOOK_BACK: Duration = Duration::from_secs(15);
+
+/// Like [`LOOK_BACK`], for filters that an event matches only after a worker has processed it.
+const LOOK_BACK_FOR_STATES: Duration = Duration::from_mins(10);
+
+/// The arguments of `history search`.
+#[derive(Debug, clap::Args)]
+pub struct SearchCommand {
+    #[command(flatten)]
+    within: SourceFilter,
+    /// Only events of this type, such as stripe.invoice.paid; a `*` at the end matches any text
+    #[arg(long = "type", value_name = "TYPE", value_parser = trimmed)]
+    kind: Option<String>,
+    /// Only events with this provider's id or ce-id
+    #[arg(long, value_parser = trimmed)]
+    id: Option<String>,
+    /// Only events with this ordering key, which may also be written as `parked list` prints it
+    #[arg(long, value_parser = trimmed)]
+    key: Option<String>,
+    /// Only events in this state at any destination: queued, waiting, delivered, parked, dropped or rerouted
+    #[arg(long)]
+    state: Option<State>,
+    /// Only events that have reached this destination or its backlog; `--state` then applies to it alone
+    #[arg(long, value_name = "NAME", value_parser = trimmed)]
+    destination: Option<String>,
+    /// Only events that arrived at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<u64>,
+    /// Only events that arrived before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<u64>,
+    /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
+    #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
+    field: Vec<(String, String)>,
+    /// Maximum number of events to show, up to 1000
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: u16,
+    /// Continue after this delivery, which the previous page names
+    #[arg(long, value_name = "DELIVERY")]
+    after: Option<Uuid>,
+    /// Print the events oldest first, and then wait for new ones
+    #[arg(long, conflicts_with_all = ["until", "after"])]
+    pub(super) follow: bool,
+    /// Print one JSON object with `events`, `next` and `gaps`; with --follow, one line for each event
+    #[arg(long)]
+    json: bool,
+}
+
+fn field(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text
+        .split_once('=')
+        .filter(|(pointer, _)| pointer.trim().starts_with('/'));
+    let (pointer, value) = pair.ok_or("write it as /data/object/customer=cus_123")?;
+    Ok((pointer.trim().to_owned(), value.to_owned()))
+}
+
+fn row(event: &EventSummary) -> [String; 7] {
+    let destinations = event
+        .destinations
+        .iter()
+        .map(|(name, state)| match *state == event.state {
+            true => name.clone(),
+            false => format!("{name} ({})", state.name()),
+        });
+    let cells = [
+        &*time(event.received_at),
+        &event.source,
+        &event.kind,
+        &event.provider_id,
+        event.key.as_deref().unwrap_or("-"),
+        event.state.name(),
+        &destinations.collect::<Vec<_>>().join(", "),
+    ];
+    cells.map(escape::line)
+}
+
+fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
+    let rows: Vec<_> = page.events.iter().map(row).collect();
+    if !rows.is_empty() {
+        let titles = [
+            "TIME",
+            "SOURCE",
+            "TYPE",
+            "ID",
+            "KEY",
+            "STATE",
+            "DESTINATIONS",
+        ];
+        table::write(&titles.map(str::to_owned), &rows, out)?;
+    }
+    let more = page
+        .next
+        .map(|next| format!("; for older ones, add `--after {next}`"));
+    writeln!(
+        out,
+        "{}{}",
+        count(rows.len() as u64, "event"),
+        more.unwrap_or_default()
+    )
+}
+
+impl SearchCommand {
+    fn filter(&self) -> Filter {
+        Filter {
+            kind: self.kind.clone(),
+            id: self.id.clone(),
+            key: self.key.clone(),
+            state: self.state,
+            destination: self.destination.clone(),
+            since: self.since,
+            until: self.until,
+            fields: self.field.clone(),
+            ..self.within.filter()
+        }
+    }
+
+    pub(super) fn run(
+        &self,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let mut store = self.within.open()?;
+        let page = store.search(
+            &self.filter(),
+            Order::NewestFirst,
+            self.after,
+            self.limit.into(),
+        )?;
+        if self.follow {
+            return self.follow(&mut store, &page, out, err);
+        }
+        if self.json {
+            return Ok(writeln!(
+                out,
+                "{}",
+                escape::lines(&format!("{:#}", serde_json::json!(page)))
+            )?);
+        }
+        write_page(&page, out)?;
+        if page.events.is_empty() && !self.field.is_empty() {
+            writeln!(
+                err,
+                "hint: `--field` finds only events that arrived while their source named the pointer in `search`"
+            )?;
+        }
+        Ok(warn_of_gaps(&page.gaps, err)?)
+    }
+
+    fn write_line(&self, event: &EventSummary, out: &mut dyn Write) -> io::Result<()> {
+        match self.json {
+            true => writeln!(
+                out,
+                "{}",
+                escape::line(&serde_json::json!(event).to_string())
+            ),
+            false => writeln!(out, "{}", row(event).join("  ").trim_end()),
+        }
+    }
+
+    /// Prints `first`, and then each later event once, when it first matches. Returns only after an error.
+    fn follow(
+        &self,
+        store: &mut HistoryStore,
+        first: &Page,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let waits_for_worker =
+            self.destination.is_some() || self.state.is_some_and(|state| state != State::Queued);
+        let look_back = millis(if waits_for_worker {
+            LOOK_BACK_FOR_STATES
+        } else {
+            LOOK_BACK
+        });
+        let (runtime, mut filter, mut polled_at) =
+            (runtime()?, self.filter(), SystemClock.wall_ms());
+        let (mut printed, mut known_gaps) = (BTreeSet::new(), Vec::<Gap>::new());
+        let mut print = |event: &EventSummary, since: u64, out: &mut dyn Write| {
+            while printed.first().is_some_and(|(at, _)| *at < since) {
+                printed.pop_first();
+            }
+            match printed.insert((event.received_at, event.delivery)) {
+                true => self.write_line(event, out),
+                false => Ok(()),
+            }
+        };
+        first
+            .events
+            .iter()
+            .rev()
+            .try_for_each(|event| print(event, 0, out))?;
+        loop {
+            out.flush()?;
+            runtime.block_on(async { tokio::time::sleep(POLL).await });
+            let since = filter
+                .since
+                .unwrap_or(0)
+                .max(polled_at.saturating_sub(look_back));
+            (filter.since, polled_at) = (Some(since), SystemClock.wall_ms());
+            // The events before the first page are never printed.
+            let mut after = first.next;
+            loop {
+                let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+                page.events
+                    .iter()
+                    .try_for_each(|event| print(event, since, out))?;
+                let new: Vec<_> = page
+                    .gaps
+                    .into_iter()
+                    .filter(|gap| known_gaps.iter().all(|known| known.from != gap.from))
+                    .collect();
+                warn_of_gaps(&new, err)?;
+                known_gaps.extend(new);
+                after = page.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Prints a timeline as text.
+
+use std::io::{self, Write};
+
+use hookgate_consumer::hosted::commands::readable;
+use hookgate_history::{Payload, Timeline, TimelineEntry};
+use hookgate_message::escape;
+
+use super::{count, time};
+use crate::cli::table;
+
+/// The number of characters shown of a response or a reason. `--json` prints all that is stored.
+const MAX_DETAIL: usize = 200;
+
+fn write_field(name: &str, value: &str, out: &mut dyn Write) -> io::Result<()> {
+    match value {
+        "" => Ok(()),
+        value => writeln!(out, "{name:<10}{}", escape::line(value)),
+    }
+}
+
+fn row(entry: &TimelineEntry) -> [String; 4] {
+    let words = entry
+        .detail
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    let cut = words
+        .char_indices()
+        .nth(MAX_DETAIL)
+        .map(|(end, _)| format!("{}…", &words[..end]));
+    let details = [
+        entry.delivery.map(|id| format!("delivery {id}")),
+        entry.status.map(|status| status.to_string()),
+        entry.latency_ms.map(|latency| format!("{latency:.1} ms")),
+        Some(cut.unwrap_or(words)).filter(|words| !words.is_empty()),
+    ];
+    let details = details.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    [
+        &*time(entry.at),
+        &entry.what,
+        entry.destination.as_deref().unwrap_or_default(),
+        &details,
+    ]
+    .map(escape::line)
+}
+
+fn write_payload(payload: &Payload, out: &mut dyn Write) -> io::Result<()> {
+    write_field("request", &payload.request, out)?;
+    write_field("flags", &payload.flags.join(", "), out)?;
+    for (index, (name, value)) in payload.headers.iter().enumerate() {
+        write_field(
+            if index == 0 { "headers" } else { "" },
+            &format!("{name}: {value}"),
+            out,
+        )?;
+    }
+    let (form, text) = readable(&payload.body);
+    write_field(
+        "body",
+        &format!("{} ({form})", count(payload.body.len() as u64, "byte")),
+        out,
+    )?;
+    escape::lines(&text)
+        .lines()
+        .try_for_each(|line| writeln!(out, "  {line}"))
+}
+
+pub(super) fn write(timeline: &Timeline, out: &mut dyn Write) -> io::Result<()> {
+    write_field("source", &timeline.source, out)?;
+    write_field("ce-id", &timeline.id, out)?;
+    match &timeline.event {
+        Some(event) => {
+            if event.provider_id != event.id {
+                write_field("id", &event.provider_id, out)?;
+            }
+            write_field("type", &event.kind, out)?;
+            write_field("key", event.key.as_deref().unwrap_or_default(), out)?;
+            write_field("state", event.state.name(), out)?;
+        }
+        None => write_field(
+            "state",
+            "the history has no delivery that queued this event",
+            out,
+        )?,
+    }
+    writeln!(out)?;
+    let rows: Vec<_> = timeline.entries.iter().map(row).collect();
+    table::write(
+        &["TIME", "WHAT", "DESTINATION", "DETAILS"].map(str::to_owned),
+        &rows,
+        out,
+    )?;
+    let Some(event) = &timeline.event else {
+        return Ok(());
+    };
+    writeln!(out)?;
+    match &timeline.payload {
+        Some(payload) => write_payload(payload, out),
+        None => write_field(
+            "body",
+            &format!(
+                "{}, not stored (`store_bodies = false`)",
+                count(event.body_bytes, "byte")
+            ),
+            out,
+        ),
+    }
+}

@@ -1,0 +1,153 @@
+//! Measures what the history costs the gateway. [`search`] measures a large history.
+//!
+//! Each of 100 connections sends 2 KiB GitHub events of random text, which cannot be compressed, as fast as possible. No
+//! worker runs. The setups take turns, and the table shows medians.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program for people"
+)]
+
+pub mod search;
+
+use std::time::{Duration, Instant};
+
+use hookgate_backends::postgres::Postgres;
+use tokio::task::JoinSet;
+
+use crate::median;
+use crate::open_loop::{attempt, connect};
+use crate::program::{HEAD, Program, SOURCE, TEXT_LENGTH, github_event_with};
+use crate::queue::Result;
+
+const CONNECTIONS: u32 = 100;
+const EVENTS: u32 = 60_000;
+const ROUNDS: u32 = 5;
+
+fn random_text() -> String {
+    std::iter::repeat_with(fastrand::alphanumeric)
+        .take(TEXT_LENGTH)
+        .collect()
+}
+
+fn in_postgres(url: &str) -> String {
+    format!("history.database = 'main'\ndatabases.main.url = '{url}'\n")
+}
+
+struct Round {
+    elapsed: Duration,
+    slowest: Duration,
+    lost: u64,
+    removed: u64,
+}
+
+async fn metric(gateway: &Program, name: &str) -> Result<u64> {
+    let (_, page) = hookgate::http::client::get(gateway.addresses[1], "/metrics").await?;
+    let page = String::from_utf8_lossy(&page);
+    Ok(page
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+        .ok_or("no such metric")?)
+}
+
+async fn round(gateway: &str, history: &str) -> Result<Round> {
+    let directory = tempfile::tempdir()?;
+    let gateway = Program::start(
+        gateway,
+        "serve",
+        &directory.path().join("hookgate.toml"),
+        &format!("{HEAD}{history}[tenants.t]\n{SOURCE}"),
+    )?;
+    let mut senders = Vec::new();
+    for key in 0..CONNECTIONS {
+        let requests: Vec<_> = (0..EVENTS / CONNECTIONS)
+            .map(|n| github_event_with("t", key, n, &random_text()))
+            .collect();
+        senders.push((connect(gateway.addresses[0]).await?, requests));
+    }
+    let began = Instant::now();
+    let senders = senders.into_iter().map(async |(mut connection, requests)| {
+        let mut slowest = Duration::ZERO;
+        for request in requests {
+            let sent = Instant::now();
+            attempt(&mut connection, request).await.then_some(())?;
+            slowest = slowest.max(sent.elapsed());
+        }
+        Some(slowest)
+    });
+    let slowest: Option<Vec<_>> = senders
+        .collect::<JoinSet<_>>()
+        .join_all()
+        .await
+        .into_iter()
+        .collect();
+    let slowest = slowest
+        .into_iter()
+        .flatten()
+        .max()
+        .ok_or("a delivery was not accepted")?;
+    // The round lasts until the history has caught up.
+    let count =
+        async |name: &str| metric(&gateway, &format!("hookgate_history_{name}_total ")).await;
+    while !history.is_empty() && count("records").await? + count("lost").await? < EVENTS.into() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Ok(Round {
+        elapsed: began.elapsed(),
+        slowest,
+        lost: count("lost").await?,
+        removed: count("removed_early").await?,
+    })
+}
+
+/// Compares ingest without a history and with each store, also while partitions are being removed.
+#[tokio::main]
+pub async fn ingest(gateway: &str) -> Result<()> {
+    const SMALL: &str = "history.max_size = '64MiB'\n";
+    let server = Postgres::start("", &[])?;
+    let names = [
+        "off",
+        "SQLite",
+        "SQLite, 64 MiB",
+        "PostgreSQL",
+        "PostgreSQL, 64 MiB",
+    ];
+    let mut rounds = names.map(|_| Vec::new());
+    for turn in 1..=ROUNDS {
+        eprintln!("round {turn} of {ROUNDS}");
+        let (whole, small) = (server.database().await?, server.database().await?);
+        let setups = [
+            String::new(),
+            "history = {}\n".into(),
+            SMALL.into(),
+            in_postgres(&whole.url),
+            in_postgres(&small.url) + SMALL,
+        ];
+        for (setup, rounds) in setups.iter().zip(&mut rounds) {
+            rounds.push(round(gateway, setup).await?);
+        }
+        // Otherwise PostgreSQL would still be writing during the next round without a history.
+        whole
+            .client
+            .batch_execute("DROP SCHEMA hookgate_history CASCADE; CHECKPOINT")
+            .await?;
+    }
+    let rate = |rounds: &[Round]| {
+        f64::from(EVENTS) / median(rounds.iter().map(|round| round.elapsed).collect()).as_secs_f64()
+    };
+    println!(
+        "| history | events/s | of the rate without | slowest response ms | records lost | partitions removed |\n|---|---|---|---|---|---|"
+    );
+    for (name, own) in names.iter().zip(&rounds) {
+        let total = |part: fn(&Round) -> u64| own.iter().map(part).sum::<u64>();
+        let slowest = median(own.iter().map(|round| round.slowest).collect()).as_millis();
+        let (lost, removed) = (total(|round| round.lost), total(|round| round.removed));
+        println!(
+            "| {name} | {:.0} | {:.2} | {slowest} | {lost} | {removed} |",
+            rate(own),
+            rate(own) / rate(&rounds[0])
+        );
+    }
+    Ok(())
+}

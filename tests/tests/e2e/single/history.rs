@@ -1,0 +1,443 @@
+//! Tests `[history]` and its commands with running programs.
+
+use std::process::Stdio;
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_tests::http_server::MockServer;
+use hookgate_tests::provider::Signed;
+use hookgate_tests::sign;
+use hookgate_tests::worker::Worker;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use super::*;
+
+const SQLITE: &str = "[history]\n";
+
+fn in_postgres(url: &str) -> String {
+    format!("[history]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
+}
+
+async fn status_of(gateway: &Gateway, request: &Signed) -> u16 {
+    Connection::to(gateway.ingress)
+        .deliver(request)
+        .await
+        .unwrap()
+        .status
+}
+
+impl Site {
+    async fn found(&self, filter: &str) -> Vec<String> {
+        let page = self.json(format!("history search {filter}").trim()).await;
+        page["events"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .rev()
+            .map(|event| event["provider_id"].as_str().unwrap().to_owned())
+            .collect()
+    }
+
+    /// Waits until a search finds exactly these events.
+    async fn finds(&self, filter: &str, ids: &[&str]) {
+        let arguments = format!("history search {filter}");
+        let is_open = async || {
+            gateway::command(self.path())
+                .args(arguments.split_whitespace())
+                .output()
+                .await
+                .unwrap()
+                .status
+                .success()
+        };
+        until(&format!("`{filter}` finds {ids:?}"), async || {
+            is_open().await && self.found(filter).await == ids
+        })
+        .await;
+    }
+
+    async fn outline(&self, id: &str) -> String {
+        let shown = self.json(&format!("history show {id}")).await;
+        let entries = shown["timelines"][0]["entries"].as_array().unwrap().iter();
+        entries
+            .map(|entry| entry["what"].as_str().unwrap())
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+}
+
+#[tokio::test]
+async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
+    let database = Postgres::shared().database().await.unwrap();
+    for history in [SQLITE.to_owned(), in_postgres(&database.url)] {
+        let application = Application::start().await;
+        application.mock.object(|body| {
+            body.starts_with(br#"{"id":"a1""#)
+                .then_some("a bad\x1b[2J order")
+        });
+        application.mock.refuse("/acme/orders b1", 400);
+        let tenant = application
+            .tenant("acme", "")
+            .replace("options.id", "search = ['/customer']\noptions.id");
+        let site = Site::new(&(tenant + &history));
+        assert!(!site.run("check", 0).await.contains("history"));
+        let gateway = site.serve().await;
+        for id in ["a1", "a2", "b1", "c1"] {
+            send(&gateway, "acme", id).await;
+        }
+        site.finds("--state parked", &["a1", "b1"]).await;
+        site.finds("--state waiting --destination acme/app", &["a2"])
+            .await;
+        assert_eq!(
+            status_of(
+                &gateway,
+                &world::order("acme/orders", SECRET, "a1", "a", "")
+            )
+            .await,
+            200
+        );
+        assert_eq!(site.found("--field /customer=a").await, ["a1", "a2"]);
+        assert_eq!(
+            site.found("--key acme.orders.b --since 1h --tenant ACME")
+                .await,
+            ["b1"]
+        );
+
+        application.mock.heal();
+        site.run("parked replay --key acme.orders.a", 0).await;
+        site.finds("--state delivered", &["a1", "a2", "c1"]).await;
+        send(&gateway, "acme", "d1").await;
+        dequeued(&gateway).await;
+        gateway.kill().await.unwrap();
+        assert_eq!(
+            site.outline("a1").await,
+            "received queued failed parked duplicate delivered"
+        );
+        assert_eq!(
+            site.outline("a2").await,
+            "received queued waiting delivered"
+        );
+        assert_eq!(site.outline("d1").await, "received queued delivered");
+        let text = site.run("history show a1", 0).await;
+        for part in [
+            "state     delivered",
+            "422, ",
+            r"ms, a bad\u001b[2J order",
+            r#""customer": "a""#,
+        ] {
+            assert_contains(&text, part);
+        }
+
+        site.run("parked drop --all --who operator --reason obsolete", 0)
+            .await;
+        assert_eq!(site.found("--state dropped").await, ["b1"]);
+        assert_contains(
+            &site.run("history show b1", 0).await,
+            "removed by operator: obsolete",
+        );
+        assert_eq!(site.run("history erase a1", 0).await, "erased 1 event\n");
+        assert_contains(
+            &site.run("history show a1", 1).await,
+            "no event or delivery with the id `a1`",
+        );
+        assert_contains(
+            &site.run("history erase --tenant acme --all", 0).await,
+            "erased 4 events of acme",
+        );
+    }
+}
+
+/// Returns a source whose body can be anything.
+fn source(name: &str, more: &str) -> String {
+    format!(
+        "[tenants.acme.sources.{name}]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
+         options.header = 'X-Proof'\noptions.id = 'header:X-Id'\n{more}\n"
+    )
+}
+
+#[tokio::test]
+async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
+    const TOKEN: &str = "token-0123456789-abcdefghij";
+    let echo = MockServer::start(|request| {
+        let text = format!(
+            "{} {} {}",
+            request.header("x-key"),
+            request.header("x-proof"),
+            String::from_utf8_lossy(&request.body)
+        );
+        Some((200, text))
+    });
+    let echo = echo.await.unwrap();
+    let site = Site::new(&format!(
+        "{SQLITE}{}{}[tenants.acme.sources.token]\nplugin = 'token'\nsecrets.secret = ['file:token.key']\noptions.token = 'query:t'\noptions.id = 'header:X-Id'\n\
+         [destinations.app]\nurl = 'http://{}/'\nallow_private = true\nsecret_headers.x-key = 'env:SECRET'\n[[routes]]\nto = ['app']\n",
+        source("kept", "keep_signature = true"),
+        source("private", "store_bodies = false"),
+        echo.address
+    ));
+    site.write("token.key", TOKEN);
+    let gateway = site.serve().await;
+    let signature = |body: &[u8]| sign::hmac_sha256_hex(SECRET, &[body]);
+    let bodies: [(&str, &[u8]); 3] = [
+        ("kept", b"\0\xff\x1b[2J"),
+        ("kept", b"\x1b]0;title\x07"),
+        ("private", b"a private body"),
+    ];
+    for (id, (source, body)) in ["binary", "text", "private"].into_iter().zip(bodies) {
+        let request = Signed::post(
+            &format!("acme/{source}"),
+            &[("X-Proof", &signature(body)), ("X-Id", id)],
+            body,
+        );
+        assert_eq!(status_of(&gateway, &request).await, 202);
+    }
+    assert_eq!(
+        status_of(
+            &gateway,
+            &Signed::post(
+                &format!("acme/token?t={TOKEN}"),
+                &[("X-Id", "token")],
+                TOKEN
+            )
+        )
+        .await,
+        202
+    );
+    site.finds("--state delivered", &["binary", "text", "private", "token"])
+        .await;
+    assert!(
+        echo.requests()
+            .iter()
+            .any(|request| request.header("x-proof") == signature(bodies[0].1))
+    );
+
+    assert_eq!(
+        site.json("history show binary").await["timelines"][0]["payload"]["body_base64"],
+        "AP8bWzJK"
+    );
+    assert_eq!(
+        site.json("history show text").await["timelines"][0]["payload"]["body"],
+        "\x1b]0;title\x07"
+    );
+    for id in ["binary", "text", "private", "token"] {
+        let shown = site.run(&format!("history show {id}"), 0).await
+            + &site.run(&format!("history show {id} --json"), 0).await;
+        for hidden in [
+            "\x1b",
+            "\0",
+            "\x07",
+            SECRET,
+            TOKEN,
+            "private body",
+            &signature(bodies[0].1),
+            &signature(bodies[1].1),
+        ] {
+            assert!(!shown.contains(hidden), "{hidden:?} in {shown}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn rejections_outlast_a_restart_and_a_flood_is_sampled() {
+    let site = Site::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let gateway = site.serve().await;
+    for n in 0..100 {
+        assert_eq!(
+            status_of(
+                &gateway,
+                &world::order("acme/orders", "not the secret", &n.to_string(), "a", "")
+            )
+            .await,
+            401
+        );
+    }
+    assert_eq!(
+        status_of(
+            &gateway,
+            &world::order("acme/unknown", SECRET, "a", "a", "")
+        )
+        .await,
+        404
+    );
+    assert_eq!(
+        gateway
+            .metric("hookgate_history_unsampled_total")
+            .await
+            .unwrap(),
+        80
+    );
+    let newest = site.json("rejects show --status 401").await;
+    assert!(newest["in_history"].is_null(), "{newest}");
+    assert!(gateway.terminate().await.unwrap().success());
+
+    assert_contains(
+        &site.run("rejects list --source acme/orders", 0).await,
+        "\n20 rejections\nwarning: only the history's sample is shown",
+    );
+    let _gateway = site.serve().await;
+    let unknown = site.json("rejects show").await;
+    let id = unknown["delivery"].as_str().unwrap();
+    assert_contains(
+        &site.run(&format!("rejects show {id}"), 0).await,
+        "/in/acme/unknown",
+    );
+    assert_eq!(site.outline(id).await, "rejected");
+    assert_contains(
+        &site.run("rejects list --source acme/nothing", 1).await,
+        "no such source",
+    );
+}
+
+#[tokio::test]
+async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reported() {
+    let (server, application) = (
+        Postgres::start("", &[]).unwrap(),
+        Application::start().await,
+    );
+    let spare = Postgres::shared().database().await.unwrap();
+    let cases = [
+        (
+            in_postgres(&server.url("postgres")),
+            in_postgres(&spare.url),
+        ),
+        (
+            "[history]\npath = 'hookgate.toml/history'\n".to_owned(),
+            SQLITE.to_owned(),
+        ),
+        (in_postgres("env:UNSET"), SQLITE.to_owned()),
+    ];
+    server.crash().unwrap();
+    let mut expected = Vec::new();
+    for (broken, repaired) in cases {
+        let tenant = application.tenant("acme", "");
+        let site = Site::new(&(tenant.clone() + &broken));
+        let is_missing_secret = broken.contains("UNSET");
+        assert_contains(
+            &site
+                .run("check", if is_missing_secret { 78 } else { 0 })
+                .await,
+            if is_missing_secret {
+                "UNSET"
+            } else {
+                "the history cannot be recorded"
+            },
+        );
+        let gateway = site.serve().await;
+        for id in ["a1", "a2"] {
+            send(&gateway, "acme", id).await;
+        }
+        expected.extend(["acme a1", "acme a2"]);
+        application.receives(&expected).await;
+        dequeued(&gateway).await;
+        site.logs("the history cannot be written").await;
+        assert_eq!(gateway.metric("hookgate_history_behind").await.unwrap(), 1);
+
+        assert!(site.reload(&gateway, &(tenant + &repaired)).await);
+        site.finds("--state delivered", &["a1", "a2"]).await;
+        until("the store keeps up", async || {
+            gateway.metric("hookgate_history_behind").await.unwrap() == 0
+        })
+        .await;
+        assert_contains(
+            &site.run("history search", 0).await,
+            "warning: the history has a gap from",
+        );
+        assert!(
+            !site
+                .run("history search --until 1h", 0)
+                .await
+                .contains("gap")
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
+    let (application, port) = (Application::start().await, world::port());
+    let listener = format!(
+        "[queue.listen]\naddress = '127.0.0.1:{port}'\naccess_keys.worker = 'env:SECRET'\n"
+    );
+    let gateway_only = world::orders("acme", "orders", "SECRET") + &listener;
+    let site = Site::new(&gateway_only);
+    assert_contains(
+        &site.run("history search", 78).await,
+        "add a [history] section",
+    );
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a1").await;
+    assert!(site.reload(&gateway, &(gateway_only + SQLITE)).await);
+    send(&gateway, "acme", "a2").await;
+    site.finds("--state queued", &["a2"]).await;
+
+    site.write(
+        "worker.toml",
+        &format!(
+            "queue = {{ url = 'http://127.0.0.1:{port}/000000000000/events.fifo', access_key = 'worker', secret = 'env:SECRET' }}\n\
+             admin.listen = '127.0.0.1:0'\ndestinations.app = {{ url = '{}', allow_private = true }}\nroutes = [{{ to = ['app'] }}]\n{SQLITE}",
+            application.url
+        ),
+    );
+    let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
+    site.finds("--state delivered", &["a1", "a2"]).await;
+    assert_contains(&site.run("history show a1", 0).await, r#""id": "a1""#);
+}
+
+#[tokio::test]
+async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
+    let site = Site::new(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    let gateway = site.serve().await;
+    for id in ["a1", "a2"] {
+        send(&gateway, "acme", id).await;
+    }
+    site.finds("", &["a1", "a2"]).await;
+    let mut command = gateway::command(site.path());
+    command
+        .args(["history", "search", "--follow", "--json", "--limit", "1"])
+        .stdout(Stdio::piped())
+        .kill_on_drop(true);
+    let mut follower = command.spawn().unwrap();
+    let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
+    for (expected, next) in [("a2", "a3"), ("a3", "a4"), ("a4", "a5")] {
+        let line = tokio::time::timeout(world::DEADLINE, lines.next_line())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            serde_json::from_str::<Value>(&line).unwrap()["provider_id"],
+            expected
+        );
+        send(&gateway, "acme", next).await;
+    }
+    let all = ["a1", "a2", "a3", "a4", "a5"];
+    site.finds("", &all).await;
+    assert_contains(&site.run("backup copy", 0).await, "history: 5 events");
+    site.configure("[history]\npath = 'copy/history'\n");
+    assert_eq!(site.found("").await, all);
+}
+
+#[tokio::test]
+async fn check_names_mistakes_in_the_settings() {
+    let source = world::orders("acme", "orders", "SECRET");
+    for (more, code, part) in [
+        (
+            "search = ['customer']\n[history]",
+            78,
+            "\"customer\" is not a JSON pointer",
+        ),
+        ("search = ['/customer']", 0, "no effect without a history"),
+        ("[history]\nmax_size = '1MiB'", 78, "at least \"16MiB\""),
+        ("[history]\nretention = '0s'", 78, "history.retention"),
+        (
+            "[history]\ndatabase = 'main'",
+            78,
+            "there is no such database",
+        ),
+    ] {
+        assert_contains(
+            &Site::new(&format!("{source}{more}\n"))
+                .run("check --offline", code)
+                .await,
+            part,
+        );
+    }
+}
