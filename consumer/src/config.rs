@@ -351,11 +351,19 @@ fn migration_targets(
                 hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
         loader.error(KeyPath::new(&["databases"]), what);
     }
-    let databases = databases(file, loader);
+    let mut databases = databases(file, loader);
     let parking = match file.outbox.is_none() && databases.len() == file.databases.len() {
         true => Some(parking(file, loader)?),
         false => None,
     };
+    // The history creates its own schema, and its role may not be allowed to create another.
+    let of_history = file
+        .history
+        .as_ref()
+        .and_then(|history| history.database.as_ref());
+    databases.retain(|(name, _)| {
+        Some(name) != of_history || databases_with_schema(file).any(|used| used == name)
+    });
     Some(MigrationTargets {
         databases,
         parking,
@@ -373,6 +381,15 @@ fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSetti
     databases.collect()
 }
 
+/// Returns the names of the databases in which the worker's schema is used.
+fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
+    let users = file.all_destinations().map(|to| &to.written.database);
+    users
+        .chain([&file.parking.database])
+        .chain(file.outbox.iter().map(|outbox| &outbox.database))
+        .flatten()
+}
+
 fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
     if file.outbox.is_some() && file.history.is_some() {
         loader.error(
@@ -380,13 +397,11 @@ fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
             "a relay records no history\nhint: remove this section",
         );
     }
-    let users = file.all_destinations().map(|to| &to.written.database);
-    let used: HashSet<_> = users
-        .chain([&file.parking.database])
-        .chain(file.history.iter().map(|history| &history.database))
-        .chain(file.outbox.iter().map(|outbox| &outbox.database))
-        .flatten()
-        .collect();
+    let of_history = file
+        .history
+        .as_ref()
+        .and_then(|history| history.database.as_ref());
+    let used: HashSet<_> = databases_with_schema(file).chain(of_history).collect();
     // If a database name is misspelled, do not also report the intended database as unused.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {

@@ -231,7 +231,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                 WorkerHistory::default(),
             );
             if command.removes() && matches!(store, ParkingAccess::Store(_)) {
-                match common.config.history() {
+                match store::outside_runtime(|| common.config.history()) {
                     Ok(Some(settings)) => history.0.attach(settings.location),
                     Ok(None) => {}
                     Err((_, error)) => drop(writeln!(

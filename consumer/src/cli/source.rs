@@ -118,7 +118,7 @@ impl ConfigSource {
 }
 
 /// The arguments with which a command finds a worker's parking store and admin listener. Each program has its own.
-pub trait WorkerLocator: Args {
+pub trait WorkerLocator: Args + Sync {
     /// Returns the location of the parking store, and `aws.proxy`.
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError>;
 
@@ -170,7 +170,11 @@ impl WorkerLocator for ConfigFile {
     }
 
     fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
-        let loaded = self.path()?.map_or(Ok(None), config::history::load);
+        let loaded = match self.path()? {
+            Some(path) => config::history::load(path),
+            None if Path::new(GATEWAY).exists() => gateway::load_history(Path::new(GATEWAY)),
+            None => Ok(None),
+        };
         loaded.map_err(|problems| (CONFIG, problems.to_string()))
     }
 

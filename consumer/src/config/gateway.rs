@@ -10,6 +10,7 @@ use std::time::Duration;
 use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problem, Problems};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_history::HistorySettings;
 use hookgate_net::address::connectable;
 use hookgate_net::aws::{AwsSettings, queue_region};
 use hookgate_net::forward::RequestMode;
@@ -169,12 +170,17 @@ pub(crate) fn only_tenant(path: &Path) -> Option<String> {
 }
 
 /// Returns the `[history]` section for a `worker.toml` in the same directory as the gateway's configuration at `path`, if
-/// that has a history in files.
+/// that has a history at a relative path. With an absolute path, the gateway usually runs as a user of its own.
 pub(crate) fn history_section(path: &Path) -> Option<String> {
     let (_, GatewayFile { history, .. }) =
         Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?;
     let history = history?;
-    let directory = toml::Value::from(history.directory(Path::new(""))?.to_str()?);
+    let directory = toml::Value::from(
+        history
+            .directory(Path::new(""))
+            .filter(|path| path.is_relative())?
+            .to_str()?,
+    );
     let (retention, size) = (history.retention.as_secs(), history.max_size.0);
     let retention = if retention % 86_400 == 0 {
         format!("{}days", retention / 86_400)
@@ -186,6 +192,31 @@ pub(crate) fn history_section(path: &Path) -> Option<String> {
          path = {directory}\nretention = \"{retention}\"\nmax_size = \"{}MiB\"\n",
         size >> 20
     ))
+}
+
+/// Reads only `[history]` and its database from the gateway's configuration at `path`.
+pub(crate) fn load_history(path: &Path) -> Result<Option<HistorySettings>, Problems> {
+    let loaded = Loader::load(
+        path,
+        |GatewayFile {
+             history,
+             databases,
+             horizon,
+             ..
+         },
+         loader| {
+            Some(history::read(
+                &File {
+                    databases,
+                    horizon,
+                    history,
+                    ..File::default()
+                },
+                loader,
+            ))
+        },
+    );
+    Ok(loaded?.settings)
 }
 
 /// Returns the `[queue]` keys that match the configuration written by `hookgate init`.

@@ -1,5 +1,6 @@
 //! Routes one event, and delivers it to each of its destinations in turn. This is how a worker without a backlog delivers.
 
+use hookgate_history::StepKind;
 use hookgate_message::Received;
 
 use super::attempts::{Origin, Selection, Undelivered};
@@ -88,7 +89,14 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
                 }
                 done.push(name);
                 // Skip the progress record for the last destination, because the message is acknowledged next.
-                if !pending.is_empty() {
+                if let Some(next) = pending.last() {
+                    // Otherwise the event would count as delivered while that destination's circuit is open.
+                    self.telemetry.history.step(
+                        event,
+                        StepKind::Waiting,
+                        next,
+                        "for its turn at this destination",
+                    );
                     self.insist(event.group(), hold, || {
                         self.parking.progress(event.known_by(), &done)
                     })

@@ -62,8 +62,8 @@ pub(crate) trait Database: Send {
     /// Returns whether the catalog's tables exist.
     fn has_catalog(&mut self) -> Result<bool>;
 
-    /// Fails if this process could not create tables.
-    fn check_rights(&mut self) -> Result<()>;
+    /// Fails if this process could not create tables that can hold every record.
+    fn check_usable(&mut self) -> Result<()>;
 
     /// Creates the tables of a scope.
     fn create(&mut self, scope: Scope, schema: &str) -> Result<()>;

@@ -23,7 +23,7 @@ pub enum HistoryError {
         supported: i64,
     },
     /// A file or directory cannot be used.
-    #[error("cannot use {}: {reason}", path.display())]
+    #[error("cannot use {}: {reason}\nhint: `history.path` must be a directory that Hookgate's user can write", path.display())]
     File {
         /// The file or directory.
         path: PathBuf,

@@ -27,13 +27,12 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use database::postgres::{Connect, Connecting};
 pub use database::sqlite::back_up;
 pub use error::HistoryError;
 pub use payload::Payload;
 pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
 pub use recorder::{Recorder, RecorderMetrics};
-pub use settings::{HistorySettings, Location, Retention};
+pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;

@@ -2,9 +2,17 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Connect;
+use tokio_postgres::Client;
+
+/// Opens a connection, and spawns the task that serves its socket on the current runtime.
+pub type Connect = Arc<dyn Fn() -> Connecting + Send + Sync>;
+
+/// A connection that is being opened. Its error is a message for the operator.
+pub type Connecting = Pin<Box<dyn Future<Output = Result<Client, String>> + Send>>;
 
 /// Where the history is stored, and how much of it is kept.
 #[derive(Debug, Clone)]
@@ -51,7 +59,7 @@ impl Location {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Directory(directory) => directory.display().fmt(f),
+            Self::Directory(directory) => write!(f, "the directory `{}`", directory.display()),
             Self::Postgres { schema, .. } => write!(f, "the schema `{schema}`"),
         }
     }

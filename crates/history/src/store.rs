@@ -54,7 +54,7 @@ impl HistoryStore {
     /// Checks that a recorder could use the store, without creating it.
     pub fn check(location: &Location) -> Result<()> {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
-        store.database.check_rights()?;
+        store.database.check_usable()?;
         match store.is_created(Access::Read) {
             Ok(true) => store.database.check_space(),
             Ok(false) | Err(HistoryError::Missing(_)) => Ok(()),
@@ -93,6 +93,7 @@ impl HistoryStore {
                 });
             }
         } else if access == Access::Exclusive {
+            database.check_usable()?;
             database.create(Scope::Catalog, include_str!("store/catalog.sql"))?;
         }
         database.commit()?;

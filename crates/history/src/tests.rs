@@ -238,3 +238,28 @@ fn a_transaction_pooler_works() {
     }
     assert_eq!(ids(&mut store, &Filter::default()).len(), 5);
 }
+
+#[test]
+fn a_database_needs_utf8_and_may_publish_all_of_its_tables() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let database = runtime.block_on(Postgres::shared().database()).unwrap();
+    let latin = format!("{}_latin", database.name);
+    for sql in [
+        "CREATE PUBLICATION everything FOR ALL TABLES",
+        &format!("CREATE DATABASE {latin} ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0"),
+    ] {
+        runtime
+            .block_on(database.client.batch_execute(sql))
+            .unwrap();
+    }
+    let mut store = Site::at(database.url.clone()).store();
+    store.write(&[Sample::new("a", 0).record()]).unwrap();
+    assert_eq!(store.erase_tenant("acme", START, drop).unwrap(), 1);
+    let error = HistoryStore::create(&Site::at(Postgres::shared().url(&latin)).location)
+        .err()
+        .unwrap();
+    assert!(error.to_string().contains("ENCODING 'UTF8'"), "{error}");
+}

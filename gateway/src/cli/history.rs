@@ -46,15 +46,15 @@ pub enum HistoryCommand {
         json: bool,
     },
     /// Erase one event, or everything about a tenant. This does not stop the delivery of any event
-    #[command(after_help = help::HISTORY_ERASE)]
+    #[command(after_help = help::HISTORY_ERASE, group = clap::ArgGroup::new("what").required(true).args(["id", "all"]))]
     Erase {
         /// The provider's id, the ce-id, or the id of one of the event's deliveries
-        #[arg(value_parser = trimmed, required_unless_present = "all")]
+        #[arg(value_parser = trimmed)]
         id: Option<String>,
         #[command(flatten)]
         within: SourceFilter,
         /// Erase all events, duplicates and rejections of the tenant
-        #[arg(long, requires = "tenant", conflicts_with_all = ["id", "source"])]
+        #[arg(long, requires = "tenant", conflicts_with = "source")]
         all: bool,
     },
 }

@@ -115,7 +115,7 @@ impl WorkerLocator for WorkerConfig {
                 return Err((CONFIG, what));
             }
             Some(_) => {}
-            None => fetched.fetch_secrets(settings, &sections.database_references()),
+            None => fetched.fetch_secrets(settings, &sections.parking_references()),
         }
         let parking = sections
             .parking(&fetched)

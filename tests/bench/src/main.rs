@@ -134,7 +134,7 @@ fn main() {
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
              ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
              ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
-             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS"
+             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS"
         ),
     }
 }

@@ -32,7 +32,7 @@ pub(crate) enum ParkingAccess {
 
 impl ParkingAccess {
     pub async fn open(config: &impl WorkerLocator, writes: bool) -> Result<Self, CommandError> {
-        let (settings, proxy) = config.parking()?;
+        let (settings, proxy) = outside_runtime(|| config.parking())?;
         let opened = match &settings {
             ParkingSettings::File(directory) => {
                 if !writes {
@@ -43,7 +43,9 @@ impl ParkingAccess {
             remote => AnyParking::open(remote, proxy).await,
         };
         match opened {
-            Err(ParkingError::InUse(_)) => Ok(Self::Worker(config.endpoint(true)?.into())),
+            Err(ParkingError::InUse(_)) => Ok(Self::Worker(
+                outside_runtime(|| config.endpoint(true))?.into(),
+            )),
             opened => opened.map(Self::Store).map_err(failed),
         }
     }
@@ -117,6 +119,12 @@ impl ParkingAccess {
             }
         }
     }
+}
+
+/// Runs a call of a [`WorkerLocator`] on another thread. It may block on a runtime of its own to fetch secrets from AWS.
+pub(super) fn outside_runtime<T: Send>(call: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| scope.spawn(call).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Suppresses redb's panic output, so that it does not precede the error message about a damaged file.

@@ -262,12 +262,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             EntryResult::Kept(release) => Some(release.clone()),
             EntryResult::Delivered | EntryResult::Rerouted | EntryResult::Dropped => None,
         };
-        let history = &self.work.telemetry.history;
-        if matches!(result, EntryResult::Rerouted | EntryResult::Dropped) {
-            history.rerouted(&entry.entry.event, &key.id().destination);
-        }
         if release.is_none() {
-            history.flush().await;
+            self.work.telemetry.history.flush().await;
         }
         match &release {
             None => failpoint::here(by_state(failpoint::AFTER_DRAIN, failpoint::AFTER_RETRY)),

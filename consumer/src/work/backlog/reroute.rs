@@ -146,6 +146,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         {
             return Ok(later(SHORT_WAIT));
         }
+        let history = &self.work.telemetry.history;
+        match selected.is_empty() {
+            true => history.dropped_by_routes(&stored.event),
+            false => history.rerouted(&stored.event, &id.destination),
+        }
         failpoint::here(failpoint::AFTER_REROUTE);
         Ok(match successors.is_empty() {
             true => EntryResult::Dropped,

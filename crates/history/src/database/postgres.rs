@@ -3,8 +3,6 @@
 //! The connection keeps no session state, so it works through a transaction pooler. It runs on a runtime of its own,
 //! which makes its methods blocking.
 
-use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -19,12 +17,7 @@ use super::{
     parameter_list,
 };
 use crate::error::{HistoryError, Result};
-
-/// Opens a connection, and spawns the task that serves its socket on the current runtime.
-pub type Connect = Arc<dyn Fn() -> Connecting + Send + Sync>;
-
-/// A connection that is being opened. Its error is a message for the operator.
-pub type Connecting = Pin<Box<dyn Future<Output = std::result::Result<Client, String>> + Send>>;
+use crate::settings::Connect;
 
 /// The first key of the advisory lock on the catalog. The value is `hist` in ASCII.
 const LOCK: i32 = 0x6869_7374;
@@ -223,7 +216,13 @@ impl Database for Postgres {
         self.exists("SELECT 1::bigint FROM pg_tables WHERE schemaname = $1 AND tablename = 'schema_versions'")
     }
 
-    fn check_rights(&mut self) -> Result<()> {
+    fn check_usable(&mut self) -> Result<()> {
+        let encoding =
+            "SELECT 1::bigint WHERE current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII')";
+        if self.query(Scope::Catalog, encoding, &[])?.is_empty() {
+            let what = "the database's encoding cannot hold every event\nhint: use a database created with ENCODING 'UTF8'";
+            return Err(HistoryError::Postgres(what.into()));
+        }
         let sql = "SELECT 1::bigint WHERE coalesce(
             (SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = $1),
             has_database_privilege(current_database(), 'CREATE'))";

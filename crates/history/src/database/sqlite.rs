@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::{Access, Database, Row, Scope, Statement, Value, expand, parameter_list};
 use crate::error::{HistoryError, Result};
+use crate::settings::Location;
 
 const CATALOG: &str = "catalog.sqlite";
 
@@ -128,7 +129,9 @@ impl Sqlite {
             .map_err(HistoryError::at(&self.directory))?
         {
             return Err(match scope {
-                Scope::Catalog => HistoryError::Missing(self.directory.display().to_string()),
+                Scope::Catalog => {
+                    HistoryError::Missing(Location::Directory(self.directory.clone()).to_string())
+                }
                 Scope::Partition(id) => HistoryError::PartitionMissing(id),
             });
         }
@@ -228,7 +231,7 @@ impl Database for Sqlite {
         Ok(!tables.is_empty())
     }
 
-    fn check_rights(&mut self) -> Result<()> {
+    fn check_usable(&mut self) -> Result<()> {
         let directory = Path::new(".").join(&self.directory).join(".");
         let nearest = directory
             .ancestors()

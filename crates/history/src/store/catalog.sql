@@ -10,5 +10,10 @@ CREATE TABLE {partitions} (id BIGINT PRIMARY KEY, start BIGINT NOT NULL UNIQUE, 
 CREATE TABLE {gaps} (id BIGINT PRIMARY KEY, first_at BIGINT NOT NULL, last_at BIGINT NOT NULL, lost BIGINT NOT NULL);
 
 -- The ranges of keys in which a tenant's records have been erased, and are not stored again.
-CREATE TABLE {erasures} (last_key BYTEA NOT NULL, first_key BYTEA NOT NULL, tenant {text} NOT NULL, erased_at BIGINT NOT NULL);
-CREATE INDEX erasures_by_key ON {erasures} (last_key);
+CREATE TABLE {erasures} (
+    last_key BYTEA NOT NULL,
+    first_key BYTEA NOT NULL,
+    tenant {text} NOT NULL,
+    erased_at BIGINT NOT NULL,
+    PRIMARY KEY (last_key, first_key, tenant)
+);

@@ -2,7 +2,7 @@
 //!
 //! The erased range is stored first. A worker that still has one of the events then cannot record it again.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
@@ -20,6 +20,7 @@ const CHUNK: usize = 500;
 /// The interval between attempts to remove deleted rows from the disk.
 const PURGE_INTERVAL: Duration = Duration::from_millis(200);
 
+const ADD_ERASURE: &str = "INSERT INTO {erasures} {values} ON CONFLICT DO NOTHING";
 const DELETE_STEPS: [&str; 2] = [
     "DELETE FROM {steps} WHERE event {key}",
     "DELETE FROM {states} WHERE event {key}",
@@ -75,11 +76,8 @@ fn delete(
 impl HistoryStore {
     /// Erases the events that [`Self::timelines`] finds, with their deliveries and attempts. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
-        let (statements, mut erased) = (
-            [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat(),
-            0,
-        );
-        // A lookup returns a limited number of deliveries.
+        let (mut erased, mut changed, own_key) = (0, BTreeSet::new(), id.parse::<Uuid>().ok());
+        // A lookup returns a limited number of deliveries, so the records through which it finds them are deleted last.
         loop {
             let found = self.transact(Access::Read, |database, partitions| {
                 Lookup {
@@ -89,14 +87,21 @@ impl HistoryStore {
                 .find(id, within)
             })?;
             if found.is_empty() {
-                return Ok(erased);
+                return changed
+                    .into_iter()
+                    .try_for_each(|id| self.finish_erasure(id))
+                    .map(|()| erased);
             }
-            erased += found
+            let deliveries = found
                 .iter()
-                .filter(|event| erased == 0 || !event.messages.is_empty())
-                .count() as u64;
-            let changed = self.transact(Access::Exclusive, |database, partitions| {
-                let (mut ranges, mut keys) = (Vec::new(), BTreeMap::<i64, Vec<Row>>::new());
+                .flat_map(|event| &event.deliveries)
+                .filter_map(|entry| entry.delivery);
+            let (mut keys, mut ranges): (Vec<_>, _) = (
+                deliveries.filter(|key| Some(*key) != own_key).collect(),
+                Vec::new(),
+            );
+            if keys.is_empty() {
+                erased += found.len() as u64;
                 for event in &found {
                     let tenant = event.source.split('/').next().unwrap_or_default();
                     ranges.extend(
@@ -105,27 +110,36 @@ impl HistoryStore {
                             .iter()
                             .map(|message| row![message.delivery, message.delivery, tenant, now]),
                     );
-                    for (key, partition) in event
-                        .keys()
-                        .filter_map(|key| Some((key, partitions.of(key)?)))
-                    {
-                        keys.entry(partition.id).or_default().push(row![key]);
-                    }
+                    keys.extend(event.keys());
                 }
-                database.write(
-                    Scope::Catalog,
-                    &[("INSERT INTO {erasures} {values}", ranges)],
-                )?;
-                keys.iter()
-                    .map(|(id, keys)| {
-                        delete(database, Scope::Partition(*id), &statements, keys).map(|()| *id)
-                    })
-                    .collect::<Result<Vec<_>>>()
-            })?;
-            changed
-                .into_iter()
-                .try_for_each(|id| self.finish_erasure(id))?;
+            }
+            changed.extend(self.delete_keys(&keys, ranges)?);
         }
+    }
+
+    /// Stores erased ranges, and deletes the events and deliveries with these keys. Returns the partitions that had them.
+    fn delete_keys(&mut self, keys: &[Uuid], ranges: Vec<Row>) -> Result<Vec<i64>> {
+        let (statements, erasures) = (
+            [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat(),
+            [(ADD_ERASURE, ranges)],
+        );
+        self.transact(Access::Exclusive, |database, partitions| {
+            database.write(Scope::Catalog, &erasures)?;
+            let mut by_partition = BTreeMap::<i64, Vec<Row>>::new();
+            for (key, partition) in keys
+                .iter()
+                .filter_map(|key| Some((*key, partitions.of(*key)?)))
+            {
+                by_partition
+                    .entry(partition.id)
+                    .or_default()
+                    .push(row![key]);
+            }
+            let deleted = by_partition.iter().map(|(id, keys)| {
+                delete(database, Scope::Partition(*id), &statements, keys).map(|()| *id)
+            });
+            deleted.collect()
+        })
     }
 
     /// Erases all records of a tenant that arrived until `now`. Calls `progress` with the number of events erased so
@@ -140,10 +154,7 @@ impl HistoryStore {
         let partitions = self.transact(Access::Exclusive, |database, partitions| {
             database.write(
                 Scope::Catalog,
-                &[(
-                    "INSERT INTO {erasures} {values}",
-                    vec![row![last, Uuid::nil(), tenant, now]],
-                )],
+                &[(ADD_ERASURE, vec![row![last, Uuid::nil(), tenant, now]])],
             )?;
             Ok(partitions.clone())
         })?;

@@ -108,7 +108,7 @@ pub struct Page {
 type IndexEntry = (&'static str, &'static str, Value);
 
 impl Filter {
-    fn qualified_source(&self) -> Option<String> {
+    pub(super) fn qualified_source(&self) -> Option<String> {
         match (self.source.as_deref()?, &self.tenant) {
             (source, _) if source.contains('/') => Some(source.to_owned()),
             (source, tenant) => Some(format!("{}/{source}", tenant.as_ref()?)),

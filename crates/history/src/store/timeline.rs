@@ -184,7 +184,7 @@ impl Lookup<'_> {
             terms.sort_unstable();
             terms.dedup();
             for term in terms {
-                deliveries.extend(self.deliveries(term)?);
+                deliveries.extend(self.deliveries(term, within)?);
             }
             deliveries.retain(|(source, other, _)| {
                 is_within(source, within)
@@ -202,17 +202,19 @@ impl Lookup<'_> {
         Ok(group(messages, deliveries))
     }
 
-    fn deliveries(&mut self, id_term: i64) -> Result<Vec<StoredDelivery>> {
+    fn deliveries(&mut self, id_term: i64, within: &Filter) -> Result<Vec<StoredDelivery>> {
+        let source = within.qualified_source().unwrap_or_default();
         let mut found = Vec::new();
         for partition in self.partitions.all().iter().rev() {
             let sql = format!(
-                "{DELIVERIES} WHERE id_term = $1 ORDER BY delivery DESC LIMIT {}",
+                "{DELIVERIES} WHERE id_term = $1 AND $2 IN ('', source) ORDER BY delivery DESC LIMIT {}",
                 MAX_PAGE - found.len()
             );
-            for row in self
-                .database
-                .query(partition.scope(), &sql, &[id_term.into()])?
-            {
+            for row in self.database.query(
+                partition.scope(),
+                &sql,
+                &[id_term.into(), source.as_str().into()],
+            )? {
                 found.push(stored_delivery(&row)?);
             }
         }

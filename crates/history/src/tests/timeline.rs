@@ -126,6 +126,14 @@ contract! {
         assert_eq!(timelines(&mut store, "kept").iter().map(|timeline| &timeline.source).collect::<Vec<_>>(), ["acme/orders"]);
     }
 
+    fn erasing_by_a_delivery_id_removes_more_duplicates_than_a_timeline_shows(site) {
+        let (event, mut store) = (Sample::new("a", 0), site.store());
+        let duplicates: Vec<_> = (1..1200).map(|after| event.again(after, 0)).collect();
+        store.write(&duplicates.iter().cloned().map(Record::Delivery).chain([event.record()]).collect::<Vec<_>>()).unwrap();
+        assert_eq!(store.erase_event(&duplicates[1100].delivery.to_string(), &Filter::default(), START).unwrap(), 1);
+        assert!(timelines(&mut store, "a").is_empty());
+    }
+
     fn erasing_a_tenant_leaves_other_tenants_and_later_events(site) {
         let events: Vec<_> = (0..1100).map(|n| Sample::new(&format!("erased-{n}"), n)).collect();
         let (foreign, mut store) = (Sample { source: "acme2/orders", ..Sample::new("foreign", 0) }, site.store());

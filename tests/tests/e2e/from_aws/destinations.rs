@@ -100,3 +100,19 @@ async fn hookgate_worker_applies_a_rotated_secret_while_its_file_has_an_error() 
     comes_to_send(&gateway, 0, &server, "hush-a2").await;
     assert!(!log().contains("hush"));
 }
+
+#[tokio::test]
+async fn commands_read_the_secrets_of_the_historys_and_the_parking_stores_database() {
+    let aws = Account::new().await;
+    let database = hookgate_backends::postgres::Postgres::shared().database();
+    aws.put_parameter("/database", &database.await.unwrap().url)
+        .await;
+    let sections = "[databases.main]\nurl = 'ssm:/database'\n[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n";
+    aws.upload(&(config(&["env:SECRET"]) + sections)).await;
+    aws.expect("migrate", 0, "was migrated").await;
+    let gateway = aws.serve().await;
+    assert_eq!(status(&gateway, 0, OLD).await, 202);
+    assert!(gateway.terminate().await.unwrap().success());
+    aws.expect("history search", 0, "1 event").await;
+    aws.expect("parked drop --all", 0, "key").await;
+}

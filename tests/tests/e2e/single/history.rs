@@ -80,6 +80,9 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
             .replace("options.id", "search = ['/customer']\noptions.id");
         let site = Site::new(&(tenant + &history));
         assert!(!site.run("check", 0).await.contains("history"));
+        if history != SQLITE {
+            assert_eq!(site.run("migrate", 0).await, "");
+        }
         let gateway = site.serve().await;
         for id in ["a1", "a2", "b1", "c1"] {
             send(&gateway, "acme", id).await;
@@ -440,4 +443,39 @@ async fn check_names_mistakes_in_the_settings() {
             part,
         );
     }
+}
+
+#[tokio::test]
+async fn waiting_events_follow_changes_of_the_routes() {
+    let (old, new) = (Application::start().await, Application::start().await);
+    // A destination must be named in a route.
+    let unused = ["acme", "beta"]
+        .map(|tenant| {
+            format!("[[tenants.{tenant}.routes]]\ntype = 'hmac.other'\nto = ['app', 'new']\n")
+        })
+        .concat();
+    let destinations = format!(
+        "{SQLITE}{}[destinations.new]\nurl = '{}'\nallow_private = true\n{unused}",
+        old.tenant("acme", "") + &old.tenant("beta", ""),
+        new.url
+    );
+    let site = Site::new(&destinations);
+    let gateway = site.serve().await;
+    for (tenant, id) in [("acme", "a1"), ("beta", "b1")] {
+        old.mock.refuse(&format!("/{tenant}/orders {id}"), 503);
+        send(&gateway, tenant, id).await;
+    }
+    dequeued(&gateway).await;
+    assert_eq!(site.found("--state waiting").await, ["a1", "b1"]);
+    let changed = destinations
+        .replacen("to = ['app']", "to = ['new']", 1)
+        .replace("to = ['app']", "to = []");
+    assert!(site.reload(&gateway, &changed).await);
+    site.finds("--state delivered --destination new", &["a1"])
+        .await;
+    site.finds("--state rerouted --destination acme/app", &["a1"])
+        .await;
+    site.finds("--state dropped --destination beta/app", &["b1"])
+        .await;
+    assert!(site.found("--state waiting").await.is_empty());
 }
