@@ -76,6 +76,8 @@ variable "tenants" {
     signed_body        = optional(string)
     allow_weak_key     = optional(bool)
     keep_signature     = optional(bool)
+    store_bodies       = optional(bool)
+    search             = optional(list(string))
   })))
 }
 

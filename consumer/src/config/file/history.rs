@@ -13,7 +13,7 @@ use super::{size, time};
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct History {
-    /// The directory of the SQLite files. The processes of one machine can share it. Default `"history"`.
+    /// The directory of the SQLite files. The processes of one user can share it. Default `"history"`.
     pub path: Option<PathBuf>,
     /// The name of a database in `[databases]` to use instead of files. The tables are in a schema of their own, whose
     /// name is that database's `schema` followed by `_history`. Default: none.
