@@ -85,7 +85,7 @@ struct AttemptSeries<'a, D, P> {
     retries: Retries,
     /// The time of the first attempt, in milliseconds since the Unix epoch.
     first_at: u64,
-    /// The error of the latest attempt, or nothing.
+    /// The error of the latest attempt before this series, or nothing.
     error: String,
     /// The stored copy of the event's age, if the age must outlast this receive.
     record: Option<AgeRecord<'a, P>>,
@@ -196,7 +196,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
         let (name, destination, event) = (self.name, self.destination, self.event);
         let (mut delay, mut conflicts, mut has_failed) = (Duration::ZERO, 0, false);
-        let mut error = std::mem::take(&mut self.error);
+        let mut error = self.error.clone();
         loop {
             let (waiting, since) = (
                 Waiting {
@@ -241,7 +241,10 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 self.report_pause(&error);
                 continue;
             }
-            if matches!(failed.failure, Failure::Conflict(_)) && conflicts < CONFLICTS.attempts {
+            // If the backlog has stored this conflict as a failure, its quick retries were used up before the event moved.
+            let is_new_conflict =
+                matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
+            if is_new_conflict && conflicts < CONFLICTS.attempts {
                 conflicts += 1;
                 tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, %error, "a conflict");
                 delay = CONFLICTS.wait(conflicts, None);

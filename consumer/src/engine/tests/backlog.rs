@@ -366,3 +366,25 @@ async fn an_engine_whose_future_is_dropped_stops_draining_and_can_run_again() {
     timeout(seconds(10), engine.run()).await.unwrap_err();
     assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn moving_to_the_backlog_does_not_renew_the_quick_retries_of_a_conflict() {
+    let fleet = Fleet::new([("a", ms(100))]);
+    fleet.destinations["a"].fail("e0", Failure::Conflict("changed".into()), 1000);
+    fleet.send("a", "e", "e0");
+    fleet
+        .during(async |work| {
+            sleep(seconds(600)).await;
+            assert!(
+                work.telemetry
+                    .encode()
+                    .contains("outcome=\"backlogged\"} 1")
+            );
+        })
+        .await;
+    let made = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;
+    assert_eq!(
+        made,
+        crate::backoff::CONFLICTS.attempts + Backoff::default().attempts
+    );
+}
