@@ -197,11 +197,11 @@ pub struct SourcePolicy {
     /// The time after an event's acceptance from which another delivery counts as a redelivery and is sent again.
     /// `None` disables redelivery.
     pub redelivery_after: Option<Duration>,
-    /// What the history stores of the source's events.
+    /// The source's settings for the history.
     pub history: SourceHistory,
 }
 
-/// What the history stores of a source's events.
+/// A source's settings for the history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SourceHistory {
     /// True if headers, bodies and responses are not stored.

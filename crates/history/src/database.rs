@@ -36,7 +36,7 @@ pub(crate) enum Scope {
     Partition(i64),
 }
 
-/// What a transaction does.
+/// The access mode of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
     /// Reads, without a lock. A partition can be removed meanwhile.

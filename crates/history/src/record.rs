@@ -24,7 +24,7 @@ pub enum Record {
         at: u64,
         /// Orders the steps of one millisecond, and makes a repeated write harmless.
         serial: u32,
-        /// What happened.
+        /// The attempt or change of state.
         step: Step,
     },
 }
@@ -58,7 +58,7 @@ pub struct DeliveryRecord {
 /// Something that happened to an event at one destination, or at all of them.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// What happened.
+    /// The kind of step.
     pub kind: StepKind,
     /// The destination's name, or nothing if the step applies to all destinations.
     pub destination: String,

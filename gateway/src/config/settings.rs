@@ -360,7 +360,7 @@ pub struct SourceSettings {
     pub allow_weak_key: bool,
     /// Whether messages keep the provider's signature.
     pub keep_signature: bool,
-    /// What the history stores of the source's events.
+    /// The source's settings for the history.
     pub history: SourceHistory,
 }
 

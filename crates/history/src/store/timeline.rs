@@ -17,7 +17,7 @@ use crate::record::State;
 
 const DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
 
-/// What became of an event.
+/// An event's deliveries, attempts and changes of state.
 #[derive(Debug, Clone, Serialize)]
 pub struct Timeline {
     /// The source as `TENANT/SOURCE`, or nothing for a request to an unknown source.
@@ -28,7 +28,7 @@ pub struct Timeline {
     pub event: Option<EventSummary>,
     /// The request, unless the source has `store_bodies = false`.
     pub payload: Option<Payload>,
-    /// What happened, oldest first.
+    /// The entries, oldest first.
     pub entries: Vec<TimelineEntry>,
     /// The gaps that may have lost some of the entries.
     pub gaps: Vec<Gap>,
