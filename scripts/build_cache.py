@@ -15,7 +15,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from paths import ROOT, cache_directory
@@ -28,6 +28,9 @@ BUILDS = {
     "tmp/plugin-crates": WASM_PROFILES,  # the tests that run `hookgate plugin build`
     "semver": ("release",),  # scripts/semver.sh
 }
+# rustc replaces these files and never writes into them, so checkouts can share them as hard links. Cargo and build
+# scripts rewrite other files in place.
+LINKED_SUFFIXES = (".rlib", ".rmeta")
 
 # The size and modification time of each file, by its path relative to a build directory.
 Listing = dict[str, tuple[int, int]]
@@ -75,11 +78,22 @@ def can_merge(one: Listing, other: Listing) -> bool:
     return all(one[path] == other[path] for path in one.keys() & other.keys())
 
 
+def link_or_copy(source: Path, destination: Path) -> None:
+    """Links a library, or copies the file if it is not one or the file system cannot link it."""
+    destination.parent.mkdir(parents=True, exist_ok=True)
+    # An interrupted transfer can leave a hard link here, and writing into it would change other checkouts.
+    destination.unlink(missing_ok=True)
+    if source.parent.name == "deps" and source.suffix in LINKED_SUFFIXES:
+        with suppress(OSError):
+            os.link(source, destination)
+            return
+    shutil.copy2(source, destination, follow_symlinks=False)
+
+
 def copy(paths: Iterable[str], source: Path, destination: Path) -> None:
     """Copies files with their modification times. Fingerprints go last, so cargo rebuilds what is only partly copied."""
     for path in sorted(paths, key=lambda path: ("/.fingerprint/" in path, path)):
-        (destination / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy2(source / path, destination / path, follow_symlinks=False)
+        link_or_copy(source / path, destination / path)
 
 
 def remove(directory: Path) -> None:

@@ -46,6 +46,50 @@ class BuildCache(unittest.TestCase):
         self.assertEqual(self.compiled(second), set())
         self.assertNotIn("cache:", self.printed)
 
+    def libraries(self, checkout):
+        deps = checkout.root / "target/debug/deps"
+        return sorted(file for file in deps.iterdir() if file.suffix in (".rlib", ".rmeta"))
+
+    def test_checkouts_and_the_cache_store_each_library_once(self):
+        first, second = self.clone("first"), self.clone("second")
+        self.compiled(first)
+        self.compiled(second)
+        self.assertEqual([file.stat().st_nlink for file in self.libraries(second)], [3] * 4)
+
+    def test_compiling_a_dependency_again_changes_no_other_checkout(self):
+        first, second = self.clone("first"), self.clone("second")
+        self.compiled(first)
+        self.compiled(second)
+
+        def files():
+            found = [*(first.root / "target").rglob("*"), *(self.top / "cache").rglob("*")]
+            return {file: (file.stat().st_mtime_ns, file.read_bytes()) for file in found if file.is_file()}
+
+        before = files()
+        for fingerprint in (second.root / "target/debug/.fingerprint").glob("*/*"):
+            fingerprint.write_text("outdated")
+        self.assertEqual(set(re.findall(r"Compiling (\S+)", second.run("cargo", "build", "--offline"))), EVERYTHING)
+        after = files()
+        self.assertEqual([file for file in before if before[file] != after[file]], [])
+
+    def test_an_interrupted_restore_is_completed(self):
+        first, second = self.clone("first"), self.clone("second")
+        self.compiled(first)
+        second.run("scripts/build_cache.py", "true")
+        shutil.rmtree(second.root / "target/debug/.fingerprint")
+        self.assertEqual(self.compiled(second), {"app"})
+        self.assertNotIn("warning", self.printed)
+
+    def test_a_cache_on_another_file_system_is_copied(self):
+        other = Path("/dev/shm")
+        if not other.is_dir() or other.stat().st_dev == self.top.stat().st_dev:
+            self.skipTest("/dev/shm is not a separate file system")
+        (self.top / "cache").symlink_to(self.enterContext(tempfile.TemporaryDirectory(dir=other)))
+        self.compiled(self.clone("first"))
+        second = self.clone("second")
+        self.assertEqual(self.compiled(second), {"app"})
+        self.assertEqual([file.stat().st_nlink for file in self.libraries(second)], [1] * 4)
+
     def test_an_existing_build_gets_what_another_checkout_added(self):
         first, second = self.clone("first"), self.clone("second")
         self.compiled(first)
