@@ -13,7 +13,11 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN
 
 # Always the whole workspace: `-p` selects other features, and so compiles the dependencies again.
 run() { cargo test ${CI:+--locked} --workspace --no-fail-fast --config "target.'cfg(all())'.runner = ['$PWD/scripts/test-runner.sh']" "$@"; }
-[ $# = 0 ] || set -- --tests -- "$@"
+if [ $# != 0 ]; then
+    # Some tests start the examples, which `--tests` does not build.
+    run --no-run --quiet
+    set -- --tests -- "$@"
+fi
 {
     run "$@"
     run --manifest-path plugins/Cargo.toml --target-dir "$target" "$@"
