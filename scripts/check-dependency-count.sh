@@ -9,7 +9,8 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 # Forward proxies need hyper-util's matcher, which brings ipnet and base64.
 # Profiles with SSO need aws-sdk-sso, aws-sdk-ssooidc and sha1. In the worker, sha1 also brings five small crates of an
 # older RustCrypto release, which the gateway already links.
-# The history adds its own crate, lz4_flex, and rusqlite with six dependencies.
+# The history adds its own crate, lz4_flex, and rusqlite with six dependencies. In the worker it also adds zstd with two
+# dependencies, which the gateway already links.
 # The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
@@ -21,7 +22,7 @@ while read -r package budget; do
     fi
 done <<'BUDGETS'
 hookgate 357
-hookgate-consumer 227
+hookgate-consumer 230
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS

@@ -114,7 +114,7 @@ impl Deliver for ConfiguredDestination {
     ) -> Result<(), FailedAttempt> {
         match self {
             Self::Http(http) => http.try_deliver_capturing(event, response).await,
-            Self::Postgres(postgres) => postgres.try_deliver(event).await,
+            Self::Postgres(postgres) => postgres.try_deliver_capturing(event, response).await,
             Self::Merge(merge) => merge.try_deliver(event).await,
             Self::Queue(queue) => Box::pin(queue.try_deliver(event)).await,
             Self::Unavailable(unavailable) => unavailable.try_deliver(event).await,
@@ -175,23 +175,32 @@ impl<D: Deliver> Destination<D> {
         }
     }
 
-    /// Makes one attempt and reports its result to the circuit breaker. A panic is caught and treated as a permanent
-    /// failure of this event.
+    /// Calls the destination, regardless of its limits and its circuit breaker. A panic is caught and treated as a
+    /// permanent failure of this event.
+    pub(crate) async fn send(
+        &self,
+        event: &Received<'_>,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
+        let attempt =
+            AssertUnwindSafe(async { self.call.try_deliver_capturing(event, response).await });
+        attempt.catch_unwind().await.unwrap_or_else(|panic| {
+            let said = panic.downcast_ref::<String>().map(String::as_str);
+            let said = said
+                .or(panic.downcast_ref::<&str>().copied())
+                .unwrap_or("no message");
+            Err(Failure::Permanent(format!("the handler panicked: {said}")).into())
+        })
+    }
+
+    /// Makes one attempt and reports its result to the circuit breaker.
     pub(crate) async fn attempt(
         &self,
         event: &Received<'_>,
         (permit, _place): Turn<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
-        let attempt =
-            AssertUnwindSafe(async { self.call.try_deliver_capturing(event, response).await });
-        let outcome = attempt.catch_unwind().await.unwrap_or_else(|panic| {
-            let said = panic.downcast_ref::<String>().map(String::as_str);
-            let said = said
-                .or(panic.downcast_ref::<&str>().copied())
-                .unwrap_or("no message");
-            Err(Failure::Permanent(format!("the handler panicked: {said}")).into())
-        });
+        let outcome = self.send(event, response).await;
         match outcome
             .as_ref()
             .map_err(|failed| (&failed.failure, failed.is_from_destination))

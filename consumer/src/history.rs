@@ -17,6 +17,29 @@ fn stores_details(event: &Received<'_>) -> bool {
     !event.context.has_flag(METADATA_ONLY)
 }
 
+fn attempt_step(
+    (event, destination): (&Received<'_>, &str),
+    outcome: &Result<(), FailedAttempt>,
+    response: ResponseCapture,
+    latency: Duration,
+) -> Step {
+    let (kind, detail) = match outcome {
+        Ok(()) => (StepKind::Delivered, response.body),
+        Err(failed) if matches!(failed.cause, Some(FailureCause::Status(_))) => {
+            (StepKind::Failed, response.body)
+        }
+        Err(failed) if failed.cause.is_some() || stores_details(event) => {
+            (StepKind::Failed, failed.failure.to_string())
+        }
+        Err(_) => (StepKind::Failed, String::new()),
+    };
+    Step {
+        status: response.status.map(u16::from),
+        latency: Some(latency),
+        ..Step::new(kind, destination, &detail)
+    }
+}
+
 impl WorkerHistory {
     /// Records the event itself, in case the gateway could not.
     pub fn event(&self, event: &Event) {
@@ -93,26 +116,52 @@ impl WorkerHistory {
         response: ResponseCapture,
         latency: Duration,
     ) {
-        if !self.0.is_enabled() {
-            return;
+        if self.0.is_enabled() {
+            self.0.step(
+                event,
+                attempt_step((event, destination), outcome, response, latency),
+            );
         }
-        let (kind, detail) = match outcome {
-            Ok(()) => (StepKind::Delivered, response.body),
-            Err(failed) if matches!(failed.cause, Some(FailureCause::Status(_))) => {
-                (StepKind::Failed, response.body)
-            }
-            Err(failed) if failed.cause.is_some() || stores_details(event) => {
-                (StepKind::Failed, failed.failure.to_string())
-            }
-            Err(_) => (StepKind::Failed, String::new()),
+    }
+
+    /// Like [`Self::attempted`], for an attempt of a replay job.
+    pub fn replayed(
+        &self,
+        job: u64,
+        (event, destination): (&Received<'_>, &str),
+        outcome: &Result<(), FailedAttempt>,
+        response: ResponseCapture,
+        latency: Duration,
+    ) {
+        let is_repeat = response.is_repeat;
+        let step = attempt_step((event, destination), outcome, response, latency);
+        let kind = if is_repeat {
+            StepKind::Skipped
+        } else {
+            step.kind
         };
-        let (status, latency) = (response.status.map(u16::from), Some(latency));
         self.0.step(
             event,
             Step {
-                status,
-                latency,
-                ..Step::new(kind, destination, &detail)
+                kind,
+                replay: Some(job),
+                ..step
+            },
+        );
+    }
+
+    /// Records that an event of a replay job failed without an attempt.
+    pub fn not_replayed(
+        &self,
+        job: u64,
+        (event, destination): (&Received<'_>, &str),
+        reason: &str,
+    ) {
+        self.0.step(
+            event,
+            Step {
+                replay: Some(job),
+                ..Step::new(StepKind::Failed, destination, reason)
             },
         );
     }

@@ -50,7 +50,7 @@ pub mod commands {
     pub use crate::cli::destinations::{list, set_paused, statements};
     pub use crate::cli::migrate::MigrateOptions;
     pub use crate::cli::parked::payload::readable;
-    pub use crate::cli::parked::{ParkedCommand, ReplayCommand};
+    pub use crate::cli::parked::{ParkedCommand, ReplayCommand, note, operator};
     pub use crate::cli::source::WorkerLocator;
     pub use crate::cli::test_destination::test_destination;
     pub use crate::config::MigrationTargets;

@@ -33,6 +33,7 @@
 //! | `retries` | Decides after each failure whether to retry or park an event |
 //! | [`parking`] | The store for parked events and delivery progress, in a file, DynamoDB or PostgreSQL |
 //! | `history` | Passes events, attempts and their results to the history |
+//! | `replays` | Runs the jobs that send events from the history again |
 //! | [`aws`] | AWS client configuration |
 //! | [`postgres`], `prune` | Connection pools, migrations and the retention of `processed_events` |
 //! | `relay` | Publishes a PostgreSQL outbox table to HTTP endpoints and SQS queues |
@@ -82,6 +83,7 @@ mod prune;
 mod queue_limits;
 mod relay;
 mod reload;
+mod replays;
 mod retries;
 pub mod route;
 mod routing;

@@ -127,7 +127,7 @@ impl From<Failure> for FailedAttempt {
     }
 }
 
-/// The response of an HTTP destination to one attempt, for the history.
+/// A destination's response to one attempt, for the history.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct ResponseCapture {
@@ -135,6 +135,8 @@ pub struct ResponseCapture {
     pub(crate) status: Option<StatusCode>,
     /// The body without the destination's credentials, if it is wanted.
     pub(crate) body: String,
+    /// Whether a database skipped the event, because it had already processed its idempotency key.
+    pub(crate) is_repeat: bool,
 }
 
 impl ResponseCapture {

@@ -1,6 +1,7 @@
-//! Defines all metrics and the typed methods that update them. Only this module and its submodule contain metric names.
+//! Defines all metrics and the typed methods that update them. Only this module and its submodules contain metric names.
 
 mod backlog;
+mod replays;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -144,6 +145,7 @@ pub struct Telemetry {
     outbox_parked: Family<DestinationLabels, Gauge>,
     outbox_oldest: Family<DestinationLabels, Gauge>,
     backlog: backlog::BacklogMetrics,
+    replays: replays::ReplayMetrics,
     is_ready: AtomicBool,
     parking_outage: OutageLog,
     pub(crate) queue_outage: OutageLog,
@@ -185,6 +187,7 @@ impl Telemetry {
             outbox_parked: Family::default(),
             outbox_oldest: Family::default(),
             backlog: backlog::BacklogMetrics::default(),
+            replays: replays::ReplayMetrics::default(),
             is_ready: AtomicBool::new(false),
             parking_outage: OutageLog::new(Arc::new(SystemClock)),
             queue_outage: OutageLog::new(Arc::new(SystemClock)),
@@ -195,6 +198,7 @@ impl Telemetry {
         all.register_outbox();
         all.register_reloads();
         all.backlog.register(&mut all.registry);
+        all.replays.register(&mut all.registry);
         all
     }
 

@@ -83,9 +83,12 @@ pub enum Command {
     /// Inspect the queue of a running gateway through its admin listener
     #[command(subcommand, after_help = help::EVENTS)]
     Events(events::EventsCommand),
-    /// Search past events, show what became of one, or erase them
+    /// Search past events, show what became of one, or replay, export or erase them
     #[command(subcommand, after_help = help::HISTORY)]
     History(history::HistoryCommand),
+    /// List, show or cancel the jobs that `history replay` has created
+    #[command(subcommand, after_help = help::REPLAYS)]
+    Replays(history::replays::ReplaysCommand),
     /// Show which deliveries were rejected and why
     #[command(subcommand, after_help = help::REJECTS)]
     Rejects(rejects::RejectsCommand),
@@ -149,7 +152,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let is_endless = matches!(
         command,
         Command::Events(events::EventsCommand::Tail { .. }) | Command::Listen(_)
-    ) || matches!(&command, Command::History(command) if command.is_endless());
+    ) || matches!(&command, Command::History(command) if command.is_streaming());
     let out: &mut dyn Write = if is_endless {
         out
     } else {
@@ -169,6 +172,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
         Command::History(command) => history::run(&command, out, err),
+        Command::Replays(command) => history::replays::run(&command, out, err),
         Command::Queue(command) => queue::run(&command, out, err),
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),

@@ -131,11 +131,20 @@ pub struct RetryArgs<L: WorkerLocator> {
     rate: u32,
 }
 
-fn note(text: &str) -> Result<String, String> {
+/// Parses the value of `--who` or `--reason`.
+pub fn note(text: &str) -> Result<String, String> {
     match text.len() <= MAX_NOTE {
         true => Ok(text.to_owned()),
         false => Err(format!("the text must not exceed {MAX_NOTE} bytes")),
     }
+}
+
+/// Returns the name for an audit record, given the value of `--who`.
+pub fn operator(who: Option<&str>) -> String {
+    let who = who
+        .map(str::to_owned)
+        .or_else(|| std::env::var("USER").ok());
+    who.unwrap_or_else(|| "unknown".into())
 }
 
 impl<L: WorkerLocator> ViewArgs<L> {
@@ -173,14 +182,13 @@ impl<L: WorkerLocator> ChangeArgs<L> {
                 "no key is selected\nhint: select a key with `--key`, or all keys with `--all`",
             ));
         }
-        let who = self.who.clone().or_else(|| std::env::var("USER").ok());
         Ok(Command {
             what,
             which: self.which.filter.clone(),
             id,
             dry_run: self.dry_run,
             rate,
-            who: who.unwrap_or_else(|| "unknown".into()),
+            who: operator(self.who.as_deref()),
             reason: self.reason.clone().unwrap_or_default(),
             ..Command::default()
         })

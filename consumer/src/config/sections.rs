@@ -251,6 +251,14 @@ impl WorkerSections {
         })
     }
 
+    /// Returns the tenant that owns a destination, if there is one.
+    pub fn destination_owner(&self, name: &str) -> Option<&str> {
+        self.file
+            .all_destinations()
+            .find(|declared| declared.name == name)?
+            .tenant
+    }
+
     /// Returns the names of all destinations.
     pub fn destination_names(&self) -> Vec<String> {
         self.file.destination_names()

@@ -3,9 +3,13 @@
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
-use tokio::time::{Interval, MissedTickBehavior, interval};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 use crate::breaker::{AttemptPermit, Breaker, ProbeOrder};
+
+/// The interval at which a replay job checks whether live events have left any capacity. A job never keeps a live event
+/// waiting for the rate limiter's lock for longer.
+const SPARE_CHECK: Duration = Duration::from_millis(5);
 
 /// The concurrency and rate limiter of one destination.
 #[derive(Debug)]
@@ -15,6 +19,21 @@ pub struct Pace {
     apart: Option<Duration>,
     /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
     line: Mutex<Option<Interval>>,
+    /// Limits the places that replay jobs use.
+    spare_places: Semaphore,
+    /// The next attempt of a replay job holds this lock.
+    spare_line: Mutex<()>,
+}
+
+/// Returns how many of the places replay jobs may use.
+fn spare_share(max_concurrent: usize) -> usize {
+    (max_concurrent / 2).clamp(1, Semaphore::MAX_PERMITS)
+}
+
+fn timer(line: &mut Option<Interval>, apart: Duration) -> &mut Interval {
+    let ticks = line.get_or_insert_with(|| interval(apart));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
 }
 
 impl Pace {
@@ -26,11 +45,39 @@ impl Pace {
             max_concurrent,
             apart: apart.filter(|apart| !apart.is_zero()),
             line: Mutex::default(),
+            spare_places: Semaphore::new(spare_share(max_concurrent)),
+            spare_line: Mutex::default(),
         }
     }
 
     pub(crate) fn max_concurrent(&self) -> usize {
         self.max_concurrent
+    }
+
+    /// Returns the maximum number of concurrent attempts of replay jobs.
+    pub(crate) fn max_spare(&self) -> usize {
+        spare_share(self.max_concurrent)
+    }
+
+    /// Waits for capacity for which no live event is waiting. The semaphore and the lock are fair, so they cannot be
+    /// taken without waiting while others wait for them.
+    pub(crate) async fn spare_turn(&self) -> (SemaphorePermit<'_>, Option<SemaphorePermit<'_>>) {
+        let spare = self.spare_places.acquire().await.ok();
+        let _first = self.spare_line.lock().await;
+        loop {
+            if let (Ok(place), Ok(mut line)) = (self.places.try_acquire(), self.line.try_lock()) {
+                let Some(apart) = self.apart else {
+                    return (place, spare);
+                };
+                if timeout(SPARE_CHECK, timer(&mut line, apart).tick())
+                    .await
+                    .is_ok()
+                {
+                    return (place, spare);
+                }
+            }
+            sleep(SPARE_CHECK).await;
+        }
     }
 
     /// Waits until an attempt is allowed. While the circuit is open, the attempt holds no place in these limits, so that
@@ -53,16 +100,78 @@ impl Pace {
             let place = self.places.acquire().await.ok();
             if let Some(apart) = self.apart {
                 let mut line = self.line.lock().await;
-                let ticks = line.get_or_insert_with(|| interval(apart));
-                ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
                 if !is_allowed() {
                     continue;
                 }
-                ticks.tick().await;
+                timer(&mut line, apart).tick().await;
             }
             if is_allowed() {
                 return (permit, place);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt as _;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::breaker::Limits;
+    use crate::retries::Retries;
+
+    fn live(breaker: &Breaker) -> ProbeOrder {
+        Retries::new(breaker, false).probe_order()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replay_jobs_use_at_most_half_of_the_places() {
+        let (pace, breaker) = (Pace::new(4, 0), Breaker::new(Limits::default()));
+        let _held = (pace.spare_turn().await, pace.spare_turn().await);
+        assert!(
+            timeout(Duration::from_secs(9), pace.spare_turn())
+                .await
+                .is_err()
+        );
+        assert!(pace.turn(&breaker, live(&breaker)).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_free_place_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
+        let (pace, breaker) = (Pace::new(1, 0), Breaker::new(Limits::default()));
+        let first = pace.turn(&breaker, live(&breaker)).await;
+        let (mut replay, mut second) = (
+            pin!(pace.spare_turn()),
+            pin!(pace.turn(&breaker, live(&breaker))),
+        );
+        assert!((&mut replay).now_or_never().is_none() && (&mut second).now_or_never().is_none());
+        drop(first);
+        assert!(timeout(Duration::from_secs(9), &mut replay).await.is_err());
+        drop(second.await);
+        drop(replay.await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replay_jobs_get_only_the_part_of_the_rate_that_live_events_leave() {
+        let (pace, breaker, began) = (
+            Pace::new(8, 1),
+            Breaker::new(Limits::default()),
+            Instant::now(),
+        );
+        let event = async || {
+            pace.turn(&breaker, live(&breaker)).await;
+            began.elapsed().as_secs()
+        };
+        let replay = async {
+            drop(pace.spare_turn().await);
+            began.elapsed().as_secs()
+        };
+        assert_eq!(
+            tokio::join!(biased; event(), replay, event(), event()),
+            (0, 3, 1, 2)
+        );
     }
 }

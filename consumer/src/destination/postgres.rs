@@ -16,7 +16,7 @@ use tokio_postgres::types::{ToSql, Type};
 use super::Deliver;
 use super::pace::Pace;
 use crate::guard;
-use crate::outcome::{FailedAttempt, Failure};
+use crate::outcome::{FailedAttempt, Failure, ResponseCapture};
 use crate::postgres::processed::Processed;
 use crate::postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, within};
 
@@ -115,6 +115,15 @@ impl Deliver for Postgres {
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        self.try_deliver_capturing(event, &mut ResponseCapture::default())
+            .await
+    }
+
+    async fn try_deliver_capturing(
+        &self,
+        event: &Received<'_>,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
         let (effect, context) = (
             event.effect(),
             json(&event.context).map_err(FailedAttempt::unsent)?,
@@ -144,7 +153,8 @@ impl Deliver for Postgres {
         let connection = connection.map_err(FailedAttempt::unreachable)?;
         let effect = connection.execute_typed(&self.statement, &parameters);
         let ended = within(self.timeout, effect).await;
-        Ok(connection.end(ended).map(drop)?)
+        response.is_repeat = connection.end(ended)? == 0;
+        Ok(())
     }
 
     fn pace(&self) -> Option<&Pace> {

@@ -16,10 +16,10 @@ use crate::destination::{ConfiguredDestination, Deliver};
 use crate::engine::{Engine, Limits};
 use crate::parking::ParkingError;
 use crate::parking::any::{AnyParking, ParkingSettings};
-use crate::queue_limits;
 use crate::telemetry::Telemetry;
 use crate::work::Processor;
 use crate::work::backlog::BacklogRuntime;
+use crate::{queue_limits, replays};
 
 /// The released log target of the worker's startup.
 const LOG_TARGET: &str = "hookgate_consumer::worker";
@@ -105,7 +105,10 @@ impl<D: Deliver> WorkerInstance<D> {
             .collect();
         let mut pruner = JoinSet::new();
         pruner.spawn(Arc::clone(&engine).prune(others.clone()));
+        let mut replays = JoinSet::new();
+        replays.spawn(replays::run(Arc::clone(&self.work), self.limits.drain));
         engine.run_with(&others).await;
+        replays.join_next().await;
         pruner.shutdown().await;
         // The store is still locked, so the file cannot belong to the next worker.
         let _ = self.admin_file().map(std::fs::remove_file);

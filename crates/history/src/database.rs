@@ -15,7 +15,16 @@ use uuid::Uuid;
 
 use crate::error::{HistoryError, Result};
 
-const CATALOG_TABLES: [&str; 4] = ["schema_versions", "partitions", "gaps", "erasures"];
+const CATALOG_TABLES: [&str; 8] = [
+    "schema_versions",
+    "partitions",
+    "gaps",
+    "erasures",
+    "replays",
+    "replay_destinations",
+    "replay_items",
+    "replay_stops",
+];
 const PARTITION_TABLES: [&str; 6] = [
     "events",
     "payloads",

@@ -22,6 +22,18 @@ pub enum HistoryError {
         /// The schema version of this release.
         supported: i64,
     },
+    /// Only processes of an earlier release have used the store.
+    #[error(
+        "the history has an earlier schema version, which has no replay jobs\n\
+         hint: the gateway or the worker of this release upgrades it when it starts"
+    )]
+    NotUpgraded,
+    /// A reload has removed `[history]`.
+    #[error("the history is off")]
+    Off,
+    /// The operating system did not start a thread, or the thread has panicked.
+    #[error("the thread for the history store is not running")]
+    NoThread,
     /// A file or directory cannot be used.
     #[error("cannot use {}: {reason}\nhint: `history.path` must be a directory that Hookgate's user can write", path.display())]
     File {
@@ -57,6 +69,9 @@ pub enum HistoryError {
         "the records were deleted, but a long read keeps copies of them in SQLite's log\nhint: the log is emptied when all processes have closed the history"
     )]
     NotPurged,
+    /// Zstandard returned an error, for example because it could not allocate memory.
+    #[error("cannot compress a payload: {0}")]
+    Compression(io::Error),
     /// A stored value is not in the expected form.
     #[error("the history contains a damaged record")]
     Damaged,

@@ -10,7 +10,8 @@
 //! |---|---|
 //! | `record` | The records that gateways and workers produce |
 //! | `recorder` | The bounded buffer, its writer thread, sampling, gaps and metrics |
-//! | `store` | Writing, searching, timelines, retention and erasure, for any database |
+//! | `store` | Writing, searching, timelines, retention, erasure and replay jobs, for any database |
+//! | `store_thread` | Access to a store from asynchronous tasks |
 //! | `database` | The interface to a database, and its implementations for SQLite and PostgreSQL |
 //! | `key` | The keys by which records are ordered and found |
 //! | `payload` | The stored form of a message, and its display without signatures |
@@ -24,6 +25,7 @@ mod record;
 mod recorder;
 mod settings;
 mod store;
+mod store_thread;
 #[cfg(test)]
 mod tests;
 
@@ -37,5 +39,11 @@ pub use store::HistoryStore;
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;
 pub use store::rejections::RejectionFilter;
+pub use store::replays::ReplayFailure;
+pub use store::replays::items::{ItemChanges, LeaseStatus, ReplayItem, ReplayLease};
+pub use store::replays::job::{
+    Renewal, Replay, ReplayCounts, ReplayOutcome, ReplayProgress, ReplayRequest, ReplayState,
+};
 pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
 pub use store::timeline::{Timeline, TimelineEntry};
+pub use store_thread::StoreThread;

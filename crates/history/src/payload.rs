@@ -1,10 +1,10 @@
 //! The stored form of a message, and its display without the provider's signatures.
 //!
 //! The stored form is the message without its body as JSON, a line feed, and the request's body. It is compressed as one
-//! LZ4 block, after its original length as four little-endian bytes.
+//! Zstandard frame. Schema version 1 used one LZ4 block instead, after its original length as four little-endian bytes.
 
 use data_encoding::BASE64;
-use hookgate_message::{KeptNames, Message, Received, attribute};
+use hookgate_message::{Encoding, KeptNames, Message, Received, attribute};
 use percent_encoding::percent_decode_str;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 
@@ -15,13 +15,30 @@ const MASK: &str = "***";
 /// The minimum length of a signature that is also masked where a response quotes it.
 const MIN_QUOTED: usize = 16;
 
-pub(crate) fn encode(message: &Message, body: &[u8]) -> Vec<u8> {
-    let mut plain = Vec::with_capacity(2048 + body.len());
-    // Writing strings to a `Vec` cannot fail.
-    let _ = serde_json::to_writer(&mut plain, message);
-    plain.push(b'\n');
-    plain.extend_from_slice(body);
-    lz4_flex::block::compress_prepend_size(&plain)
+/// The start of a Zstandard frame. As the length of an LZ4 block, it would be almost 4 GiB.
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
+/// The fastest level that still encodes frequent bytes in fewer bits, which shortens any text.
+const ZSTD_LEVEL: i32 = 1;
+
+/// Converts messages to their stored form. It keeps its buffers between messages.
+pub(crate) struct Encoder(zstd::bulk::Compressor<'static>);
+
+impl Encoder {
+    pub fn new() -> Result<Self> {
+        zstd::bulk::Compressor::new(ZSTD_LEVEL)
+            .map(Self)
+            .map_err(HistoryError::Compression)
+    }
+
+    pub fn encode(&mut self, message: &Message, body: &[u8]) -> Result<Vec<u8>> {
+        let mut plain = Vec::with_capacity(2048 + body.len());
+        // Writing strings to a `Vec` cannot fail.
+        let _ = serde_json::to_writer(&mut plain, message);
+        plain.push(b'\n');
+        plain.extend_from_slice(body);
+        self.0.compress(&plain).map_err(HistoryError::Compression)
+    }
 }
 
 /// An event's request. Tokens were removed by the gateway, and kept signatures are masked.
@@ -67,15 +84,39 @@ impl Signatures {
     }
 }
 
-pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
-    let mut plain =
-        lz4_flex::block::decompress_size_prepended(stored).map_err(|_| HistoryError::Damaged)?;
+/// Returns the message without its body, and the request's body.
+fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
+    let plain = match stored.starts_with(&ZSTD_MAGIC) {
+        true => zstd::decode_all(stored).ok(),
+        false => lz4_flex::block::decompress_size_prepended(stored).ok(),
+    };
+    let mut plain = plain.ok_or(HistoryError::Damaged)?;
     let end = plain
         .iter()
         .position(|byte| *byte == b'\n')
         .ok_or(HistoryError::Damaged)?;
     let body = plain.split_off(end + 1);
-    let message: Message = serde_json::from_slice(&plain).map_err(|_| HistoryError::Damaged)?;
+    let message = serde_json::from_slice(&plain).map_err(|_| HistoryError::Damaged)?;
+    Ok((message, body))
+}
+
+/// Returns the message as it was queued.
+pub(crate) fn message(stored: &[u8]) -> Result<Message> {
+    let (message, body) = split(stored)?;
+    let body = match Received::read(&message)
+        .map_err(|_| HistoryError::Damaged)?
+        .context
+        .encoding
+    {
+        Encoding::Identity => body.into(),
+        Encoding::Base64 => BASE64.encode(&body).into(),
+        Encoding::Empty => "-".into(),
+    };
+    Ok(Message { body, ..message })
+}
+
+pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
+    let (message, body) = split(stored)?;
     let event = Received::read(&message).map_err(|_| HistoryError::Damaged)?;
     let (context, kept) = (&event.context, KeptNames::of(&message));
     let mut signatures = Signatures::default();

@@ -1,10 +1,11 @@
 //! The records that gateways and workers produce.
 
+use std::borrow::Cow;
 use std::str::FromStr;
 use std::time::Duration;
 
 use hookgate_message::Message;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// Something that the history stores.
@@ -68,6 +69,8 @@ pub struct Step {
     pub latency: Option<Duration>,
     /// The start of the response's body, or the reason.
     pub detail: String,
+    /// The replay job that made the attempt. Such a step does not change the event's state.
+    pub replay: Option<u64>,
 }
 
 impl Step {
@@ -82,6 +85,16 @@ impl Step {
             status: None,
             latency: None,
             detail: detail[..detail.floor_char_boundary(Self::MAX_DETAIL)].to_owned(),
+            replay: None,
+        }
+    }
+
+    /// Returns the stored form of the kind. For a replay, the job's id follows after a space.
+    pub(crate) fn stored_kind(&self) -> Cow<'static, str> {
+        match (self.replay, self.kind) {
+            (None, kind) => kind.name().into(),
+            (Some(id), StepKind::Delivered) => format!("replayed {id}").into(),
+            (Some(id), kind) => format!("replay-{} {id}", kind.name()).into(),
         }
     }
 }
@@ -91,6 +104,8 @@ impl Step {
 pub enum StepKind {
     /// An attempt succeeded.
     Delivered,
+    /// An attempt found that the destination had already processed the event.
+    Skipped,
     /// An attempt failed.
     Failed,
     /// The event was stored in a backlog, or behind a parked event.
@@ -106,6 +121,7 @@ pub enum StepKind {
 impl StepKind {
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Skipped => "skipped",
             Self::Failed => "failed",
             other => other.state().name(),
         }
@@ -114,7 +130,7 @@ impl StepKind {
     /// Returns the state after such a step.
     pub(crate) fn state(self) -> State {
         match self {
-            Self::Delivered => State::Delivered,
+            Self::Delivered | Self::Skipped => State::Delivered,
             Self::Failed | Self::Waiting => State::Waiting,
             Self::Parked => State::Parked,
             Self::Dropped => State::Dropped,
@@ -124,7 +140,7 @@ impl StepKind {
 }
 
 /// The state of an event at a destination. Of several states, the first in this list describes the event as a whole.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     /// The event failed, and waits for an operator.

@@ -74,6 +74,8 @@ struct RecorderState {
     shared: Arc<Shared>,
     is_enabled: AtomicBool,
     has_writer: AtomicBool,
+    /// The number of times that the settings have been set, and their store.
+    location: Mutex<(u64, Option<Location>)>,
     serial: AtomicU32,
     duplicates: Sampler,
     rejections: Sampler,
@@ -110,6 +112,7 @@ impl Recorder {
             }),
             is_enabled: AtomicBool::new(false),
             has_writer: AtomicBool::new(false),
+            location: Mutex::default(),
             // Half of the range is left, so that the numbers rarely wrap.
             serial: AtomicU32::new(fastrand::u32(..1 << 31)),
             duplicates: Sampler::new(u32::MAX),
@@ -143,9 +146,26 @@ impl Recorder {
                 return tracing::error!(%error, "the history cannot be recorded");
             }
         }
+        let mut location = state
+            .location
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *location = (
+            location.0 + 1,
+            target.as_ref().map(|(location, _)| location.clone()),
+        );
         state.is_enabled.store(target.is_some(), Relaxed);
         shared.buffer().change = Some(Change(target));
         shared.wake.notify_one();
+    }
+
+    /// Returns a number that changes with the settings, and the store unless the history is off.
+    pub(crate) fn location(&self) -> (u64, Option<Location>) {
+        self.0
+            .location
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Returns whether records are stored. Callers check this before they build a record.

@@ -3,7 +3,9 @@
 mod erase;
 pub(crate) mod gaps;
 pub(crate) mod partitions;
+mod payloads;
 pub(crate) mod rejections;
+pub(crate) mod replays;
 pub(crate) mod search;
 pub(crate) mod timeline;
 mod write;
@@ -17,8 +19,14 @@ use crate::error::{HistoryError, Result};
 use crate::settings::Location;
 use partitions::Partitions;
 
+/// The statements that create each version of the catalog from the one before.
+const MIGRATIONS: [&str; 2] = [
+    include_str!("store/catalog.sql"),
+    include_str!("store/replays.sql"),
+];
+
 /// The schema version of this release.
-const VERSION: i64 = 1;
+const VERSION: i64 = 2;
 
 /// The time that a call of a recorder may take.
 const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,23 +38,25 @@ const COMMAND_TIMEOUT: Duration = Duration::from_mins(2);
 /// After an error, open the store again.
 pub struct HistoryStore {
     database: Box<dyn Database>,
+    /// The schema version when the store was opened, or 0 if there was no catalog.
+    version: i64,
 }
 
 impl HistoryStore {
     /// Opens an existing store.
     pub fn open(location: &Location) -> Result<Self> {
         let mut store = Self::connect(location, false, COMMAND_TIMEOUT)?;
-        match store.is_created(Access::Read)? {
-            true => Ok(store),
-            false => Err(HistoryError::Missing(location.to_string())),
+        match store.read_version(Access::Read)? {
+            0 => Err(HistoryError::Missing(location.to_string())),
+            _ => Ok(store),
         }
     }
 
-    /// Opens a store for recording, and creates it if necessary.
+    /// Opens a store for recording, and creates or upgrades it if necessary.
     pub fn create(location: &Location) -> Result<Self> {
         let mut store = Self::connect(location, true, RECORDER_TIMEOUT)?;
-        if !store.is_created(Access::Read)? {
-            store.is_created(Access::Exclusive)?;
+        if store.read_version(Access::Read)? < VERSION {
+            store.read_version(Access::Exclusive)?;
         }
         Ok(store)
     }
@@ -55,9 +65,9 @@ impl HistoryStore {
     pub fn check(location: &Location) -> Result<()> {
         let mut store = Self::connect(location, false, RECORDER_TIMEOUT)?;
         store.database.check_usable()?;
-        match store.is_created(Access::Read) {
-            Ok(true) => store.database.check_space(),
-            Ok(false) | Err(HistoryError::Missing(_)) => Ok(()),
+        match store.read_version(Access::Read) {
+            Ok(0) | Err(HistoryError::Missing(_)) => Ok(()),
+            Ok(_) => store.database.check_space(),
             Err(error) => Err(error),
         }
     }
@@ -71,33 +81,43 @@ impl HistoryStore {
                 Box::new(Postgres::open(connect, schema, timeout)?)
             }
         };
-        Ok(Self { database })
+        Ok(Self {
+            database,
+            version: 0,
+        })
     }
 
-    /// Returns whether the catalog exists, and fails if this release cannot use it. Exclusive access creates it.
-    fn is_created(&mut self, access: Access) -> Result<bool> {
+    /// Reads the schema version, and fails if this release cannot use it. Exclusive access applies the migrations.
+    fn read_version(&mut self, access: Access) -> Result<i64> {
         let database = &mut *self.database;
         database.begin(access)?;
-        let exists = database.has_catalog()?;
-        if exists {
-            let versions = database.query(
-                Scope::Catalog,
-                "SELECT coalesce(max(works_from), 0) FROM {schema_versions}",
-                &[],
-            )?;
-            let needed = versions.first().ok_or(HistoryError::Damaged)?.int(0)?;
+        if database.has_catalog()? {
+            let sql = "SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema_versions}";
+            let versions = database
+                .query(Scope::Catalog, sql, &[])?
+                .pop()
+                .ok_or(HistoryError::Damaged)?;
+            let needed = versions.int(1)?;
             if needed > VERSION {
                 return Err(HistoryError::Version {
                     needed,
                     supported: VERSION,
                 });
             }
-        } else if access == Access::Exclusive {
+            self.version = versions.int(0)?;
+        }
+        if access == Access::Exclusive && self.version < VERSION {
             database.check_usable()?;
-            database.create(Scope::Catalog, include_str!("store/catalog.sql"))?;
+            for (_, migration) in (1..)
+                .zip(MIGRATIONS)
+                .filter(|(version, _)| *version > self.version)
+            {
+                database.create(Scope::Catalog, migration)?;
+            }
+            self.version = VERSION;
         }
         database.commit()?;
-        Ok(exists)
+        Ok(self.version)
     }
 
     /// Runs a transaction with the current partitions. Repeats it if retention has removed one of them meanwhile.
@@ -131,6 +151,40 @@ impl HistoryStore {
     /// Runs a statement on the catalog.
     pub(crate) fn execute(&mut self, sql: &str) {
         self.database.query(Scope::Catalog, sql, &[]).unwrap();
+    }
+
+    /// Creates a store of schema version 1 with one event, whose payload is compressed with LZ4.
+    pub(crate) fn create_version_1(location: &Location, record: &crate::Record, now: u64) {
+        let mut store = Self::connect(location, true, RECORDER_TIMEOUT).unwrap();
+        let (database, partition) = (&mut *store.database, Scope::Partition(1));
+        database.begin(Access::Exclusive).unwrap();
+        database.create(Scope::Catalog, MIGRATIONS[0]).unwrap();
+        database
+            .create(partition, include_str!("store/partition.sql"))
+            .unwrap();
+        database
+            .query(
+                Scope::Catalog,
+                "INSERT INTO {partitions} VALUES (1, 0, $1)",
+                &[now.into()],
+            )
+            .unwrap();
+        database.commit().unwrap();
+        store.write(std::slice::from_ref(record)).unwrap();
+        let stored = store
+            .database
+            .query(partition, "SELECT payload FROM {payloads}", &[])
+            .unwrap();
+        let plain = zstd::decode_all(stored[0].bytes(0).unwrap()).unwrap();
+        let payload = lz4_flex::block::compress_prepend_size(&plain);
+        store
+            .database
+            .query(
+                partition,
+                "UPDATE {payloads} SET payload = $1",
+                &[payload.into()],
+            )
+            .unwrap();
     }
 
     /// Blocks all writers until the store is dropped.

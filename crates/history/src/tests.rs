@@ -1,6 +1,7 @@
 //! The contract that both stores pass, and the tests of the recorder. This file contains their setup.
 
 mod recorder;
+mod replays;
 mod retention;
 mod search;
 mod timeline;
@@ -222,10 +223,10 @@ contract! {
 
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         let mut store = site.store();
-        store.execute("INSERT INTO {schema_versions} VALUES (2, 1)");
+        store.execute("INSERT INTO {schema_versions} VALUES (3, 2)");
         HistoryStore::create(&site.location).unwrap();
-        store.execute("INSERT INTO {schema_versions} VALUES (3, 3)");
-        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 3, supported: 1 })));
+        store.execute("INSERT INTO {schema_versions} VALUES (4, 4)");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 4, supported: 2 })));
     }
 }
 

@@ -24,6 +24,8 @@ pub const SAME_CONTENT: &str = "same-content";
 pub const HEADERS_CUT: &str = "headers-cut";
 /// Flag: the history must not store the event's headers and body, because its source has `store_bodies = false`.
 pub const METADATA_ONLY: &str = "metadata-only";
+/// Flag: a replay job is sending this event from the history. No message in a queue has this flag.
+pub const REPLAYED: &str = "replayed";
 
 /// The key `kept` of the `hookgate` attribute: the headers and query parameters that are in the message only because its
 /// source has `keep_signature`.
@@ -91,8 +93,8 @@ pub struct Context<'a> {
     /// The names and values of the forwarded request headers, in their original order.
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`] and
-    /// [`METADATA_ONLY`].
+    /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`],
+    /// [`METADATA_ONLY`] and [`REPLAYED`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     pub flags: Vec<Cow<'a, str>>,
 }

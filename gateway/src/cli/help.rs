@@ -169,6 +169,7 @@ pub(super) const HISTORY: &str = "\
 Examples:
   hookgate history search --tenant acme --state parked
   hookgate history show evt_123
+  hookgate history replay --source acme/stripe --since 1d
 
 Exit codes:
   0   success
@@ -195,6 +196,40 @@ Examples:
 Exit codes:
   0   success
   1   the history cannot be read, or has no such event
+  78  configuration error";
+
+pub(super) const HISTORY_REPLAY: &str = "\
+The job continues if this command is interrupted; use `hookgate replays cancel` to stop it.
+
+Examples:
+  hookgate history replay --source acme/stripe --since 1d --dry-run
+  hookgate history replay --source acme/stripe --since 1d --new-key --reason 'wrong totals'
+  hookgate history replay --tenant acme --to warehouse --rate 1000 --detach
+
+Exit codes:
+  0   the job has completed or was detached, or no job was needed
+  1   some events did not arrive, the job was cancelled, or it cannot be created
+  78  configuration error";
+
+pub(super) const HISTORY_EXPORT: &str = "\
+Examples:
+  hookgate history export --tenant acme --since 7d > events.ndjson
+  hookgate history export --type 'stripe.invoice.*' | jq -r .payload.body
+
+Exit codes:
+  0   success, even if no event matches
+  1   the history cannot be read, or the output cannot be written
+  78  configuration error";
+
+pub(super) const REPLAYS: &str = "\
+Examples:
+  hookgate replays list
+  hookgate replays show 7 --follow
+  hookgate replays cancel 7
+
+Exit codes:
+  0   success
+  1   there is no such job, `cancel` came too late, or a followed job did not complete
   78  configuration error";
 
 pub(super) const HISTORY_ERASE: &str = "\

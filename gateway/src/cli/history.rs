@@ -1,12 +1,18 @@
-//! `hookgate history`: searches, shows and erases past events. The commands open the store themselves.
+//! `hookgate history`: searches, shows, replays, exports and erases past events. The commands open the store
+//! themselves.
 //!
 //! Any text printed here may come from an untrusted sender and must be escaped.
 
+mod export;
+mod filter;
+mod progress;
+mod replay;
+pub(super) mod replays;
 mod search;
 mod show;
 
 use std::io::{self, Write};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
@@ -23,9 +29,6 @@ const MAX_TIMELINES: usize = 20;
 
 /// The maximum number of gaps that are printed as text.
 const MAX_GAPS: usize = 5;
-
-/// The interval between progress lines.
-const PROGRESS: Duration = Duration::from_secs(2);
 
 /// The subcommands of `history`.
 #[derive(Debug, Subcommand)]
@@ -45,6 +48,12 @@ pub enum HistoryCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Send the events that match all given filters again, in order within each key, as a job that a worker runs
+    #[command(after_help = help::HISTORY_REPLAY)]
+    Replay(Box<replay::ReplayCommand>),
+    /// Write the events that match all given filters with their payloads as NDJSON, oldest first
+    #[command(after_help = help::HISTORY_EXPORT)]
+    Export(Box<filter::EventFilter>),
     /// Erase one event, or everything about a tenant. This does not stop the delivery of any event
     #[command(after_help = help::HISTORY_ERASE, group = clap::ArgGroup::new("what").required(true).args(["id", "all"]))]
     Erase {
@@ -92,22 +101,24 @@ impl SourceFilter {
     }
 
     fn open(&self) -> Result<HistoryStore, AdminClientError> {
-        let Some(settings) =
-            running_history(&self.file.config).map_err(AdminClientError::Config)?
-        else {
-            let mut problems = Problems::of(&self.file.config);
-            let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
-            problems.add(problem.hint("add a [history] section; events are recorded from then on"));
-            return Err(AdminClientError::Config(problems));
-        };
-        Ok(HistoryStore::open(&settings.location)?)
+        open(&self.file)
     }
 }
 
+fn open(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
+    let Some(settings) = running_history(&file.config).map_err(AdminClientError::Config)? else {
+        let mut problems = Problems::of(&file.config);
+        let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
+        problems.add(problem.hint("add a [history] section; events are recorded from then on"));
+        return Err(AdminClientError::Config(problems));
+    };
+    Ok(HistoryStore::open(&settings.location)?)
+}
+
 impl HistoryCommand {
-    /// Returns whether the command runs until its output is closed.
-    pub(super) fn is_endless(&self) -> bool {
-        matches!(self, Self::Search(search) if search.follow)
+    /// Returns whether the command must end when its output is closed.
+    pub(super) fn is_streaming(&self) -> bool {
+        matches!(self, Self::Search(search) if search.follow) || matches!(self, Self::Export(_))
     }
 }
 
@@ -116,6 +127,8 @@ pub(super) fn run(command: &HistoryCommand, out: &mut dyn Write, err: &mut dyn W
     let result = match command {
         HistoryCommand::Search(search) => search.run(out, err),
         HistoryCommand::Show { id, within, json } => show(id, within, *json, out, err),
+        HistoryCommand::Replay(replay) => replay.run(out, err),
+        HistoryCommand::Export(events) => export::run(events, out, err),
         HistoryCommand::Erase {
             id: Some(id),
             within,
@@ -163,7 +176,7 @@ fn show(
     let (timelines, total) = find(&mut within.open()?, id, within, err)?;
     if json {
         let all = serde_json::json!({ "timelines": timelines, "total": total });
-        return Ok(writeln!(out, "{}", escape::lines(&format!("{all:#}")))?);
+        return Ok(write_json(&all, out)?);
     }
     for (index, timeline) in timelines.iter().enumerate() {
         if index > 0 {
@@ -210,13 +223,11 @@ fn erase_tenant(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (tenant, mut printed) = (within.tenant.as_deref().unwrap_or_default(), Instant::now());
-    let progress = |erased| {
-        if printed.elapsed() >= PROGRESS {
-            printed = Instant::now();
-            let _ = writeln!(err, "{} erased so far", count(erased, "event"));
-        }
-    };
+    let (tenant, mut line) = (
+        within.tenant.as_deref().unwrap_or_default(),
+        progress::Progress::new(err),
+    );
+    let progress = move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
     let erased = within
         .open()?
         .erase_tenant(tenant, SystemClock.wall_ms(), progress)?;
@@ -226,6 +237,14 @@ fn erase_tenant(
         count(erased, "event"),
         escape::line(tenant)
     )?)
+}
+
+fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
+    writeln!(
+        out,
+        "{}",
+        escape::lines(&format!("{:#}", serde_json::json!(value)))
+    )
 }
 
 fn count(number: u64, noun: &str) -> String {

@@ -35,6 +35,7 @@ mod send;
 mod shield;
 mod single;
 mod stopped;
+mod tmpfs;
 mod totals;
 mod worker;
 mod world;

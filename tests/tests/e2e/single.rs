@@ -13,6 +13,7 @@ mod kills;
 mod limits;
 mod load;
 mod reload;
+mod replays;
 mod roles;
 
 use std::path::Path;

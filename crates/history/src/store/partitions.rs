@@ -226,6 +226,11 @@ fn apply(database: &mut dyn Database, current: &Partitions, planned: &Partitions
         "DELETE FROM {erasures} WHERE last_key < $1",
         &[key::first_at(planned.start()).into()],
     )?;
+    database.query(
+        Scope::Catalog,
+        "DELETE FROM {replay_stops} WHERE event < $1 AND replay NOT IN (SELECT id FROM {replays} WHERE finished_at = 0)",
+        &[key::first_at(planned.start()).into()],
+    )?;
     Ok(())
 }
 

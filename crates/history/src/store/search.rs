@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::HistoryStore;
@@ -28,13 +28,15 @@ const IS_NO_COPY: &str = "
          AND (SELECT 1 FROM {states} s WHERE s.event = o.event AND s.state <> 'queued' LIMIT 1) = 1 LIMIT 1) IS NULL)";
 
 /// Selects events. An event must match every condition that is set.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Filter {
     /// The tenant's name.
     pub tenant: Option<String>,
     /// The source as `TENANT/SOURCE`, or only its name.
     pub source: Option<String>,
     /// The event type. A `*` at the end matches any text.
+    #[serde(rename = "type")]
     pub kind: Option<String>,
     /// The `ce-id` or the provider's id.
     pub id: Option<String>,
@@ -108,6 +110,15 @@ pub struct Page {
 type IndexEntry = (&'static str, &'static str, Value);
 
 impl Filter {
+    /// Returns a filter that also excludes the events that arrived at or after `time`.
+    #[must_use]
+    pub fn before(&self, time: u64) -> Self {
+        Self {
+            until: Some(self.until.map_or(time, |until| until.min(time))),
+            ..self.clone()
+        }
+    }
+
     pub(super) fn qualified_source(&self) -> Option<String> {
         match (self.source.as_deref()?, &self.tenant) {
             (source, _) if source.contains('/') => Some(source.to_owned()),
@@ -273,24 +284,36 @@ impl Search<'_> {
         (sql, parameters)
     }
 
+    /// Returns a query that tells whether a partition has an id at all. Most do not, and PostgreSQL takes longer to plan
+    /// the whole statement than to run this one.
+    fn probe(&self, (table, column, value): &IndexEntry) -> Option<(String, Value)> {
+        let sql = format!("SELECT {column} FROM {table} WHERE {column} = $1 LIMIT 1");
+        self.filter.id.is_some().then(|| (sql, value.clone()))
+    }
+
     pub fn run(
         &self,
         database: &mut dyn Database,
         partitions: &Partitions,
     ) -> Result<Vec<EventSummary>> {
-        let mut statements: Vec<_> = self
-            .filter
-            .index_entries()
-            .into_iter()
-            .map(|entry| self.statement(Some(entry)))
+        let entries = self.filter.index_entries().into_iter();
+        let mut statements: Vec<_> = entries
+            .map(|entry| (self.probe(&entry), self.statement(Some(entry))))
             .collect();
         if statements.is_empty() {
-            statements.push(self.statement(None));
+            statements.push((None, self.statement(None)));
         }
         let ((low, high), mut events) = (self.range(), Vec::new());
         for partition in self.ordered(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
-            for (sql, parameters) in &statements {
+            for (probe, (sql, parameters)) in &statements {
+                if let Some((sql, value)) = probe
+                    && database
+                        .query(partition.scope(), sql, std::slice::from_ref(value))?
+                        .is_empty()
+                {
+                    continue;
+                }
                 for row in database.query(partition.scope(), sql, parameters)? {
                     keys.push(row.key(0)?);
                 }

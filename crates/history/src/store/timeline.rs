@@ -39,8 +39,12 @@ pub struct Timeline {
 pub struct TimelineEntry {
     /// The time in milliseconds since the Unix epoch.
     pub at: u64,
-    /// `received`, `queued`, `duplicate`, `rejected`, `delivered`, `failed`, `waiting`, `parked`, `dropped` or `rerouted`.
+    /// `received`, `queued`, `duplicate`, `rejected`, `delivered`, `failed`, `waiting`, `parked`, `dropped`,
+    /// `rerouted`, `replayed`, `replay-skipped` or `replay-failed`.
     pub what: String,
+    /// The replay job that made the attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay: Option<u64>,
     /// The id of the provider's delivery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delivery: Option<Uuid>,
@@ -228,7 +232,10 @@ impl Lookup<'_> {
     }
 
     /// Returns the entries of one message, and its payload.
-    fn entries(&mut self, message: &EventSummary) -> Result<(Vec<TimelineEntry>, Option<Payload>)> {
+    pub fn entries(
+        &mut self,
+        message: &EventSummary,
+    ) -> Result<(Vec<TimelineEntry>, Option<Payload>)> {
         let (payload, signatures) = match self
             .query(
                 message.delivery,
@@ -244,10 +251,13 @@ impl Lookup<'_> {
         let mut steps = Vec::new();
         for row in self.query(message.delivery, sql)? {
             let latency = std::time::Duration::from_micros(row.unsigned(4)?);
+            let kind = row.text(1)?;
+            let (what, replay) = kind.split_once(' ').unwrap_or((kind, ""));
             steps.push(TimelineEntry {
                 // The worker's clock may be behind the gateway's.
                 at: row.unsigned::<u64>(0)?.max(message.received_at),
-                what: row.text(1)?.to_owned(),
+                what: what.to_owned(),
+                replay: replay.parse().ok(),
                 delivery: None,
                 destination: Some(row.text(2)?.to_owned()).filter(|name| !name.is_empty()),
                 status: Some(row.unsigned(3)?).filter(|status| *status != 0),

@@ -11,8 +11,9 @@ use super::HistoryStore;
 use super::erase::Erasures;
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::{HistoryError, Result};
+use crate::key;
+use crate::payload::Encoder;
 use crate::record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
-use crate::{key, payload};
 
 const SET_QUEUED_AT: &str = "
     INSERT INTO {events} AS e {values} ON CONFLICT (event) DO UPDATE SET queued_at = excluded.queued_at WHERE e.queued_at = 0";
@@ -104,10 +105,13 @@ impl<'a> Batch<'a> {
             i64::from(serial),
             i64::from(step.status.unwrap_or(0)),
             latency,
-            step.kind.name(),
+            &*step.stored_kind(),
             &*step.destination,
             step.detail.clone().into_bytes(),
         ]);
+        if step.replay.is_some() {
+            return;
+        }
         if !step.destination.is_empty() {
             self.routed.insert(event);
             self.states.remove(&(event, ""));
@@ -135,7 +139,12 @@ impl<'a> Batch<'a> {
         ]);
     }
 
-    fn write(mut self, database: &mut dyn Database, scope: Scope) -> Result<()> {
+    fn write(
+        mut self,
+        database: &mut dyn Database,
+        scope: Scope,
+        encoder: &mut Encoder,
+    ) -> Result<()> {
         let events = self
             .events
             .iter()
@@ -150,7 +159,7 @@ impl<'a> Batch<'a> {
         )? {
             let (record, event) = self.events.remove(&key).ok_or(HistoryError::Damaged)?;
             if !event.context.has_flag(METADATA_ONLY) {
-                payloads.push(row![key, payload::encode(&record.message, &event.body)]);
+                payloads.push(row![key, encoder.encode(&record.message, &event.body)?]);
             }
             if !self.routed.contains(&key) {
                 self.states.entry((key, "")).or_insert((State::Queued, 0));
@@ -175,7 +184,7 @@ impl<'a> Batch<'a> {
         database.write(
             scope,
             &[
- (SET_QUEUED_AT, known.collect()),
+                (SET_QUEUED_AT, known.collect()),
                 (
                     "INSERT INTO {payloads} {values} ON CONFLICT DO NOTHING",
                     payloads,
@@ -240,6 +249,7 @@ impl HistoryStore {
             return Ok(());
         };
         self.database.check_space()?;
+        let mut encoder = Encoder::new()?;
         self.transact(Access::Write, |database, partitions| {
             let erasures = Erasures::read(database, lowest, highest)?;
             let mut batches = BTreeMap::<i64, Batch<'_>>::new();
@@ -269,9 +279,9 @@ impl HistoryStore {
                     ) => batch.add_step(*key, *at, *serial, step),
                 }
             }
-            batches
-                .into_iter()
-                .try_for_each(|(id, batch)| batch.write(database, Scope::Partition(id)))
+            batches.into_iter().try_for_each(|(id, batch)| {
+                batch.write(database, Scope::Partition(id), &mut encoder)
+            })
         })
     }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use hookgate_consumer::hosted::commands::parse_time;
-use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, Page, State};
+use hookgate_history::{EventSummary, Gap, HistoryStore, MAX_PAGE, Order, Page, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock, millis};
 use uuid::Uuid;
 
-use super::{SourceFilter, count, time, trimmed, warn_of_gaps};
+use super::filter::EventFilter;
+use super::{count, time, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::table;
 
@@ -27,31 +27,7 @@ const LOOK_BACK_FOR_STATES: Duration = Duration::from_mins(10);
 #[derive(Debug, clap::Args)]
 pub struct SearchCommand {
     #[command(flatten)]
-    within: SourceFilter,
-    /// Only events of this type, such as stripe.invoice.paid; a `*` at the end matches any text
-    #[arg(long = "type", value_name = "TYPE", value_parser = trimmed)]
-    kind: Option<String>,
-    /// Only events with this provider's id or ce-id
-    #[arg(long, value_parser = trimmed)]
-    id: Option<String>,
-    /// Only events with this ordering key, which may also be written as `parked list` prints it
-    #[arg(long, value_parser = trimmed)]
-    key: Option<String>,
-    /// Only events in this state at any destination: queued, waiting, delivered, parked, dropped or rerouted
-    #[arg(long)]
-    state: Option<State>,
-    /// Only events that have reached this destination or its backlog; `--state` then applies to it alone
-    #[arg(long, value_name = "NAME", value_parser = trimmed)]
-    destination: Option<String>,
-    /// Only events that arrived at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    since: Option<u64>,
-    /// Only events that arrived before this time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    until: Option<u64>,
-    /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
-    #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
-    field: Vec<(String, String)>,
+    events: EventFilter,
     /// Maximum number of events to show, up to 1000
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
@@ -64,14 +40,6 @@ pub struct SearchCommand {
     /// Print one JSON object with `events`, `next` and `gaps`; with --follow, one line for each event
     #[arg(long)]
     json: bool,
-}
-
-fn field(text: &str) -> Result<(String, String), &'static str> {
-    let pair = text
-        .split_once('=')
-        .filter(|(pointer, _)| pointer.trim().starts_with('/'));
-    let (pointer, value) = pair.ok_or("write it as /data/object/customer=cus_123")?;
-    Ok((pointer.trim().to_owned(), value.to_owned()))
 }
 
 fn row(event: &EventSummary) -> [String; 7] {
@@ -120,28 +88,14 @@ fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
 }
 
 impl SearchCommand {
-    fn filter(&self) -> Filter {
-        Filter {
-            kind: self.kind.clone(),
-            id: self.id.clone(),
-            key: self.key.clone(),
-            state: self.state,
-            destination: self.destination.clone(),
-            since: self.since,
-            until: self.until,
-            fields: self.field.clone(),
-            ..self.within.filter()
-        }
-    }
-
     pub(super) fn run(
         &self,
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
-        let mut store = self.within.open()?;
+        let mut store = self.events.within.open()?;
         let page = store.search(
-            &self.filter(),
+            &self.events.filter(),
             Order::NewestFirst,
             self.after,
             self.limit.into(),
@@ -150,14 +104,10 @@ impl SearchCommand {
             return self.follow(&mut store, &page, out, err);
         }
         if self.json {
-            return Ok(writeln!(
-                out,
-                "{}",
-                escape::lines(&format!("{:#}", serde_json::json!(page)))
-            )?);
+            return Ok(write_json(&page, out)?);
         }
         write_page(&page, out)?;
-        if page.events.is_empty() && !self.field.is_empty() {
+        if page.events.is_empty() && !self.events.field.is_empty() {
             writeln!(
                 err,
                 "hint: `--field` finds only events that arrived while their source named the pointer in `search`"
@@ -185,15 +135,18 @@ impl SearchCommand {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
-        let waits_for_worker =
-            self.destination.is_some() || self.state.is_some_and(|state| state != State::Queued);
+        let waits_for_worker = self.events.destination.is_some()
+            || self
+                .events
+                .state
+                .is_some_and(|state| state != State::Queued);
         let look_back = millis(if waits_for_worker {
             LOOK_BACK_FOR_STATES
         } else {
             LOOK_BACK
         });
         let (runtime, mut filter, mut polled_at) =
-            (runtime()?, self.filter(), SystemClock.wall_ms());
+            (runtime()?, self.events.filter(), SystemClock.wall_ms());
         let (mut printed, mut known_gaps) = (BTreeSet::new(), Vec::<Gap>::new());
         let mut print = |event: &EventSummary, since: u64, out: &mut dyn Write| {
             while printed.first().is_some_and(|(at, _)| *at < since) {

@@ -12,14 +12,15 @@ use crate::cli::table;
 /// The number of characters shown of a response or a reason. `--json` prints all that is stored.
 const MAX_DETAIL: usize = 200;
 
-fn write_field(name: &str, value: &str, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn write_field(name: &str, value: &str, out: &mut dyn Write) -> io::Result<()> {
     match value {
         "" => Ok(()),
         value => writeln!(out, "{name:<10}{}", escape::line(value)),
     }
 }
 
-fn row(entry: &TimelineEntry) -> [String; 4] {
+/// Returns an entry's ids, status, latency and the start of its response. The text is not escaped yet.
+pub(super) fn details(entry: &TimelineEntry) -> String {
     let words = entry
         .detail
         .split_whitespace()
@@ -31,16 +32,20 @@ fn row(entry: &TimelineEntry) -> [String; 4] {
         .map(|(end, _)| format!("{}…", &words[..end]));
     let details = [
         entry.delivery.map(|id| format!("delivery {id}")),
+        entry.replay.map(|id| format!("replay {id}")),
         entry.status.map(|status| status.to_string()),
         entry.latency_ms.map(|latency| format!("{latency:.1} ms")),
         Some(cut.unwrap_or(words)).filter(|words| !words.is_empty()),
     ];
-    let details = details.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    details.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn row(entry: &TimelineEntry) -> [String; 4] {
     [
         &*time(entry.at),
         &entry.what,
         entry.destination.as_deref().unwrap_or_default(),
-        &details,
+        &details(entry),
     ]
     .map(escape::line)
 }

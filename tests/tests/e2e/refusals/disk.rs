@@ -5,7 +5,7 @@
 //! different error. If mounting is not permitted, the test prints a notice and uses the file size limit instead.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 
 use hookgate_tests::gateway::{self, Gateway, StartError};
@@ -16,6 +16,7 @@ use tokio::process::Command;
 
 use super::{ENVIRONMENT, SECRET, configured, serving};
 use crate::consume::client::{Consumer, code};
+use crate::tmpfs::Tmpfs;
 use crate::world;
 
 /// The available space in KiB. An empty database takes most of it, and the rest holds a few hundred orders.
@@ -27,20 +28,16 @@ const ORDERS: usize = 2000;
 /// The mechanism that limits the database's size.
 enum Room {
     /// A dedicated file system, which is unmounted after the test.
-    Mount(PathBuf),
+    Mount(Tmpfs),
     /// The process's file size limit.
     Limit,
 }
 
 impl Room {
     async fn mounted_below(directory: &Path) -> Option<Self> {
-        let data = directory.join("data");
-        std::fs::create_dir(&data).expect("a directory");
-        let size = format!("size={ROOM}k");
-        if mount(&["-t", "tmpfs", "-o", &size, "hookgate-test"], &data).await {
-            return Some(Self::Mount(data));
-        }
-        None
+        Tmpfs::mount(directory.join("data"), ROOM)
+            .await
+            .map(Self::Mount)
     }
 
     fn name(&self) -> &'static str {
@@ -75,27 +72,10 @@ impl Room {
     /// Adds space while the gateway runs. Returns `false` if that is not possible.
     async fn grow(&self) -> bool {
         match self {
-            Self::Mount(data) => mount(&["-o", "remount,size=256m"], data).await,
+            Self::Mount(data) => data.grow().await,
             Self::Limit => false,
         }
     }
-}
-
-impl Drop for Room {
-    fn drop(&mut self) {
-        if let Self::Mount(data) = self {
-            let _ = std::process::Command::new("umount")
-                .arg("-l")
-                .arg(data)
-                .status();
-        }
-    }
-}
-
-async fn mount(arguments: &[&str], at: &Path) -> bool {
-    let mut command = Command::new("mount");
-    command.args(arguments).arg(at).stderr(Stdio::null());
-    command.status().await.is_ok_and(|status| status.success())
 }
 
 fn large(id: &str) -> Signed {
@@ -212,7 +192,7 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
         if let Room::Mount(data) = &room {
             // Another program fills all the space that the `RESERVE` file does not occupy.
             let reserve = || {
-                std::fs::metadata(data.join("RESERVE"))
+                std::fs::metadata(data.path().join("RESERVE"))
                     .expect("a reserve")
                     .len()
             };
@@ -222,7 +202,7 @@ async fn consumers_empty_a_full_disk_and_so_make_room() {
                 reserve() > 0 || gateway.signal(Signal::CONT).is_err()
             })
             .await;
-            assert!(std::fs::write(data.join("other"), vec![1; ROOM << 10]).is_err());
+            assert!(std::fs::write(data.path().join("other"), vec![1; ROOM << 10]).is_err());
             gateway.signal(Signal::CONT).expect("a signal");
             if restarts {
                 gateway.kill().await.expect("it is killed");

@@ -1,5 +1,7 @@
 //! Tests `[history]` and its commands with running programs.
 
+mod outages;
+
 use std::process::Stdio;
 
 use hookgate_backends::postgres::Postgres;
@@ -11,13 +13,13 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::*;
 
-const SQLITE: &str = "[history]\n";
+pub(super) const SQLITE: &str = "[history]\n";
 
-fn in_postgres(url: &str) -> String {
+pub(super) fn in_postgres(url: &str) -> String {
     format!("[history]\ndatabase = 'main'\n[databases.main]\nurl = '{url}'\n")
 }
 
-async fn status_of(gateway: &Gateway, request: &Signed) -> u16 {
+pub(super) async fn status_of(gateway: &Gateway, request: &Signed) -> u16 {
     Connection::to(gateway.ingress)
         .deliver(request)
         .await
@@ -38,7 +40,7 @@ impl Site {
     }
 
     /// Waits until a search finds exactly these events.
-    async fn finds(&self, filter: &str, ids: &[&str]) {
+    pub(super) async fn finds(&self, filter: &str, ids: &[&str]) {
         let arguments = format!("history search {filter}");
         let is_open = async || {
             gateway::command(self.path())
@@ -55,7 +57,7 @@ impl Site {
         .await;
     }
 
-    async fn outline(&self, id: &str) -> String {
+    pub(super) async fn outline(&self, id: &str) -> String {
         let shown = self.json(&format!("history show {id}")).await;
         let entries = shown["timelines"][0]["entries"].as_array().unwrap().iter();
         entries
@@ -150,7 +152,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
 }
 
 /// Returns a source whose body can be anything.
-fn source(name: &str, more: &str) -> String {
+pub(super) fn source(name: &str, more: &str) -> String {
     format!(
         "[tenants.acme.sources.{name}]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
          options.header = 'X-Proof'\noptions.id = 'header:X-Id'\n{more}\n"

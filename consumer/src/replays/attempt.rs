@@ -1,0 +1,165 @@
+//! Makes one attempt for a replay job. Its result affects neither the parking store nor the destination's circuit
+//! breaker, so it cannot delay, pause or park live events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::BASE64URL_NOPAD;
+use futures_util::future::OptionFuture;
+use hookgate_history::{Replay, ReplayOutcome, ReplayRequest};
+use hookgate_message::{Message, REPLAYED, Received};
+use ring::digest::{SHA256, digest};
+use tokio::time::{Instant, timeout_at};
+
+use super::LOG_TARGET;
+use crate::destination::Deliver;
+use crate::destination::pace::Pace;
+use crate::outcome::{FailedAttempt, Failure};
+use crate::parking::Parking;
+use crate::routing::{ActiveDestination, Routing};
+use crate::work::Processor;
+
+const REMOVED: &str = "the destination was removed from the configuration";
+
+/// The event would fail as out of order, or take the sequence number of a live event.
+const GUARDED: &str =
+    "a destination with `first_sequence` cannot process an event again under a new key";
+
+/// The result of an [`Attempt`].
+pub(super) enum AttemptEnd {
+    Outcome(ReplayOutcome),
+    /// The destination was not called, because it was busy or paused.
+    Deferred,
+    Failed(RetryableFailure),
+}
+
+/// A failure after which another attempt may succeed.
+pub(super) struct RetryableFailure {
+    pub attempt: FailedAttempt,
+    /// The destination's `retry.max_age`.
+    pub max_age: Option<Duration>,
+    /// The total time for which the destination has been paused.
+    pub time_paused: Duration,
+}
+
+pub(super) struct Attempt<D, P> {
+    pub work: Arc<Processor<D, P>>,
+    pub replay: Arc<Replay>,
+    pub destination: String,
+    pub message: Message,
+    /// The destination is not called after this time.
+    pub start_by: Instant,
+}
+
+/// Returns the destinations to which a job sends an event.
+pub(super) fn targets<'a>(
+    routing: &'a Routing<impl Deliver>,
+    request: &'a ReplayRequest,
+    (tenant, source, kind): (&str, &str, &str),
+) -> Vec<&'a str> {
+    let Some(name) = request.to.as_deref() else {
+        return routing.route_of(tenant, source, kind).unwrap_or_default();
+    };
+    // A tenant's destination gets only that tenant's events.
+    let is_owned = routing.get(name).is_some_and(|to| to.declaration.is_owned);
+    let is_foreign = is_owned && name.split('/').next() != Some(tenant);
+    Vec::from_iter((!is_foreign).then_some(name))
+}
+
+/// Returns an idempotency key that is the same for every attempt of one job. A new store counts its jobs from 1 again,
+/// so the time of creation is part of it.
+fn new_key(replay: &Replay, effect: &str) -> String {
+    let input = format!("replay {} {} {effect}", replay.id, replay.created_at);
+    BASE64URL_NOPAD.encode(digest(&SHA256, input.as_bytes()).as_ref())
+}
+
+impl<D: Deliver, P: Parking> Attempt<D, P> {
+    pub async fn run(self) -> AttemptEnd {
+        let Ok(mut event) = Received::read(&self.message) else {
+            return AttemptEnd::Outcome(ReplayOutcome::Missing);
+        };
+        let (request, routing) = (&self.replay.request, self.work.routing.load_full());
+        event.context.flags.push(REPLAYED.into());
+        if request.new_key {
+            event.context.effect = new_key(&self.replay, &event.effect()).into();
+        }
+        let Some(active) = routing.get(&self.destination) else {
+            return self.reject(&event, REMOVED);
+        };
+        if !targets(&routing, request, (event.tenant, event.source, event.kind))
+            .contains(&&*self.destination)
+        {
+            return AttemptEnd::Outcome(ReplayOutcome::Unrouted);
+        }
+        if request.new_key && active.destination.call.guards_sequence() {
+            return self.reject(&event, GUARDED);
+        }
+        self.send(&event, active).await
+    }
+
+    async fn send(&self, event: &Received<'_>, active: &ActiveDestination<D>) -> AttemptEnd {
+        let (name, destination, telemetry) = (
+            &*self.destination,
+            &active.destination,
+            &self.work.telemetry,
+        );
+        let turn = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
+        let turn = timeout_at(self.start_by, turn).await;
+        // After the process was suspended, the turn can arrive before the timeout is noticed.
+        if turn.is_err() || Instant::now() >= self.start_by || destination.breaker.is_paused() {
+            return AttemptEnd::Deferred;
+        }
+        let (mut response, began) = (telemetry.history.capture(event), Instant::now());
+        let outcome = destination.send(event, &mut response).await;
+        let is_repeat = response.is_repeat;
+        telemetry.history.replayed(
+            self.replay.id,
+            (event, name),
+            &outcome,
+            response,
+            began.elapsed(),
+        );
+        telemetry.attempted(name, &outcome);
+        active.attempted(None);
+        let attempt = match outcome {
+            Ok(()) if is_repeat => return AttemptEnd::Outcome(ReplayOutcome::Skipped),
+            Ok(()) => return AttemptEnd::Outcome(ReplayOutcome::Delivered),
+            Err(attempt) => attempt,
+        };
+        self.log_failure(event, &attempt.failure.to_string());
+        match attempt.failure {
+            Failure::Permanent(_) | Failure::Gone(_) => AttemptEnd::Outcome(ReplayOutcome::Failed),
+            Failure::OutOfOrder(_) if destination.call.guards_sequence() => {
+                AttemptEnd::Outcome(ReplayOutcome::Failed)
+            }
+            _ => AttemptEnd::Failed(RetryableFailure {
+                attempt,
+                max_age: destination.call.max_age(),
+                time_paused: destination.breaker.time_paused(),
+            }),
+        }
+    }
+
+    /// Fails an event without calling the destination.
+    fn reject(&self, event: &Received<'_>, reason: &str) -> AttemptEnd {
+        self.work.telemetry.history.not_replayed(
+            self.replay.id,
+            (event, &self.destination),
+            reason,
+        );
+        self.log_failure(event, reason);
+        AttemptEnd::Outcome(ReplayOutcome::Failed)
+    }
+
+    fn log_failure(&self, event: &Received<'_>, error: &str) {
+        let (replay, destination) = (self.replay.id, &self.destination);
+        tracing::warn!(target: LOG_TARGET,
+            replay,
+            id = event.id,
+            key = event.group,
+            destination,
+            error,
+            "a replayed event was not accepted"
+        );
+    }
+}

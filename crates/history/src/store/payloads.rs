@@ -1,0 +1,59 @@
+//! Reads the payloads of several events at once.
+
+use std::collections::{BTreeMap, HashMap};
+
+use hookgate_message::Message;
+use uuid::Uuid;
+
+use super::HistoryStore;
+use crate::database::{Access, Row, Scope, Value, parameter_list};
+use crate::error::Result;
+use crate::payload::{self, Payload};
+
+impl HistoryStore {
+    /// Returns `columns` of the payloads of these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
+    fn payload_rows(&mut self, columns: &str, events: &[Uuid]) -> Result<Vec<Row>> {
+        self.transact(Access::Read, |database, partitions| {
+            let mut by_partition = BTreeMap::<i64, Vec<Value>>::new();
+            for (event, partition) in events
+                .iter()
+                .filter_map(|event| Some((*event, partitions.of(*event)?)))
+            {
+                by_partition
+                    .entry(partition.id)
+                    .or_default()
+                    .push(event.into());
+            }
+            let mut rows = Vec::new();
+            for (id, keys) in by_partition {
+                let sql = format!(
+                    "SELECT {columns} FROM {{payloads}} WHERE event IN ({})",
+                    parameter_list(keys.len())
+                );
+                rows.extend(database.query(Scope::Partition(id), &sql, &keys)?);
+            }
+            Ok(rows)
+        })
+    }
+
+    /// Returns how many of these events have a payload.
+    pub fn count_payloads(&mut self, events: &[Uuid]) -> Result<usize> {
+        Ok(self.payload_rows("event", events)?.len())
+    }
+
+    /// Returns the payloads of these events, without signatures.
+    pub fn payloads(&mut self, events: &[Uuid]) -> Result<HashMap<Uuid, Payload>> {
+        let rows = self.payload_rows("event, payload", events)?;
+        rows.iter()
+            .map(|row| Ok((row.key(0)?, payload::decode(row.bytes(1)?)?.0)))
+            .collect()
+    }
+
+    /// Returns the messages of these events as they were queued, with their kept signatures. They must not be shown. A
+    /// damaged message is omitted, so that it cannot hold up the others.
+    pub fn messages(&mut self, events: &[Uuid]) -> Result<HashMap<Uuid, Message>> {
+        let rows = self.payload_rows("event, payload", events)?;
+        let read = |row: &Row| Some((row.key(0).ok()?, payload::message(row.bytes(1).ok()?).ok()?));
+        Ok(rows.iter().filter_map(read).collect())
+    }
+}

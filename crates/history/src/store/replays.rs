@@ -1,0 +1,159 @@
+//! Creates, lists and cancels replay jobs.
+
+pub(crate) mod items;
+pub(crate) mod job;
+
+use serde::Serialize;
+
+use super::HistoryStore;
+use super::search::{EventSummary, summaries};
+use super::timeline::{Lookup, TimelineEntry};
+use crate::database::{Access, Database, Row, Scope, Value, row};
+use crate::error::{HistoryError, Result};
+use job::{Renewal, Replay, ReplayProgress, ReplayRequest};
+
+const COLUMNS: &str =
+    "id, created_at, cancelled_at, cancelled_by, finished_at, owner, renewed_at, request, progress";
+
+/// The schema version that added the jobs.
+const SINCE_VERSION: i64 = 2;
+
+/// The event at which a job has stopped a key.
+#[derive(Debug, Clone, Serialize)]
+pub struct ReplayFailure {
+    /// The destination.
+    pub destination: String,
+    /// The event.
+    pub event: EventSummary,
+    /// The job's last attempt, unless it was lost in a gap.
+    pub attempt: Option<TimelineEntry>,
+}
+
+fn json(value: &impl Serialize) -> Vec<u8> {
+    // Writing strings and numbers to a `Vec` cannot fail.
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
+fn replay(row: &Row) -> Result<Replay> {
+    let time = |column| {
+        row.unsigned::<u64>(column)
+            .map(|at| Some(at).filter(|at| *at != 0))
+    };
+    let renewal = Renewal {
+        owner: row.int(5)?,
+        at: row.unsigned(6)?,
+    };
+    Ok(Replay {
+        id: row.unsigned(0)?,
+        created_at: row.unsigned(1)?,
+        cancelled: time(2)?.zip(Some(row.text(3)?.to_owned())),
+        finished_at: time(4)?,
+        renewal: (renewal.owner != 0).then_some(renewal),
+        request: serde_json::from_slice(row.bytes(7)?).map_err(|_| HistoryError::Damaged)?,
+        progress: serde_json::from_slice(row.bytes(8)?).map_err(|_| HistoryError::Damaged)?,
+    })
+}
+
+/// Runs a statement that returns [`COLUMNS`].
+fn query(database: &mut dyn Database, sql: &str, parameters: &[Value]) -> Result<Vec<Replay>> {
+    database
+        .query(Scope::Catalog, sql, parameters)?
+        .iter()
+        .map(replay)
+        .collect()
+}
+
+impl HistoryStore {
+    /// Fails if the store does not have the tables of the jobs yet.
+    fn check_replays(&self) -> Result<()> {
+        (self.version >= SINCE_VERSION)
+            .then_some(())
+            .ok_or(HistoryError::NotUpgraded)
+    }
+
+    /// Runs a transaction on the tables of the jobs.
+    fn in_catalog<T>(
+        &mut self,
+        access: Access,
+        work: impl FnOnce(&mut dyn Database) -> Result<T>,
+    ) -> Result<T> {
+        self.check_replays()?;
+        self.database.begin(access)?;
+        let result = work(&mut *self.database)?;
+        self.database.commit().map(|()| result)
+    }
+
+    fn replays_where(&mut self, condition: &str, parameters: &[Value]) -> Result<Vec<Replay>> {
+        let sql = format!("SELECT {COLUMNS} FROM {{replays}} WHERE {condition}");
+        self.in_catalog(Access::Read, |database| query(database, &sql, parameters))
+    }
+
+    /// Stores a job for the workers, and returns its id.
+    pub fn create_replay(&mut self, request: &ReplayRequest, now: u64) -> Result<u64> {
+        let sql = "INSERT INTO {replays} SELECT coalesce(max(id), 0) + 1, $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} RETURNING id";
+        let parameters = row![now, json(request), json(&ReplayProgress::default())];
+        self.in_catalog(Access::Exclusive, |database| {
+            let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
+            rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)
+        })
+    }
+
+    /// Returns one job.
+    pub fn replay(&mut self, id: u64) -> Result<Option<Replay>> {
+        Ok(self.replays_where("id = $1", &[id.into()])?.pop())
+    }
+
+    /// Returns the newest jobs, newest first.
+    pub fn replays(&mut self, limit: u64) -> Result<Vec<Replay>> {
+        self.replays_where("id > 0 ORDER BY id DESC LIMIT $1", &[limit.into()])
+    }
+
+    /// Returns the jobs that a worker has yet to end, oldest first. This includes jobs that have just been cancelled.
+    pub fn unfinished_replays(&mut self) -> Result<Vec<Replay>> {
+        self.replays_where("finished_at = 0 ORDER BY id", &[])
+    }
+
+    /// Cancels a job unless it has ended. Returns the job, if there is one.
+    pub fn cancel_replay(&mut self, id: u64, who: &str, now: u64) -> Result<Option<Replay>> {
+        let sql = "UPDATE {replays} SET cancelled_at = $2, cancelled_by = $3 WHERE id = $1 AND cancelled_at = 0 AND finished_at = 0";
+        self.in_catalog(Access::Write, |database| {
+            database.query(Scope::Catalog, sql, &row![id, now, who].0)
+        })?;
+        self.replay(id)
+    }
+
+    /// Returns up to `limit` of the events at which a job has stopped a key, except those that the history no longer has.
+    pub fn replay_failures(&mut self, id: u64, limit: u64) -> Result<Vec<ReplayFailure>> {
+        self.check_replays()?;
+        let sql = "SELECT event, destination FROM {replay_stops} WHERE stop > $1 AND stop < $2 ORDER BY stop LIMIT $3";
+        let (low, high) = items::job_range(id);
+        let parameters = row![low, high, limit];
+        self.transact(Access::Read, |database, partitions| {
+            let mut failures = Vec::new();
+            for row in database.query(Scope::Catalog, sql, &parameters.0)? {
+                let (key, destination) = (row.key(0)?, row.text(1)?.to_owned());
+                let Some(partition) = partitions.of(key) else {
+                    continue;
+                };
+                let Some(event) = summaries(database, partition.scope(), &[key])?.pop() else {
+                    continue;
+                };
+                let (entries, _) = Lookup {
+                    database,
+                    partitions,
+                }
+                .entries(&event)?;
+                let attempt = entries.into_iter().rfind(|entry| {
+                    entry.replay == Some(id) && entry.destination.as_ref() == Some(&destination)
+                });
+                failures.push(ReplayFailure {
+                    destination,
+                    event,
+                    attempt,
+                });
+            }
+            failures.sort_by_key(|failure| failure.event.delivery);
+            Ok(failures)
+        })
+    }
+}

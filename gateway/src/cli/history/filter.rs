@@ -1,0 +1,151 @@
+//! The filters with which `search`, `replay` and `export` select events.
+
+use std::io::Write;
+
+use hookgate_consumer::hosted::commands::parse_time;
+use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, State};
+
+use super::{SourceFilter, time, trimmed};
+use crate::cli::admin_client::AdminClientError;
+
+/// The arguments that select events.
+#[derive(Debug, clap::Args)]
+pub struct EventFilter {
+    #[command(flatten)]
+    pub within: SourceFilter,
+    /// Only events of this type, such as stripe.invoice.paid; a `*` at the end matches any text
+    #[arg(long = "type", value_name = "TYPE", value_parser = trimmed)]
+    kind: Option<String>,
+    /// Only events with this provider's id or ce-id
+    #[arg(long, value_parser = trimmed)]
+    id: Option<String>,
+    /// Only events with this ordering key, which may also be written as `parked list` prints it
+    #[arg(long, value_parser = trimmed)]
+    key: Option<String>,
+    /// Only events in this state at any destination: queued, waiting, delivered, parked, dropped or rerouted
+    #[arg(long)]
+    pub state: Option<State>,
+    /// Only events that have reached this destination or its backlog; `--state` then applies to it alone
+    #[arg(long, value_name = "NAME", value_parser = trimmed)]
+    pub destination: Option<String>,
+    /// Only events that arrived at or after this time: 2026-01-31T12:00:00Z, 2026-01-31, or an age such as 7d
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<u64>,
+    /// Only events that arrived before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<u64>,
+    /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
+    #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
+    pub field: Vec<(String, String)>,
+}
+
+fn field(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text
+        .split_once('=')
+        .filter(|(pointer, _)| pointer.trim().starts_with('/'));
+    let (pointer, value) = pair.ok_or("write it as /data/object/customer=cus_123")?;
+    Ok((pointer.trim().to_owned(), value.to_owned()))
+}
+
+impl EventFilter {
+    pub(super) fn filter(&self) -> Filter {
+        Filter {
+            kind: self.kind.clone(),
+            id: self.id.clone(),
+            key: self.key.clone(),
+            state: self.state,
+            destination: self.destination.clone(),
+            since: self.since,
+            until: self.until,
+            fields: self.field.clone(),
+            ..self.within.filter()
+        }
+    }
+}
+
+/// Calls `visit` with each page of the events that match now, oldest first. Returns the time before which they arrived.
+pub(super) fn for_each_page(
+    store: &mut HistoryStore,
+    filter: &Filter,
+    mut visit: impl FnMut(&mut HistoryStore, &[EventSummary]) -> Result<(), AdminClientError>,
+) -> Result<u64, AdminClientError> {
+    let newest = store
+        .search(filter, Order::NewestFirst, None, 1)?
+        .events
+        .pop();
+    let end = newest.map_or(0, |event| event.received_at + 1);
+    let (filter, mut after) = (filter.before(end), None);
+    loop {
+        let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+        visit(store, &page.events)?;
+        after = page.next;
+        if after.is_none() {
+            return Ok(end);
+        }
+    }
+}
+
+/// Returns the gaps in a filter's period.
+pub(super) fn gaps(
+    store: &mut HistoryStore,
+    filter: &Filter,
+) -> Result<Vec<Gap>, AdminClientError> {
+    Ok(store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?)
+}
+
+/// Warns if `--since` is earlier than the oldest records.
+pub(super) fn warn_of_retention(
+    store: &mut HistoryStore,
+    filter: &Filter,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let start = store.start()?;
+    if filter.since.is_some_and(|since| since < start) {
+        writeln!(
+            err,
+            "warning: events that arrived before {} have been removed from the history",
+            time(start)
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns the arguments that select the same events.
+pub(super) fn arguments(filter: &Filter) -> String {
+    let named = [
+        ("tenant", filter.tenant.clone()),
+        ("source", filter.source.clone()),
+        ("type", filter.kind.clone()),
+        ("id", filter.id.clone()),
+        ("key", filter.key.clone()),
+        ("state", filter.state.map(|state| state.name().to_owned())),
+        ("destination", filter.destination.clone()),
+        ("since", filter.since.map(time)),
+        ("until", filter.until.map(time)),
+    ];
+    let fields = filter
+        .fields
+        .iter()
+        .map(|(pointer, value)| ("field", Some(format!("{pointer}={value}"))));
+    let all: Vec<_> = named
+        .into_iter()
+        .chain(fields)
+        .filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?))))
+        .collect();
+    if all.is_empty() {
+        "--all".into()
+    } else {
+        all.join(" ")
+    }
+}
+
+/// Quotes a value for a POSIX shell, if it needs that.
+fn quoted(value: &str) -> String {
+    match value
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || "-_.:/=@".contains(character))
+    {
+        true => value.to_owned(),
+        false => format!("'{}'", value.replace('\'', r"'\''")),
+    }
+}

@@ -1,0 +1,224 @@
+//! `hookgate history replay`: counts the selected events, and creates the job that sends them again.
+
+use std::io::Write;
+
+use hookgate_consumer::hosted::commands::{note, operator};
+use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, ReplayRequest, State};
+use hookgate_message::escape;
+use hookgate_process::clock::{Clock as _, SystemClock};
+use serde::Serialize;
+
+use super::filter::{self, EventFilter};
+use super::progress::Progress;
+use super::{count, replays, trimmed, warn_of_gaps, write_json};
+use crate::cli::admin_client::{AdminClientError, running_config};
+
+/// The arguments of `history replay`.
+#[derive(Debug, clap::Args)]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "each is a flag of the command"
+)]
+pub struct ReplayCommand {
+    #[command(flatten)]
+    events: EventFilter,
+    /// Select all events; this is required if there is no filter
+    #[arg(long)]
+    all: bool,
+    /// Send the events only to this destination [default: the one in --destination, or else those of the current routes]
+    #[arg(long, value_name = "NAME", value_parser = trimmed)]
+    to: Option<String>,
+    /// The maximum number of attempts per second; 0 for no limit
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    rate: u32,
+    /// Send new idempotency keys, so that an idempotent application processes the events again
+    #[arg(long)]
+    new_key: bool,
+    /// Count the events without creating a job
+    #[arg(long)]
+    dry_run: bool,
+    /// Create the job without waiting for its end
+    #[arg(long)]
+    detach: bool,
+    /// Your name in the audit record [default: $USER]
+    #[arg(long, value_name = "NAME", value_parser = note)]
+    who: Option<String>,
+    /// The reason to store in the audit record
+    #[arg(long, value_name = "TEXT", value_parser = note)]
+    reason: Option<String>,
+    /// Print one JSON object: the job as `replays show` does, or the counts if no job is created
+    #[arg(long)]
+    json: bool,
+}
+
+/// The events that a job would select now.
+#[derive(Default, Serialize)]
+struct Preview {
+    events: u64,
+    /// The events that cannot be sent, because their bodies are not stored.
+    without_body: u64,
+    /// The events that are still queued, waiting or parked.
+    still_live: u64,
+    /// The events that the routes or an operator have dropped for any destination.
+    dropped: u64,
+    gaps: Vec<Gap>,
+    #[serde(skip)]
+    arrived_before: u64,
+}
+
+fn is_dropped(event: &EventSummary) -> bool {
+    event
+        .destinations
+        .values()
+        .chain([&event.state])
+        .any(|state| *state == State::Dropped)
+}
+
+impl Preview {
+    fn read(
+        store: &mut HistoryStore,
+        filter: &Filter,
+        err: &mut dyn Write,
+    ) -> Result<Self, AdminClientError> {
+        let (mut preview, mut progress) = (Self::default(), Progress::new(err));
+        let arrived_before = filter::for_each_page(store, filter, |store, page| {
+            let keys: Vec<_> = page.iter().map(|event| event.delivery).collect();
+            let live = page.iter().filter(|event| {
+                matches!(event.state, State::Queued | State::Waiting | State::Parked)
+            });
+            preview.events += page.len() as u64;
+            preview.without_body += (page.len() - store.count_payloads(&keys)?) as u64;
+            preview.still_live += live.count() as u64;
+            preview.dropped += page.iter().filter(|event| is_dropped(event)).count() as u64;
+            progress.show(|| format!("{} found so far", count(preview.events, "event")));
+            Ok(())
+        })?;
+        Ok(Self {
+            arrived_before,
+            gaps: filter::gaps(store, filter)?,
+            ..preview
+        })
+    }
+
+    fn warn(&self, err: &mut dyn Write) -> std::io::Result<()> {
+        if self.without_body > 0 {
+            let events = count(self.without_body, "event");
+            writeln!(
+                err,
+                "warning: {events} cannot be replayed, because of `store_bodies = false`"
+            )?;
+        }
+        let undelivered = [
+            (
+                self.still_live,
+                "still queued, waiting or parked, which may arrive twice",
+            ),
+            (self.dropped, "that had been dropped"),
+        ];
+        for (number, state) in undelivered.into_iter().filter(|(number, _)| *number > 0) {
+            writeln!(
+                err,
+                "warning: the selection has {} {state}",
+                count(number, "event")
+            )?;
+        }
+        if self.still_live + self.dropped > 0 {
+            writeln!(
+                err,
+                "hint: `--state delivered --destination NAME` selects only the events that have arrived there"
+            )?;
+        }
+        warn_of_gaps(&self.gaps, err)
+    }
+}
+
+impl ReplayCommand {
+    /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
+    /// Without any, they may be in a worker's own file.
+    fn owner_of(&self, name: &str) -> Result<Option<String>, AdminClientError> {
+        let (loaded, _) =
+            running_config(&self.events.within.file.config).map_err(AdminClientError::Config)?;
+        let sections = &loaded.settings.worker.sections;
+        let names = sections.destination_names();
+        match names.is_empty() || names.iter().any(|known| known == name) {
+            true => Ok(sections.destination_owner(name).map(str::to_owned)),
+            false => Err(AdminClientError::Absent(format!(
+                "the configuration has no destination `{}`\n\
+                 hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
+                escape::line(name)
+            ))),
+        }
+    }
+
+    fn request(&self) -> Result<ReplayRequest, AdminClientError> {
+        let mut filter = self.events.filter();
+        if filter == Filter::default() && !self.all && !self.dry_run {
+            let what = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
+            return Err(AdminClientError::Absent(what.into()));
+        }
+        let to = self.to.clone().or_else(|| filter.destination.clone());
+        if let Some(name) = &to
+            && let Some(owner) = self.owner_of(name)?
+        {
+            let of_source = filter
+                .source
+                .as_ref()
+                .and_then(|source| Some(source.split_once('/')?.0));
+            if filter
+                .tenant
+                .as_deref()
+                .into_iter()
+                .chain(of_source)
+                .any(|tenant| tenant != owner)
+            {
+                return Err(AdminClientError::Absent(format!(
+                    "a destination of the tenant {owner} can get only that tenant's events"
+                )));
+            }
+            filter.tenant = Some(owner);
+        }
+        Ok(ReplayRequest {
+            filter,
+            arrived_before: 0,
+            to,
+            rate: self.rate,
+            new_key: self.new_key,
+            who: operator(self.who.as_deref()),
+            reason: self.reason.clone().unwrap_or_default(),
+        })
+    }
+
+    pub(super) fn run(
+        &self,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let (mut store, mut request) = (self.events.within.open()?, self.request()?);
+        let preview = Preview::read(&mut store, &request.filter, err)?;
+        preview.warn(err)?;
+        filter::warn_of_retention(&mut store, &request.filter, err)?;
+        let plan = format!(
+            "{} {}",
+            count(preview.events, "event"),
+            replays::report::plan(&request)
+        );
+        if self.dry_run || preview.events == 0 {
+            return Ok(match (self.json, preview.events) {
+                (true, _) => write_json(&preview, out),
+                (false, 0) => writeln!(out, "no event matches"),
+                (false, _) => writeln!(out, "would replay {plan}"),
+            }?);
+        }
+        request.arrived_before = preview.arrived_before;
+        let id = store.create_replay(&request, SystemClock.wall_ms())?;
+        if !self.json {
+            writeln!(out, "replay {id}: {plan}")?;
+        }
+        match (self.detach, self.json) {
+            (true, false) => Ok(()),
+            (detach, json) => {
+                replays::ShowOptions::of_new_job(!detach, json).show(&mut store, id, out, err)
+            }
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! `hookgate replays`: lists, shows, follows and cancels replay jobs.
+
+pub(super) mod report;
+
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use clap::{Args, Subcommand};
+use hookgate_consumer::hosted::commands::{note, operator};
+use hookgate_history::{HistoryStore, Replay, ReplayOutcome, ReplayState};
+use hookgate_process::clock::{Clock as _, SystemClock};
+use serde_json::json;
+
+use super::progress::{Progress, bar};
+use super::{count, filter, open, warn_of_gaps, write_json};
+use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
+use crate::cli::{ConfigFile, help};
+
+/// The interval at which a job is read while it is followed.
+const POLL: Duration = Duration::from_millis(200);
+
+/// The time after which a job without a worker is reported as such.
+const START_DELAY: Duration = Duration::from_secs(3);
+
+/// The default number of jobs or stopped keys to show.
+const SHOWN: u64 = 20;
+
+/// The subcommands of `replays`.
+#[derive(Debug, Subcommand)]
+pub enum ReplaysCommand {
+    /// List the replay jobs, newest first
+    #[command(after_help = help::REPLAYS)]
+    List {
+        /// Maximum number of jobs to show
+        #[arg(long, default_value_t = SHOWN)]
+        limit: u64,
+        /// Print one JSON object with `replays`
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+    /// Show a job's request, its progress and the keys at which it has stopped
+    #[command(after_help = help::REPLAYS)]
+    Show {
+        /// The job's number
+        id: u64,
+        #[command(flatten)]
+        options: ShowOptions,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+    /// Cancel a job. Attempts in progress still finish
+    #[command(after_help = help::REPLAYS)]
+    Cancel {
+        /// The job's number
+        id: u64,
+        /// Your name in the audit record [default: $USER]
+        #[arg(long, value_name = "NAME", value_parser = note)]
+        who: Option<String>,
+        /// Print the job as one JSON object
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        file: ConfigFile,
+    },
+}
+
+/// The options of `replays show`.
+#[derive(Debug, Args)]
+pub struct ShowOptions {
+    /// Show a progress bar until the job has ended
+    #[arg(long)]
+    follow: bool,
+    /// Maximum number of stopped keys to show
+    #[arg(long, default_value_t = SHOWN)]
+    limit: u64,
+    /// Print one JSON object, with `failures` and `gaps`
+    #[arg(long)]
+    json: bool,
+    /// Whether the command has just printed the job's request and its gaps.
+    #[arg(skip)]
+    is_new: bool,
+}
+
+/// Runs a `replays` subcommand and returns its exit code.
+pub(in crate::cli) fn run(
+    command: &ReplaysCommand,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    let result = match command {
+        ReplaysCommand::List { limit, json, file } => {
+            open(file).and_then(|mut store| list(&mut store, *limit, *json, out))
+        }
+        ReplaysCommand::Show { id, options, file } => {
+            open(file).and_then(|mut store| options.show(&mut store, *id, out, err))
+        }
+        ReplaysCommand::Cancel {
+            id,
+            who,
+            json,
+            file,
+        } => open(file)
+            .and_then(|mut store| cancel(&mut store, *id, &operator(who.as_deref()), *json, out)),
+    };
+    exit_code(result, err)
+}
+
+fn found(replay: Option<Replay>, id: u64) -> Result<Replay, AdminClientError> {
+    replay.ok_or_else(|| {
+        AdminClientError::Absent(format!(
+            "there is no replay {id}\nhint: `hookgate replays list` prints the jobs"
+        ))
+    })
+}
+
+fn list(
+    store: &mut HistoryStore,
+    limit: u64,
+    json: bool,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (replays, now) = (store.replays(limit)?, SystemClock.wall_ms());
+    if json {
+        let replays: Vec<_> = replays
+            .iter()
+            .map(|replay| report::json(replay, now))
+            .collect();
+        return Ok(write_json(&json!({ "replays": replays }), out)?);
+    }
+    Ok(report::write_list(&replays, now, out)?)
+}
+
+fn cancel(
+    store: &mut HistoryStore,
+    id: u64,
+    who: &str,
+    json: bool,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let now = SystemClock.wall_ms();
+    let replay = found(store.cancel_replay(id, who, now)?, id)?;
+    if replay.cancelled.is_none() {
+        return Err(AdminClientError::Absent(format!(
+            "replay {id} has already ended"
+        )));
+    }
+    Ok(match json {
+        true => write_json(&report::json(&replay, now), out),
+        false => writeln!(
+            out,
+            "cancelled replay {id} after {}",
+            report::fraction(&replay)
+        ),
+    }?)
+}
+
+fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> String {
+    let progress = &replay.progress;
+    let amount = match progress.is_selected {
+        true => format!(
+            "{} {}",
+            bar(progress.counts.done(), progress.total),
+            report::fraction(replay)
+        ),
+        false => format!("{} selected so far", count(progress.total, "event")),
+    };
+    match report::obstacle(replay, state).filter(|_| names_obstacle) {
+        Some(obstacle) => format!("{amount}; {obstacle}"),
+        None => amount,
+    }
+}
+
+/// Shows a job's progress until it has ended.
+fn follow(store: &mut HistoryStore, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
+    let (runtime, mut progress, began) = (runtime()?, Progress::new(err), Instant::now());
+    loop {
+        let replay = store.replay(id).map_err(|error| {
+            AdminClientError::Absent(format!(
+                "{error}\nhint: the job continues; run `hookgate replays show {id} --follow`"
+            ))
+        });
+        let replay = found(replay?, id)?;
+        let state = replay.state(SystemClock.wall_ms());
+        if state.has_ended() {
+            return Ok(());
+        }
+        progress.show(|| progress_line(&replay, state, began.elapsed() >= START_DELAY));
+        runtime.block_on(async { tokio::time::sleep(POLL).await });
+    }
+}
+
+impl ShowOptions {
+    pub(super) fn of_new_job(follow: bool, json: bool) -> Self {
+        Self {
+            follow,
+            limit: SHOWN,
+            json,
+            is_new: true,
+        }
+    }
+
+    /// Prints a job. If the job is followed, this fails unless it completes.
+    pub(super) fn show(
+        &self,
+        store: &mut HistoryStore,
+        id: u64,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        if self.follow {
+            follow(store, id, err)?;
+        }
+        let (replay, now) = (found(store.replay(id)?, id)?, SystemClock.wall_ms());
+        let failures = store.replay_failures(id, self.limit)?;
+        let gaps = filter::gaps(store, &replay.request.filter.before(replay.created_at))?;
+        if self.json {
+            let mut all = report::json(&replay, now);
+            (all["failures"], all["gaps"]) = (json!(failures), json!(gaps));
+            write_json(&all, out)?;
+        } else if self.is_new {
+            report::write_result(&replay, &failures, now, out)?;
+        } else {
+            report::write_request(&replay, out)?;
+            report::write_result(&replay, &failures, now, out)?;
+            warn_of_gaps(&gaps, err)?;
+        }
+        let counts = replay.progress.counts;
+        let undelivered = count(
+            counts.undelivered() + counts.get(ReplayOutcome::Unrouted),
+            "event",
+        );
+        match replay.state(now) {
+            ReplayState::Failed if self.follow => Err(AdminClientError::Absent(format!(
+                "{undelivered} of replay {id} did not arrive"
+            ))),
+            ReplayState::Cancelled if self.follow => Err(AdminClientError::Absent(format!(
+                "replay {id} was cancelled"
+            ))),
+            _ => Ok(()),
+        }
+    }
+}

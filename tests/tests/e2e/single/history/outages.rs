@@ -1,0 +1,95 @@
+//! Tests a history store that is locked or full while Hookgate runs.
+
+use super::*;
+use crate::tmpfs::Tmpfs;
+
+/// Asserts that events are delivered between `interrupt` and `repair`, and that they are recorded with a gap afterwards.
+async fn survives(
+    history: &str,
+    site: Site,
+    interrupt: impl AsyncFnOnce(),
+    repair: impl AsyncFnOnce(),
+) {
+    let application = Application::start().await;
+    site.configure(&(application.tenant("acme", "") + history));
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a1").await;
+    site.finds("--state delivered", &["a1"]).await;
+
+    interrupt().await;
+    for id in ["a2", "a3"] {
+        send(&gateway, "acme", id).await;
+    }
+    application
+        .receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
+    emptied(&gateway).await;
+    assert_eq!(gateway.metric("hookgate_history_behind").await.unwrap(), 1);
+
+    repair().await;
+    site.finds("--state delivered", &["a1", "a2", "a3"]).await;
+    until("the store keeps up", async || {
+        gateway.metric("hookgate_history_behind").await.unwrap() == 0
+    })
+    .await;
+    assert_contains(
+        &site.run("history search", 0).await,
+        "warning: the history has a gap from",
+    );
+    assert_contains(
+        &site.run("history replay --all", 0).await,
+        "warning: the history has a gap from",
+    );
+}
+
+#[tokio::test]
+async fn events_are_delivered_while_sqlite_is_locked() {
+    let site = Site::new("");
+    let (catalog, lock) = (
+        site.path().join("history/catalog.sqlite"),
+        std::cell::OnceCell::new(),
+    );
+    let run = |sql| {
+        lock.get_or_init(|| rusqlite::Connection::open(&catalog).unwrap())
+            .execute_batch(sql)
+            .unwrap();
+    };
+    survives(
+        SQLITE,
+        site,
+        async || run("BEGIN IMMEDIATE"),
+        async || run("ROLLBACK"),
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn events_are_delivered_while_postgres_is_locked() {
+    let database = Postgres::shared().database().await.unwrap();
+    let run = async |sql| drop(database.ask(sql).await);
+    let lock = async || run("BEGIN; LOCK TABLE hookgate_history.partitions").await;
+    survives(
+        &in_postgres(&database.url),
+        Site::new(""),
+        lock,
+        async || run("ROLLBACK").await,
+    )
+    .await;
+}
+
+#[tokio::test]
+#[allow(clippy::print_stderr, reason = "the notice that the test cannot run")]
+async fn events_are_delivered_while_the_disk_of_the_history_is_full() {
+    const KIBIBYTES: usize = 4096;
+    let (site, place) = (Site::new(""), world::directory());
+    let directory = place.path().join("disk");
+    let Some(disk) = Tmpfs::mount(directory.clone(), KIBIBYTES).await else {
+        return eprintln!("a full disk is not tested, since mounting is not permitted");
+    };
+    let fill = async || {
+        let written = std::fs::write(directory.join("filler"), vec![1; KIBIBYTES << 10]);
+        assert_eq!(written.unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+    };
+    let history = format!("[history]\npath = '{}/history'\n", directory.display());
+    survives(&history, site, fill, async || assert!(disk.grow().await)).await;
+}
