@@ -1,5 +1,5 @@
-# Hookgate on AWS: claim store, queue, secrets, gateways, alarms and an optional worker. Each part is a module that can
-# also be used separately.
+# Hookgate on AWS: claim store, queue, secrets, gateways, alarms, and an optional worker and history. Each part is a
+# module that can also be used separately.
 
 data "aws_partition" "this" {}
 data "aws_region" "this" {}
@@ -50,7 +50,7 @@ locals {
 
   # The gateway receives only the secrets that its configuration refers to.
   needed  = module.configuration.needed_variables
-  missing = [for name in local.needed : name if !contains(concat(keys(local.secret_names), keys(var.secret_arns)), name)]
+  missing = [for name in local.needed : name if !contains(concat(keys(local.secret_names), keys(var.secret_arns), keys(local.history_secret_arns)), name)]
 
   # The task execution role lists each secret by ARN. The ARNs of new secrets are unknown at plan time, but their length
   # is known.
@@ -178,6 +178,7 @@ module "configuration" {
   pressure                      = var.pressure
   secret_refresh_seconds        = var.secret_refresh_seconds
   in_s3                         = local.in_s3
+  history                       = local.history
 
   redis = local.uses_redis ? {
     nodes         = [module.cache[0].node]
@@ -231,9 +232,10 @@ module "service" {
   requests_target_per_minute = var.requests_target_per_minute
   configuration              = module.configuration.toml
   configuration_object       = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
-  secret_arns                = { for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }
+  secret_arns                = merge({ for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }, local.history_secret_arns)
   secret_key_arns            = var.secret_key_arns
   task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements)
+  history                    = local.history
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
   drop_invalid_headers       = coalesce(var.drop_invalid_headers, !local.reads_invalid_headers)
@@ -254,6 +256,7 @@ module "observability" {
   separate_queues      = module.separate_queue
   high_water           = var.pressure.high_water
   has_rate_limit       = module.configuration.has_rate_limit
+  has_history          = var.history != null
   table                = local.uses_redis ? null : module.claims[0].table
   cache_member_ids     = local.uses_redis ? module.cache[0].member_ids : []
   load_balancer        = var.load_balancer
@@ -295,9 +298,10 @@ module "worker" {
   destination_key_arns = var.worker.destination_key_arns
   databases            = var.worker.databases
   database_egress      = var.worker.database_egress
+  history              = local.history
   relay                = var.worker.relay
   routes               = var.worker.routes
-  secret_arns          = local.secret_arns
+  secret_arns          = merge(local.secret_arns, local.history_secret_arns)
   secret_key_arns      = var.secret_key_arns
   queue                = var.worker.queue
   retry                = var.worker.retry

@@ -128,6 +128,21 @@ output "relay_task_policy" {
   value       = one(module.worker[*].relay_task_policy)
 }
 
+output "history_security_group_id" {
+  description = "Security group of the history's clients, or null without a history. The gateways and workers have it. Attach it to an operator's machine too. An existing database must admit it."
+  value       = one(module.history[*].security_group_id)
+}
+
+output "history_variables" {
+  description = "One line `NAME=SECRET_ARN` for each environment variable that `hookgate history` and `hookgate replays` need, or null without a history."
+  value       = one(module.history[*].variables)
+}
+
+output "history_operator_policy" {
+  description = "IAM policy (JSON) that an operator needs to run `hookgate history` and `hookgate replays`, or null without a history."
+  value       = one(module.history[*].operator_policy)
+}
+
 output "cache_id" {
   description = "ID of the ElastiCache replication group, if `store = \"redis\"`."
   value       = one(module.cache[*].id)

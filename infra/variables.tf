@@ -25,7 +25,7 @@ variable "load_balancer_subnet_ids" {
 }
 
 variable "task_subnet_ids" {
-  description = "Private subnets for the gateways and the cache, in at least two availability zones. They must reach AWS APIs through VPC endpoints or NAT."
+  description = "Private subnets for the tasks, the cache and the history's RDS instance, in at least two availability zones. They must reach AWS APIs through VPC endpoints or NAT."
   type        = list(string)
 
   validation {
@@ -524,6 +524,49 @@ variable "worker" {
   default = null
 }
 
+variable "history" {
+  description = "Turns on the history of events (see docs/operations/aws.md). Set either `rds` to create a PostgreSQL instance (see modules/rds), or `database` to use an existing one (see modules/history). `rds.ca_bundle` is the PEM text of the region's certificate bundle for RDS. Default: no history."
+  type = object({
+    retention_days = optional(number, 30)
+    max_size_gib   = optional(number, 10)
+    rds = optional(object({
+      ca_bundle             = string
+      engine_version        = optional(string)
+      instance_class        = optional(string)
+      storage_gib           = optional(number, 30)
+      multi_az              = optional(bool)
+      backup_retention_days = optional(number)
+    }))
+    database = optional(object({
+      url               = string
+      password          = optional(string)
+      sslrootcert       = optional(string)
+      schema            = optional(string)
+      port              = optional(number, 5432)
+      cidrs             = optional(list(string), [])
+      security_group_id = optional(string)
+    }))
+  })
+  default = null
+
+  validation {
+    condition     = var.history == null ? true : (var.history.rds == null) != (var.history.database == null)
+    error_message = "The history needs exactly one database.\nhint: set `history.rds` to create one, or `history.database` to use an existing one."
+  }
+
+  validation {
+    # The history can exceed its limit by a sixteenth. The rest is for the write-ahead log and the system's own files.
+    condition     = try(var.history.rds.storage_gib >= ceil(var.history.max_size_gib * 1.25) + 10, true)
+    error_message = "history.rds.storage_gib is too small for history.max_size_gib, so the disk could fill.\nhint: set it to at least ${try(ceil(var.history.max_size_gib * 1.25) + 10, 0)}, which is 1.25 times max_size_gib plus 10."
+  }
+
+  validation {
+    # A gateway discards the records that it could not write for two minutes.
+    condition     = try(var.history.rds, null) == null || try(var.secret_refresh_seconds >= 1 && var.secret_refresh_seconds <= 60, true)
+    error_message = "RDS rotates the history's password, and with this secret_refresh_seconds, the gateways could read the new one too late and lose records.\nhint: omit secret_refresh_seconds, or use 1 to 60."
+  }
+}
+
 variable "claim_check_bucket" {
   description = "S3 bucket for bodies that are too large for a queue message. The gateway does not use it yet. `expire_days` defaults to the claim TTL."
   type = object({
@@ -534,7 +577,7 @@ variable "claim_check_bucket" {
 }
 
 variable "deletion_protection" {
-  description = "Enables deletion protection for the tables and the load balancer."
+  description = "Enables deletion protection for the tables, the load balancer and the history's RDS instance."
   type        = bool
   default     = true
 }

@@ -42,10 +42,10 @@ labels_of = {
     for name, body in re.findall(r"^struct (\w+Labels) \{\n(.*?)^\}", worker_telemetry, re.M | re.S)
 }
 worker_metrics = {}
-for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs"]:
-    types = dict(re.findall(r"^    (\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
+for file in ["consumer/src/telemetry.rs", "consumer/src/telemetry/backlog.rs", "crates/history/src/recorder/metrics.rs"]:
+    types = dict(re.findall(r"^    (?:pub\(super\) )?(\w+): ((?:Family<.*>|Counter|Gauge)),$", text(file), re.M))
     registered = re.findall(
-        r'to\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)\.clone\(\),?\s*\)', text(file)
+        r'to\.register(?:_with_unit)?\(\s*"(\w+)",\s*"[^"]*",\s*(?:Unit::(\w+),\s*)?self\.(\w+)(?:\.clone\(\))?,?\s*\)', text(file)
     )
     if len(registered) != text(file).count("to.register"):
         sys.exit(f"{file} registers metrics that cannot be read\nhint: compare this script with it")
@@ -77,7 +77,7 @@ if len(sys.argv) > 1:
 
 # The labels that metrics are added up by.
 def kept_by(module, known):
-    declared = "".join(re.findall(r"  (?:relay_)?metrics = \{\n(.*?)\n  \}\n", text(f"infra/modules/{module}/collector.tf"), re.S))
+    declared = "".join(re.findall(r"  (?:relay_|history_)?metrics = \{\n(.*?)\n  \}\n", text(f"infra/modules/{module}/collector.tf"), re.S))
     for label, names in re.findall(r'"(\w*)"\s*= \[(.*?)\]', declared, re.S):
         for name in re.findall(r'"(hookgate_\w+)"', names):
             if label and label not in known.get(name, set()):

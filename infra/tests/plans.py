@@ -199,6 +199,33 @@ Plan("minimal", fails=True, arguments="""
 """).says("The configuration is too large.*hint: use patterns in routes")
 print("a worker's configuration that is too large is rejected by the first plan")
 
+# The instance's address and the ARN of its password are unknown in a first plan.
+RDS = r'history = { rds = { ca_bundle = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n" } }'
+for example, old_state in [("complete", False), ("minimal", True)]:
+    plan = Plan(example, old_state=old_state, arguments=RDS)
+    plan.says()
+    assert plan.deleted() == [], plan.deleted()
+    [instance] = plan.values("aws_db_instance")
+    assert instance["manage_master_user_password"] and instance["storage_encrypted"] and not instance["publicly_accessible"]
+    if not old_state:
+        plan.check_descriptions()
+print("a history in RDS can be planned for a new deployment, and for one of 0.1.0 without a worker")
+
+Plan("minimal", fails=True, arguments='history = { rds = { ca_bundle = "eu-central-1-bundle.pem" } }').says(
+    r"ca_bundle must contain PEM certificates.*hint: .* file\("
+)
+Plan("minimal", fails=True, arguments="""
+    history = { database = { url = "GITHUB_WEBHOOK_SECRET", cidrs = ["10.0.4.0/24"] } }
+    worker = {
+      image           = "registry.example/hookgate-worker:1.0.0"
+      databases       = { history = { url = "GITHUB_WEBHOOK_SECRET" } }
+      database_egress = [{ cidrs = ["10.0.4.0/24"] }]
+      destinations    = { shop = { database = "history" } }
+      routes          = [{ to = ["shop"] }]
+    }
+""").says("uses the database name `history`.*hint: rename")
+print("a file name in place of the RDS bundle is rejected, and so is a second database named history")
+
 
 class ParkingTable:
     """A parking table in the emulator, with its own state. The states of 0.1.0 have no worker."""

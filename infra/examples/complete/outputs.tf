@@ -45,6 +45,21 @@ output "task_policy" {
   value       = module.hookgate.task_policy
 }
 
+output "history_variables" {
+  description = "The environment variables that `hookgate history` needs, and their secrets. Null unless `history` is set."
+  value       = module.hookgate.history_variables
+}
+
+output "history_operator_policy" {
+  description = "IAM policy that an operator needs to run `hookgate history` and `hookgate replays`. Null unless `history` is set."
+  value       = module.hookgate.history_operator_policy
+}
+
+output "history_security_group_id" {
+  description = "Security group that an operator's machine needs to reach the history. Null unless `history` is set."
+  value       = module.hookgate.history_security_group_id
+}
+
 # The upgrade steps in docs/operations/aws.md use this output.
 output "migrate_tasks" {
   description = "Inputs for `aws ecs run-task --cli-input-json` that run `hookgate-worker migrate`."

@@ -248,3 +248,9 @@ variable "in_s3" {
   type        = bool
   default     = false
 }
+
+variable "history" {
+  description = "The output `client` of modules/history. Default: no history."
+  type        = object({ toml = string, secret_arns = map(string) })
+  default     = null
+}

@@ -8,6 +8,7 @@ locals {
     local.separate_queue_alarms,
     local.load_balancer_alarms,
     local.gateway_alarms,
+    { for name, alarm in local.history_alarms : name => alarm if var.has_history },
     { for name, alarm in local.dynamodb_alarms : name => alarm if var.table != null },
     { for name, alarm in local.cache_alarms : name => alarm if length(var.cache_member_ids) > 0 },
     { for name, alarm in local.latency_alarms : name => alarm if alarm.load_balancer == null || alarm.load_balancer == var.load_balancer },
@@ -177,6 +178,33 @@ locals {
       "${backend}_${lower(stat)}" => [var.metrics_namespace, "hookgate_clock_skew_seconds", stat, merge(local.service, { backend = backend })]
     }
   ]...)
+
+  history_alarms = {
+    history-behind = {
+      what       = "The history's database is failing or too slow for a gateway. Events are still accepted."
+      above      = 0
+      minutes    = 5
+      missing    = "notBreaching"
+      expression = "behind"
+      metrics    = { behind = [var.metrics_namespace, "hookgate_history_behind", "Maximum", local.service] }
+    }
+    history-lost = {
+      what       = "A gateway discarded records, so the history has a gap."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "lost"
+      metrics    = { lost = [var.metrics_namespace, "hookgate_history_lost_total", "Sum", local.service] }
+    }
+    history-removed-early = {
+      what       = "The history reached its maximum size, so a gateway removed events before the end of their retention."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "removed"
+      metrics    = { removed = [var.metrics_namespace, "hookgate_history_removed_early_total", "Sum", local.service] }
+    }
+  }
 
   dynamodb_alarms = {
     claim-store-throttles = {

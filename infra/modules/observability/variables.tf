@@ -30,6 +30,12 @@ variable "has_rate_limit" {
   default     = false
 }
 
+variable "has_history" {
+  description = "Whether the gateways record a history. If so, the module creates the history's alarms."
+  type        = bool
+  default     = false
+}
+
 variable "table" {
   description = "Name of the claim table, if claims are stored in DynamoDB."
   type        = string

@@ -31,9 +31,15 @@ locals {
     ]
   }
 
+  history_metrics = {
+    "" = ["hookgate_history_behind", "hookgate_history_lost_total", "hookgate_history_removed_early_total"]
+  }
+
+  exported = { for label, names in local.metrics : label => concat(names, var.history == null ? [] : lookup(local.history_metrics, label, [])) }
+
   metrics_stream = "metrics"
 
-  kept = distinct(flatten(values(local.metrics)))
+  kept = distinct(flatten(values(local.exported)))
 
   collector_config = yamlencode({
     receivers = {
@@ -67,7 +73,7 @@ locals {
         # A new series starts at 0, so its first value is a real increase. Dropping it would hide the first fault.
         retain_initial_value_of_delta_metric = true
         metric_declarations = [
-          for label, names in local.metrics : {
+          for label, names in local.exported : {
             dimensions            = [compact(["service", label])]
             metric_name_selectors = [for name in names : "^${name}$"]
           }

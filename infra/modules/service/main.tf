@@ -186,7 +186,7 @@ resource "aws_ecs_service" "this" {
 
   network_configuration {
     subnets          = var.task_subnet_ids
-    security_groups  = [aws_security_group.gateway.id]
+    security_groups  = concat([aws_security_group.gateway.id], var.history[*].security_group_id)
     assign_public_ip = false
   }
 

@@ -216,6 +216,12 @@ variable "idle_timeout_seconds" {
   default     = 75
 }
 
+variable "history" {
+  description = "The output `client` of modules/history. Its secrets must also be in `secret_arns`. Default: no history."
+  type        = object({ task_statements = any, security_group_id = string })
+  default     = null
+}
+
 variable "drain_delay_seconds" {
   description = "How long a gateway keeps serving after SIGTERM. Also used as the deregistration delay of an application load balancer."
   type        = number

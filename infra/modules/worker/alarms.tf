@@ -5,7 +5,14 @@ locals {
   queue   = { QueueName = var.queue_name }
   service = { service = local.service_name }
 
-  alarms = merge(local.worker_alarms, local.separate_queue_alarms, local.circuit_alarms, local.backlog_alarms, local.relay_alarms...)
+  alarms = merge(
+    local.worker_alarms,
+    local.separate_queue_alarms,
+    local.circuit_alarms,
+    local.backlog_alarms,
+    { for name, alarm in local.history_alarms : name => alarm if var.history != null },
+    local.relay_alarms...
+  )
 
   # An alarm fires when `expression`, computed from `metrics`, exceeds `above` for `minutes` minutes. `page` is its
   # heading in docs/operations/alarms.md, `what` is the description, and `missing` says how to treat missing data.
@@ -125,6 +132,36 @@ locals {
       missing    = "notBreaching"
       expression = "age"
       metrics    = { age = [var.metrics_namespace, "hookgate_worker_backlog_oldest_seconds", "Maximum", merge(local.service, { destination = name })] }
+    }
+  }
+
+  history_alarms = {
+    worker-history-behind = {
+      page       = "history-behind"
+      what       = "The history's database is failing or too slow for a worker. Events are still delivered."
+      above      = 0
+      minutes    = 5
+      missing    = "notBreaching"
+      expression = "behind"
+      metrics    = { behind = [var.metrics_namespace, "hookgate_worker_history_behind", "Maximum", local.service] }
+    }
+    worker-history-lost = {
+      page       = "history-lost"
+      what       = "A worker discarded records, so the history has a gap."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "lost"
+      metrics    = { lost = [var.metrics_namespace, "hookgate_worker_history_lost_total", "Sum", local.service] }
+    }
+    worker-history-removed-early = {
+      page       = "history-removed-early"
+      what       = "The history reached its maximum size, so a worker removed events before the end of their retention."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "removed"
+      metrics    = { removed = [var.metrics_namespace, "hookgate_worker_history_removed_early_total", "Sum", local.service] }
     }
   }
 

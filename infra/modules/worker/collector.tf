@@ -27,6 +27,10 @@ locals {
     ]
   }
 
+  history_metrics = {
+    "" = ["hookgate_worker_history_behind", "hookgate_worker_history_lost_total", "hookgate_worker_history_removed_early_total"]
+  }
+
   # The outbox metrics drop the label `destination`, so that their maximum also covers rows for unknown destinations.
   relay_metrics = {
     "outcome"     = ["hookgate_worker_events_total"]
@@ -36,7 +40,10 @@ locals {
 
   metrics_stream = "metrics"
 
-  metrics_of = { worker = local.metrics, relay = local.relay_metrics }
+  metrics_of = {
+    worker = { for label, names in local.metrics : label => concat(names, var.history == null ? [] : lookup(local.history_metrics, label, [])) }
+    relay  = local.relay_metrics
+  }
 
   collector_configs = {
     for key, service in local.services : key => yamlencode({

@@ -101,7 +101,7 @@ locals {
     ))
   }
 
-  # Everything but the sections in `order`. Those contain the queues' URLs, which a first plan does not know.
+  # Everything but the sections in `order` and the history. Those contain URLs that a first plan does not know.
   bodies = {
     for service, names in local.destinations_of : service => concat(
       [for name in local.databases_of[service] : "[databases.${name}]\n${join("\n", local.database_lines[name])}\n"],
@@ -114,7 +114,8 @@ locals {
   toml  = local.tomls.worker
 
   # `parked_toml` omits the secret references, because `hookgate-worker parked` on an operator's machine connects to
-  # neither destinations nor databases. A database's `url` is required, so it gets a placeholder.
+  # neither destinations nor databases. A database's `url` is required, so it gets a placeholder. The history keeps its
+  # references, because `parked skip` and `parked drop` record there which events they remove.
   parked_toml = join("\n", concat(
     local.heads,
     [for name in local.databases_of.worker : "[databases.${name}]\nurl = \"postgres://unused@unused.invalid/unused\"\n"],
@@ -128,7 +129,7 @@ locals {
   ]
 
   tables = { for section in local.order : section => length(local.lines[section]) > 0 ? "[${section}]\n${join("\n", local.lines[section])}\n" : "" }
-  heads  = concat(compact([for section in local.order : local.tables[section]]), local.separate_tables)
+  heads  = concat(compact([for section in local.order : local.tables[section]]), local.separate_tables, var.history[*].toml)
   tails  = [for lines in local.routes : "[[routes]]\n${join("\n", lines)}\n"]
 
   relay_heads = compact(concat(
@@ -141,6 +142,7 @@ locals {
     for service, names in local.destinations_of : service => distinct(flatten([
       [for name in names : [var.destinations[name].secrets, values(local.references[name])]],
       [for name in local.databases_of[service] : local.database_secrets[name]],
+      [for history in var.history[*] : keys(history.secret_arns) if service == "worker"],
     ]))
   }
   needed      = distinct(flatten(values(local.needed_by)))

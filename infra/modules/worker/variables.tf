@@ -319,6 +319,17 @@ variable "database_egress" {
   }
 }
 
+variable "history" {
+  description = "The output `client` of modules/history. Its secrets must also be in `secret_arns`. The relay does not use the history. Default: no history."
+  type        = object({ toml = string, secret_arns = map(string), task_statements = any, security_group_id = string })
+  default     = null
+
+  validation {
+    condition     = var.history == null || !contains(keys(var.databases), "history")
+    error_message = "The history uses the database name `history`, which is also a key of `databases`.\nhint: rename that entry of `databases`, which is `worker.databases` in the root module. Its name is not stored in the database."
+  }
+}
+
 variable "relay" {
   description = "Runs a second service, `NAME-relay`, which publishes the outbox of `database` to the HTTP and SQS destinations named in `to`. It has the worker's image, task size, `retry` settings, security group and log groups. Default: no relay."
   type = object({

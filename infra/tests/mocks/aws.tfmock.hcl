@@ -68,3 +68,14 @@ mock_resource "aws_elasticache_replication_group" {
 mock_resource "aws_s3_bucket" {
   defaults = { arn = "arn:aws:s3:::hookgate-bodies" }
 }
+
+mock_resource "aws_db_instance" {
+  defaults = {
+    address = "hookgate-history.abcdef.eu-central-1.rds.amazonaws.com"
+    master_user_secret = [{
+      secret_arn    = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:rds!db-1-abcdef"
+      secret_status = "active"
+      kms_key_id    = "arn:aws:kms:eu-central-1:123456789012:key/11111111-2222-3333-4444-555555555555"
+    }]
+  }
+}

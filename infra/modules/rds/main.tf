@@ -1,0 +1,88 @@
+# A private RDS for PostgreSQL instance for the history. It is encrypted, and accepts only TLS connections from one
+# security group.
+#
+# RDS generates the master password, stores it in Secrets Manager and rotates it, so Terraform never reads it.
+
+locals {
+  port     = 5432
+  user     = "hookgate"
+  database = "hookgate"
+}
+
+resource "aws_db_parameter_group" "this" {
+  name_prefix = "${var.name}-"
+  family      = "postgres${var.engine_version}"
+  description = "Hookgate: requires TLS"
+  tags        = var.tags
+
+  parameter {
+    name  = "rds.force_ssl"
+    value = "1"
+    # RDS reports this method for a value that equals the default, so `immediate` would be a change in every plan.
+    apply_method = "pending-reboot"
+  }
+
+  lifecycle {
+    # A major version upgrade needs a new group, and RDS does not delete a group that is in use.
+    create_before_destroy = true
+  }
+}
+
+resource "aws_db_subnet_group" "this" {
+  name        = var.name
+  description = "Hookgate ${var.name}: subnets of the database"
+  subnet_ids  = var.subnet_ids
+  tags        = var.tags
+}
+
+resource "aws_security_group" "this" {
+  name        = "${var.name}-database"
+  description = "Hookgate ${var.name}: the database"
+  vpc_id      = var.vpc_id
+  tags        = var.tags
+}
+
+resource "aws_vpc_security_group_ingress_rule" "clients" {
+  security_group_id            = aws_security_group.this.id
+  description                  = "Clients of the history"
+  referenced_security_group_id = var.client_security_group_id
+  ip_protocol                  = "tcp"
+  from_port                    = local.port
+  to_port                      = local.port
+}
+
+resource "aws_db_instance" "this" {
+  identifier     = var.name
+  engine         = "postgres"
+  engine_version = var.engine_version
+  instance_class = var.instance_class
+  multi_az       = var.multi_az
+  db_name        = local.database
+  tags           = var.tags
+
+  username                      = local.user
+  manage_master_user_password   = true
+  master_user_secret_kms_key_id = var.kms_key_arn
+
+  port                   = local.port
+  publicly_accessible    = false
+  db_subnet_group_name   = aws_db_subnet_group.this.name
+  vpc_security_group_ids = [aws_security_group.this.id]
+  parameter_group_name   = aws_db_parameter_group.this.name
+
+  storage_type      = "gp3"
+  allocated_storage = var.storage_gib
+  storage_encrypted = true
+  kms_key_id        = var.kms_key_arn
+
+  backup_retention_period = var.backup_retention_days
+  copy_tags_to_snapshot   = true
+  deletion_protection     = var.deletion_protection
+  # A final snapshot would keep the payloads beyond the history's retention.
+  skip_final_snapshot = true
+
+  auto_minor_version_upgrade  = true
+  allow_major_version_upgrade = true
+  # Otherwise a higher `max_size` would take effect days before the storage that it needs.
+  apply_immediately = true
+}
