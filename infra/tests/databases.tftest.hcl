@@ -432,3 +432,41 @@ run "a_relay_to_a_database_is_rejected" {
 
   expect_failures = [var.relay]
 }
+
+run "the_worker_reaches_the_history_and_the_relay_does_not" {
+  command = apply
+
+  module {
+    source = "./modules/worker"
+  }
+
+  variables {
+    destinations = { wallets = { database = "shop" }, mail = { url = "https://mail.example.com" } }
+    relay        = { database = "shop", to = ["mail"] }
+
+    history = {
+      toml              = "[history]\n"
+      secret_arns       = { RDS_BUNDLE = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:RDS_BUNDLE" }
+      task_statements   = []
+      security_group_id = "sg-history"
+    }
+  }
+
+  assert {
+    condition = (
+      aws_ecs_service.this.network_configuration[0].security_groups == toset([output.security_group_id, "sg-history"]) &&
+      aws_ecs_service.relay[0].network_configuration[0].security_groups == toset([output.security_group_id])
+    )
+    error_message = "The security groups are wrong."
+  }
+
+  assert {
+    condition     = jsondecode(aws_ecs_task_definition.this.container_definitions)[0].secrets[*].name == ["DATABASE_URL", "RDS_BUNDLE"]
+    error_message = aws_ecs_task_definition.this.container_definitions
+  }
+
+  assert {
+    condition     = jsondecode(aws_ecs_task_definition.relay[0].container_definitions)[0].secrets[*].name == ["DATABASE_URL"]
+    error_message = aws_ecs_task_definition.relay[0].container_definitions
+  }
+}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Applies the queue, claims, secrets and worker modules to an AWS emulator. Runs a gateway and workers with the
+# Applies the queue, claims, secrets, history and worker modules to an AWS emulator. Runs a gateway and workers with the
 # resulting resources, configurations and policies, executes the runbook's commands, checks for drift, and destroys
 # everything.
 set -euo pipefail
@@ -21,7 +21,12 @@ redis-server --port "$redis_port" --bind 127.0.0.1 --dir "$work" --appendonly ye
     --requirepass "$redis_password" >"$work/redis.log" 2>&1 &
 pids+=($!)
 
+. infra/tests/postgres.sh
+HISTORY_PASSWORD_ARN=$(at_stand_in create 'rds!db-1' "{\"username\": \"hookgate\", \"password\": \"$postgres_password\"}")
+export HISTORY_PASSWORD_ARN
+
 # --- Apply.
+export TF_VAR_postgres="{ port = $postgres_port, password_secret_arn = \"$HISTORY_PASSWORD_ARN\" }" TF_VAR_postgres_ca=$postgres_ca
 export TF_DATA_DIR="$work/terraform"
 export TF_VAR_endpoint=$endpoint TF_VAR_redis="redis://127.0.0.1:$redis_port"
 export TF_VAR_port=$port TF_VAR_admin_port=$admin_port TF_VAR_plugin_directory="$work/plugins"
@@ -48,14 +53,18 @@ while read -r name arn; do
     CLIENT_CERTIFICATE) value=$(cat "$work/certificate.pem") ;;
     CLIENT_KEY) value=$(cat "$work/key.pem") ;;
     PROXY_URL) value="http://worker:$secret@proxy.example:3128" ;;
+    HISTORY_URL) value="postgres://hookgate@127.0.0.1:$postgres_port/hookgate?sslmode=verify-full&sslrootcert=env:HISTORY_CA" ;;
+    HISTORY_PASSWORD) value=$postgres_password ;;
+    HISTORY_CA) value=$postgres_ca ;;
     *) value=$secret ;;
     esac
     at_stand_in put "$arn" "$value"
 done <"$work/arns"
-if grep -q "$secret" "$work/state"; then wrong "a secret appears in the state" "$work/state"; fi
+if grep -qF -e "$secret" -e "$postgres_password" "$work/state"; then wrong "a secret appears in the state" "$work/state"; fi
 ok "the secrets have values, and the state has none"
 
 # --- Imitates ECS by putting each secret and the configuration into the environment.
+printf '%s\n' "$(tf output -raw -state="$work/state" history_variables)" | tr = ' ' >>"$work/arns"
 while read -r name arn; do
     value=$(at_stand_in get "$arn")
     export "$name=$value"
@@ -80,6 +89,9 @@ is_clean || wrong "check reports problems" check
 ok "check, with credentials as Fargate gives them: $(tail -n1 check)"
 AWS_CONTAINER_AUTHORIZATION_TOKEN=wrong "${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 &&
     wrong "check passed without valid credentials" check
+HOOKGATE_HISTORY_CA_BUNDLE=$CLIENT_CERTIFICATE "${as_task[@]}" "$hookgate" check "${config[@]}" >check 2>&1 || true
+grep -q 'the history cannot be recorded.*certificate' check || wrong "the history trusts a server of another authority" check
+ok "the history's database is rejected if the bundle does not have its authority"
 
 with_redis=$(cd "$root" && tf output -raw -state="$work/state" toml_redis)
 HOOKGATE_CONFIG=$with_redis REDIS_PASSWORD=$redis_password "$hookgate" check "${config[@]}" >check 2>&1 ||
@@ -87,7 +99,7 @@ HOOKGATE_CONFIG=$with_redis REDIS_PASSWORD=$redis_password "$hookgate" check "${
 is_clean || wrong "check with Redis reports problems" check
 HOOKGATE_CONFIG=$with_redis REDIS_PASSWORD=wrong "$hookgate" check "${config[@]}" >check 2>&1 &&
     wrong "check passed with the wrong Redis password" check
-ok "check also passes with claims in Redis"
+ok "check also passes with claims in Redis and the history in an existing database"
 
 if "$hookgate" health "${config[@]}" >health 2>&1; then wrong "the health check passes although no gateway is running" health; fi
 "${as_task[@]}" "$hookgate" serve "${config[@]}" >served 2>log &

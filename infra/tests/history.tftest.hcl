@@ -38,6 +38,11 @@ variables {
   kms_key_arn              = "arn:aws:kms:eu-central-1:123456789012:key/1"
 }
 
+override_resource {
+  target = module.history.module.secrets.aws_secretsmanager_secret.this
+  values = { arn = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:bundle" }
+}
+
 run "the_history_is_off_by_default" {
   command = apply
 
@@ -91,6 +96,11 @@ run "both_services_verify_a_new_instance_and_fetch_its_password" {
   assert {
     condition     = contains(module.configuration.needed_variables, "HOOKGATE_HISTORY_CA_BUNDLE") && contains(module.worker[0].needed_variables, "HOOKGATE_HISTORY_CA_BUNDLE")
     error_message = "A service does not receive the certificate bundle."
+  }
+
+  assert {
+    condition     = alltrue([for policy in [output.execution_policy, output.worker_execution_policy] : strcontains(policy, "secret:bundle")]) && output.history_variables == "HOOKGATE_HISTORY_CA_BUNDLE=arn:aws:secretsmanager:eu-central-1:123456789012:secret:bundle"
+    error_message = "ECS or an operator cannot read the certificate bundle."
   }
 
   assert {

@@ -9,6 +9,7 @@ import http.server
 import json
 import os
 import re
+import secrets
 import shlex
 import subprocess
 import sys
@@ -71,16 +72,31 @@ class Runbook:
         self.left = {(title, line) for title, lines in self.pages.items() for line in lines}
         self.title = "Before you begin"
         self.functions = f'aws() {{ {shlex.join([f"{target}/venv/bin/aws", "--endpoint-url", aws.endpoint, "--region", REGION])} "$@"; }}\n'
-        for program, policy in [("hookgate", "task_policy"), ("hookgate-worker", "worker_operator_policy")]:
-            rights = environment_of(aws, aws.assume(f"operator-of-{program}", json.loads(output(policy))))
-            command = ["timeout", "60", "env", "-i", "USER=ann", *map("=".join, rights.items()), f"{target}/debug/{program}"]
-            self.functions += f'{program}() {{ {shlex.join(command)} "$@"; }}\n'
+        rights = {
+            "claims": self.rights("claims", "task_policy"),
+            "history": self.rights("history", "history_operator_policy"),
+            "worker": self.rights("worker", "worker_operator_policy", "history_operator_policy"),
+        }
+        exported = self.start("history_variables", then="env -0", **rights["history"]).communicate()[0]
+        exported = dict(variable.split("=", 1) for variable in exported.split("\0") if variable.startswith("HOOKGATE_HISTORY_"))
 
-    def start(self, words, **variables):
+        def run(program, role):
+            variables = map("=".join, (rights[role] | exported).items())
+            return shlex.join(["timeout", "60", "env", "-i", "USER=ann", *variables, f"{target}/debug/{program}"]) + ' "$@"'
+
+        self.functions += f'hookgate() {{ if [ "$1" = claims ]; then {run("hookgate", "claims")}; else {run("hookgate", "history")}; fi; }}\n'
+        self.functions += f'hookgate-worker() {{ {run("hookgate-worker", "worker")}; }}\n'
+
+    @staticmethod
+    def rights(role, *policies):
+        statements = [statement for policy in policies for statement in json.loads(output(policy))["Statement"]]
+        return environment_of(aws, aws.assume(f"operator-of-{role}", {"Version": "2012-10-17", "Statement": statements}))
+
+    def start(self, words, then="", **variables):
         """Starts the command of the open page that has these words."""
         (line,) = (line for line in self.pages[self.title] if words in f"{line}\n")
         self.left.discard((self.title, line))
-        shell = ["bash", "-euo", "pipefail", "-c", self.functions + line]
+        shell = ["bash", "-euo", "pipefail", "-c", f"{self.functions}{line}\n{then}"]
         return subprocess.Popen(shell, env=os.environ | variables, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
     def type(self, words, code=0, **variables):
@@ -109,6 +125,11 @@ def orders(customer, count, first=0):
     ids = [f"{customer}-{number}" for number in range(first, first + count)]
     assert [deliver(customer, id) for id in ids] == [202] * count
     return ids
+
+
+def gateway_metric(wanted):
+    (value,) = (value for name, _, value in scrape(f"127.0.0.1:{os.environ['TF_VAR_admin_port']}") if name == wanted)
+    return value
 
 
 def until_parked(events):
@@ -214,7 +235,7 @@ def replaying_a_week():
     shop.answer = lambda event: 400
     sent = {f"week{number}": orders(f"week{number}", 5) for number in range(20)}
     until_parked(100)
-    assert "100 events" in book.type("--dry-run")
+    assert "100 events" in book.type("--since 7d --dry-run")
     shop.repair()
     book.type("--key", KEY="acme.orders.week0")
     assert [customer for customer in sent if shop.ids(customer)] == ["week0"]
@@ -227,12 +248,12 @@ def replaying_a_week():
         return 204
 
     shop.answer = hold
-    replay = book.start("--rate")
+    replay = book.start("a week of refusals")
     assert "replaying 95 events of 19 keys\n" in replay.stderr and is_called.wait(60)
     book.type("parked stop")
     may_answer.set()
     assert "0 of 19 keys unparked" in replay.communicate(timeout=60)[0]
-    assert "19 of 19 keys unparked" in book.type("--rate")
+    assert "19 of 19 keys unparked" in book.type("a week of refusals")
     for customer, ids in sent.items():
         shop.expect(customer, ids)
 
@@ -270,12 +291,75 @@ def suspected_loss():
     until("the noise is dropped", lambda: ended("dropped") == 1)
     effects = until_counted()
     assert accepted == effects + 2, (accepted, effects)
-    return f"the totals agree: {accepted:.0f} accepted, {effects} effects, 1 dropped by a route, 1 skipped"
+
+    book.title = "Suspected loss"
+    assert "has no event" in book.type("history show", code=1, ID="never-sent")
+    assert re.search(r"^state +dropped$.* parked +shop +422", book.type("history show", ID="ann-3"), re.M | re.S)
+    assert re.search(r"^state +delivered$.* delivered +shop +204", book.type("history show", ID="ivy-1"), re.M | re.S)
+    assert book.type("--state queued") == "0 events\n"
+    until("the history has the noise", lambda: "gus-0" in book.type("--state dropped"))
+    assert re.findall(r" hmac\.\w+ +(\S+)", book.type("--state dropped")) == ["gus-0", "ann-3"]
+    book.type("history export")
+    assert len([json.loads(line) for line in Path("events.ndjson").read_text().splitlines()]) == accepted
+    return f"the totals agree with the history: {accepted:.0f} accepted, {effects} effects, 1 dropped by a route, 1 skipped"
+
+
+def replaying_from_the_history():
+    book.title = "Replaying a week"
+    delivered, shop.taken = shop.taken, collections.defaultdict(list)
+    count = sum(map(len, delivered.values()))
+    assert re.search(rf"\b{count}\b", book.type('--to "$NAME" --dry-run', NAME="shop"))
+    book.type('--id "$ID"', ID="bob-0", NAME="shop")
+    assert shop.taken == {"bob": delivered["bob"][:1]}, shop.taken
+
+    def start_job():
+        return re.search(r"replay (\d+)", book.type("--detach", NAME="shop"))[1]
+
+    shop.taken.clear()
+    job = start_job()
+    book.type("replays show", JOB=job)
+    assert shop.taken == delivered, (shop.taken, delivered)
+
+    # Without workers, the job cannot finish before it is cancelled.
+    workers.stop()
+    job = start_job()
+    book.type("replays cancel", JOB=job)
+    assert re.search(rf"^ *{job}\b.*\bcancel", book.type("replays list"), re.M)
+    workers.start()
+    return f"{count} delivered events arrive again, in order and with their original keys; a second job is cancelled"
+
+
+def the_password_of_the_history_is_rotated():
+    # By default the workers would take up to a minute.
+    workers.stop()
+    workers.environment["WORKER_CONFIG"] += '\n[aws]\nsecret_refresh = "1s"\n'
+    workers.start()
+    password = secrets.token_hex(16)
+    disconnect = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'hookgate'"
+    psql = ["psql", "-X", "-v", "ON_ERROR_STOP=1", os.environ["HISTORY_ADMIN_URL"]]
+    subprocess.run([*psql, "-c", f"ALTER ROLE hookgate PASSWORD '{password}'", "-c", disconnect], check=True, stdout=subprocess.DEVNULL)
+    shop.expect("joe", orders("joe", 1))
+    alarms.expect("worker-history-behind")
+    until("the gateway is behind", lambda: gateway_metric("hookgate_history_behind") == 1)
+
+    value = json.dumps({"username": "hookgate", "password": password})
+    aws.client("secretsmanager").put_secret_value(SecretId=os.environ["HISTORY_PASSWORD_ARN"], SecretString=value)
+    alarms.expect()
+    until("the gateway has caught up", lambda: gateway_metric("hookgate_history_behind") == 0)
+    book.title = "Suspected loss"
+    assert re.search(r" received .* delivered +shop +204", book.type("history show", ID="joe-0"), re.S)
+    assert gateway_metric("hookgate_history_lost_total") == sum(workers.values("hookgate_worker_history_lost_total")) == 0
+    return "delivery continues, the alarm fires, and both programs fetch the new password and lose no record"
 
 
 def the_role_has_no_other_rights():
     check = [workers.program, "check", *workers.container["command"][1:]]
     checked = subprocess.run(check, env=workers.environment, text=True, capture_output=True)
+    assert (checked.stdout, checked.stderr) == ("ok\n", ""), checked
+    existing = {name: os.environ[name] for name in ["HISTORY_URL", "HISTORY_PASSWORD", "HISTORY_CA"]}
+    before, after = workers.environment["WORKER_CONFIG"].split(output("history_toml"))
+    existing["WORKER_CONFIG"] = before + output("history_existing_toml") + after
+    checked = subprocess.run(check, env=workers.environment | existing, text=True, capture_output=True)
     assert (checked.stdout, checked.stderr) == ("ok\n", ""), checked
     secret = [workers.credentials[name] for name in ["AccessKeyId", "SecretAccessKey", "SessionToken"]]
     credentials = dict(zip(["aws_access_key_id", "aws_secret_access_key", "aws_session_token"], secret))
@@ -292,7 +376,7 @@ def the_role_has_no_other_rights():
             assert "AccessDenied" in error.response["Error"]["Code"], error
         else:
             raise AssertionError(f"the worker's role may {call.__name__}")
-    return "check is clean; it may not send, purge, delete its table or read claims"
+    return "check is clean with either kind of history database; it may not send, purge, delete its table or read claims"
 
 
 def the_table_refuses_the_workers():
@@ -307,6 +391,8 @@ def the_table_refuses_the_workers():
 
 
 endpoint, target, state = sys.argv[1:]
+# The runbook's own command must provide this variable.
+del os.environ["HOOKGATE_HISTORY_CA_BUNDLE"]
 os.environ["TF_CLI_ARGS_output"] = f"-state={shlex.quote(state)}"
 aws, shop, log = StandIn(endpoint), Shop(), Path("workers.log")
 book = Runbook()
@@ -330,6 +416,8 @@ try:
         until_counted()
         alarms.expect()
         print(f"{title}: {shown}", flush=True)
+    print(f"Replaying a week from the history: {replaying_from_the_history()}", flush=True)
+    print(f"The history's password is rotated: {the_password_of_the_history_is_rotated()}", flush=True)
     assert "AccessDenied" not in log.read_text(), "the role lacks a right that a worker asked for"
     print(f"The table refuses the workers: {the_table_refuses_the_workers()}")
     workers.stop()

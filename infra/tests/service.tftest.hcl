@@ -521,3 +521,29 @@ run "execute_command_gets_its_channels_and_a_root_that_its_agent_can_write" {
     error_message = aws_ecs_task_definition.this.container_definitions
   }
 }
+
+run "gateways_reach_the_history_and_export_its_metrics" {
+  command = apply
+
+  module {
+    source = "./modules/service"
+  }
+
+  variables {
+    history = { task_statements = [], security_group_id = "sg-history" }
+  }
+
+  assert {
+    condition     = aws_ecs_service.this.network_configuration[0].security_groups == toset([output.security_group_id, "sg-history"])
+    error_message = "The security groups are wrong."
+  }
+
+  assert {
+    condition = alltrue([
+      for name in ["hookgate_history_behind", "hookgate_history_lost_total", "hookgate_history_removed_early_total"] :
+      can(regex(yamldecode(local.collector_config).receivers.prometheus.config.scrape_configs[0].metric_relabel_configs[0].regex, name)) &&
+      contains(yamldecode(local.collector_config).exporters.awsemf.metric_declarations[0].metric_name_selectors, "^${name}$")
+    ])
+    error_message = local.collector_config
+  }
+}

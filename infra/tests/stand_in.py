@@ -1,5 +1,6 @@
 """What the end-to-end test does at the stand-in for AWS, beside Terraform.
 
+    stand_in.py ENDPOINT create NAME VALUE        creates a secret and prints its ARN, as RDS does for a password
     stand_in.py ENDPOINT put ARN VALUE            puts a secret's value, as an operator does
     stand_in.py ENDPOINT parameter NAME VALUE     the same in the Parameter Store
     stand_in.py ENDPOINT get ARN                  prints it, as ECS reads it for a task
@@ -69,6 +70,8 @@ def main(endpoint, command, what, *rest):
     aws = StandIn(endpoint)
     if command == "credentials":
         hand_out(int(what), aws.assume("gateway", json.loads(rest[0])))
+    elif command == "create":
+        print(aws.client("secretsmanager").create_secret(Name=what, SecretString=rest[0])["ARN"])
     elif command == "put":
         aws.client("secretsmanager").put_secret_value(SecretId=what, SecretString=rest[0])
     elif command == "parameter":

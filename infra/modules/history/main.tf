@@ -84,6 +84,8 @@ resource "aws_secretsmanager_secret_version" "ca_bundle" {
 # Tasks have this group in addition to their service's own. Its rules therefore cannot duplicate those for the worker's
 # other databases, which AWS would reject, and the relay does not get them.
 resource "aws_security_group" "clients" {
+  #checkov:skip=CKV2_AWS_5:modules/service and modules/worker attach this group. The scanner does not follow it across modules
+
   name_prefix = "${var.name}-history-clients-"
   description = "Hookgate ${var.name}: clients of the history database"
   vpc_id      = var.vpc_id

@@ -52,6 +52,11 @@ resource "aws_vpc_security_group_ingress_rule" "clients" {
 }
 
 resource "aws_db_instance" "this" {
+  #checkov:skip=CKV_AWS_161:Hookgate does not support IAM database authentication. It uses a password that RDS rotates
+  #checkov:skip=CKV_AWS_129:PostgreSQL's error log can quote payloads, and erasing an event would not remove them from CloudWatch Logs
+  #checkov:skip=CKV_AWS_118:The history's alarms report a slow database, and delivery does not depend on it
+  #checkov:skip=CKV_AWS_353:The instance runs only Hookgate's own queries, which an operator cannot tune
+
   identifier     = var.name
   engine         = "postgres"
   engine_version = var.engine_version

@@ -1,4 +1,4 @@
-# Applies the key, claims, queue, secrets, configuration and worker modules to an AWS emulator.
+# Applies the key, claims, queue, secrets, configuration, history and worker modules to an AWS emulator.
 
 terraform {
   required_version = ">= 1.11"
@@ -57,6 +57,16 @@ variable "redis" {
   type        = string
 }
 
+variable "postgres" {
+  description = "A PostgreSQL server on this machine that takes the place of an RDS instance."
+  type        = object({ port = number, password_secret_arn = string })
+}
+
+variable "postgres_ca" {
+  description = "The certificate authority of that server, as PEM text."
+  type        = string
+}
+
 variable "claim_ttl_seconds" {
   description = "Overrides the default claim TTL."
   type        = number
@@ -108,12 +118,45 @@ module "secrets" {
     CLIENT_CERTIFICATE    = "A self-signed certificate in PEM format"
     CLIENT_KEY            = "The certificate's private key in PEM format"
     PROXY_URL             = "A proxy's URL with a password"
+    HISTORY_URL           = "The URL of an existing database"
+    HISTORY_PASSWORD      = "Its password"
+    HISTORY_CA            = "Its certificate authority in PEM format"
   }
+}
+
+resource "aws_security_group" "postgres" {
+  name   = "postgres"
+  vpc_id = aws_vpc.this.id
+}
+
+module "history" {
+  source = "../../modules/history"
+
+  name        = "hookgate"
+  region      = "eu-central-1"
+  vpc_id      = aws_vpc.this.id
+  kms_key_arn = module.key.arn
+  ca_bundle   = var.postgres_ca
+  rds         = merge(var.postgres, { host = "127.0.0.1", user = "hookgate", database = "hookgate", security_group_id = aws_security_group.postgres.id })
+}
+
+# The same server as an existing database.
+module "history_existing" {
+  source = "../../modules/history"
+
+  name        = "existing"
+  region      = "eu-central-1"
+  vpc_id      = aws_vpc.this.id
+  kms_key_arn = module.key.arn
+  secret_arns = module.secrets.arns
+  database    = { url = "HISTORY_URL", password = "HISTORY_PASSWORD", sslrootcert = "HISTORY_CA", schema = "existing", cidrs = ["10.0.4.0/24"] }
 }
 
 module "configuration" {
   source = "../../modules/configuration"
 
+  history                       = module.history.client
+  secret_refresh_seconds        = 2
   table                         = module.claims.table
   queue_url                     = module.queue.url
   max_message_bytes             = module.queue.max_message_bytes
@@ -163,10 +206,11 @@ module "configuration" {
   }
 }
 
-# A second configuration that stores claims in a real Redis server.
+# A second configuration that stores claims in a real Redis server, and its history in an existing database.
 module "configuration_redis" {
   source = "../../modules/configuration"
 
+  history                       = module.history_existing.client
   redis                         = { nodes = [var.redis], password = "REDIS_PASSWORD", key_prefix = "hookgate:{a}:" }
   queue_url                     = module.queue.url
   max_message_bytes             = module.queue.max_message_bytes
@@ -253,7 +297,8 @@ module "worker" {
   queue_name          = module.queue.name
   dead_letter_url     = module.queue.dead_letter_url
   dead_letter_arn     = module.queue.dead_letter_arn
-  secret_arns         = module.secrets.arns
+  history             = module.history.client
+  secret_arns         = merge(module.secrets.arns, module.history.client.secret_arns)
   kms_key_arn         = module.key.arn
   log_group_names     = { worker = "/hookgate/hookgate/worker", metrics = "/hookgate/hookgate/worker-metrics" }
   alarm_actions       = []
@@ -334,7 +379,7 @@ output "dead_letter_queue_url" {
 }
 
 output "task_policy" {
-  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements) })
+  value = jsonencode({ Version = "2012-10-17", Statement = concat(module.claims.gateway_statements, module.queue.gateway_statements, module.fetched.gateway_statements, module.history.client.task_statements) })
 }
 
 output "worker_parked_configuration" {
@@ -347,4 +392,20 @@ output "worker_operator_policy" {
 
 output "secret_arns" {
   value = module.secrets.arns
+}
+
+output "history_variables" {
+  value = module.history.variables
+}
+
+output "history_operator_policy" {
+  value = module.history.operator_policy
+}
+
+output "history_toml" {
+  value = module.history.client.toml
+}
+
+output "history_existing_toml" {
+  value = module.history_existing.client.toml
 }
