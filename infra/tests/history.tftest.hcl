@@ -39,7 +39,7 @@ variables {
 }
 
 override_resource {
-  target = module.history.module.secrets.aws_secretsmanager_secret.this
+  target = module.history[0].module.secrets.aws_secretsmanager_secret.this
   values = { arn = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:bundle" }
 }
 
@@ -113,6 +113,21 @@ run "both_services_verify_a_new_instance_and_fetch_its_password" {
       "history-behind", "history-lost", "history-removed-early", "worker-history-behind", "worker-history-lost", "worker-history-removed-early",
     ]
     error_message = jsonencode(output.alarm_names)
+  }
+}
+
+# Terraform fails here if the order of deletions and updates has a cycle.
+run "the_history_can_be_turned_off_again" {
+  command = apply
+
+  # The mock provider would update the task definitions in place.
+  plan_options {
+    replace = [module.service.aws_ecs_task_definition.this, module.worker[0].aws_ecs_task_definition.this]
+  }
+
+  assert {
+    condition     = length(module.rds) == 0 && !strcontains("${output.configuration}${output.worker_configuration}", "history")
+    error_message = output.configuration
   }
 }
 
