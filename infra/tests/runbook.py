@@ -295,7 +295,8 @@ def suspected_loss():
     book.title = "Suspected loss"
     assert "has no event" in book.type("history show", code=1, ID="never-sent")
     assert re.search(r"^state +dropped$.* parked +shop +422", book.type("history show", ID="ann-3"), re.M | re.S)
-    assert re.search(r"^state +delivered$.* delivered +shop +204", book.type("history show", ID="ivy-1"), re.M | re.S)
+    delivered = re.compile(r"^state +delivered$.* delivered +shop +204", re.M | re.S)
+    until("the history has the delivery", lambda: delivered.search(book.type("history show", ID="ivy-1")))
     assert book.type("--state queued") == "0 events\n"
     until("the history has the noise", lambda: "gus-0" in book.type("--state dropped"))
     assert re.findall(r" hmac\.\w+ +(\S+)", book.type("--state dropped")) == ["gus-0", "ann-3"]
@@ -347,7 +348,8 @@ def the_password_of_the_history_is_rotated():
     alarms.expect()
     until("the gateway has caught up", lambda: gateway_metric("hookgate_history_behind") == 0)
     book.title = "Suspected loss"
-    assert re.search(r" received .* delivered +shop +204", book.type("history show", ID="joe-0"), re.S)
+    timeline = re.compile(r" received .* delivered +shop +204", re.S)
+    until("the history has the event", lambda: timeline.search(book.type("history show", ID="joe-0")))
     assert gateway_metric("hookgate_history_lost_total") == sum(workers.values("hookgate_worker_history_lost_total")) == 0
     return "delivery continues, the alarm fires, and both programs fetch the new password and lose no record"
 
