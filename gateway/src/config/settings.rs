@@ -175,6 +175,19 @@ impl Settings {
         self.reloadable_secrets().chain(self.fixed_secrets())
     }
 
+    /// Returns the secret references without those of the history, which must not keep a gateway from serving.
+    pub fn secrets_for_readiness(&self) -> impl Iterator<Item = &SecretRef> {
+        let worker = &self.worker;
+        let of_worker = worker
+            .secrets
+            .iter()
+            .filter(|secret| !worker.history_secrets.contains(secret));
+        self.source_secrets()
+            .chain(self.access_keys())
+            .chain(of_worker)
+            .chain(self.fixed_secrets())
+    }
+
     /// Returns references to the secrets that can change while the process runs.
     pub fn reloadable_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         self.source_secrets()

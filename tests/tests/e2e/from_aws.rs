@@ -279,6 +279,35 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
 }
 
 #[tokio::test]
+async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_it_has_that() {
+    for error in ["AccessDeniedException", "ThrottlingException"] {
+        let aws = Account::new().await;
+        let database = hookgate_backends::postgres::Postgres::shared().database();
+        aws.put_parameter("/database", &database.await.unwrap().url)
+            .await;
+        let history = "[databases.main]\nurl = 'ssm:/database'\n[history]\ndatabase = 'main'\n";
+        aws.upload(&(config(&["env:SECRET"]) + history)).await;
+        aws.proxy.set(
+            Plan::always(Fault::aws(400, error))
+                .on("GetParameters")
+                .on("GetParameter"),
+        );
+        let gateway = aws.serve().await;
+        assert!(aws.tells(&gateway, "troubles", "ssm:/database").await);
+        assert_eq!(status(&gateway, 0, OLD).await, 202);
+        aws.proxy.set(Plan::healthy());
+        let is_recorded = async || {
+            gateway
+                .metric("hookgate_history_records_total")
+                .await
+                .unwrap()
+                == 1
+        };
+        until("the event is recorded", is_recorded).await;
+    }
+}
+
+#[tokio::test]
 async fn parameters_are_read_by_tens_and_at_a_hangup_and_health_needs_no_aws() {
     let aws = Account::new().await;
     let places: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();

@@ -96,13 +96,18 @@ impl SecretCache {
         std::mem::take(&mut self.changed)
     }
 
-    /// Returns whether secrets are missing because AWS is unreachable or has rejected the requests for all secrets. A
-    /// problem with an individual secret does not count.
-    pub fn is_cut_off(&self) -> bool {
-        let lacking = self.secrets.values().filter(|held| held.value.is_none());
+    /// Returns whether any of the `needed` secrets are missing because AWS is unreachable or has rejected the requests
+    /// for all of them. A problem with an individual secret does not count.
+    pub fn is_cut_off<'a>(&self, needed: impl Iterator<Item = &'a SecretRef>) -> bool {
+        let needed: BTreeSet<_> = needed.filter_map(SecretRef::at_aws).collect();
+        let needed: Vec<_> = needed
+            .into_iter()
+            .filter_map(|secret| self.secrets.get(secret))
+            .collect();
+        let lacking = needed.iter().filter(|held| held.value.is_none());
         let mut failures = lacking.filter_map(|held| held.failure.as_ref());
         let is_refused = |failure: &&ReadError| matches!(failure, ReadError::Failed(_));
         let refused = failures.clone().filter(is_refused).count();
-        failures.any(ReadError::passes) || (refused > 0 && refused == self.secrets.len())
+        failures.any(ReadError::passes) || (refused > 0 && refused == needed.len())
     }
 }

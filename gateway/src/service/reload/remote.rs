@@ -178,7 +178,12 @@ impl AwsRefresher {
         if all.is_empty() && !told.all.is_empty() {
             tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
         }
-        self.is_starting &= self.fetched.secrets.is_cut_off();
+        let live = to.live.load();
+        self.is_starting = self.is_starting
+            && self
+                .fetched
+                .secrets
+                .is_cut_off(live.loaded.settings.secrets_for_readiness());
         let is_grave = self.is_starting;
         to.readiness
             .refresh_trouble(HealthProblems { all, is_grave });
