@@ -200,14 +200,17 @@ impl DestinationQueue {
                 self.circuit.record_success();
             }
             AttemptEnd::Outcome(ReplayOutcome::Skipped) => self.circuit.record_success(),
-            AttemptEnd::Failed(failure)
-                if matches!(
-                    failure.attempt.failure,
-                    Failure::Transient { .. } | Failure::Unavailable { .. }
-                ) =>
-            {
-                self.circuit.record_failure(now, was_probe);
-            }
+            AttemptEnd::Failed(failure) => match failure.attempt.failure {
+                // The events may be at fault. With a growing cooldown, they would take hours to use up their attempts.
+                Failure::Transient { .. } if was_probe => {
+                    self.circuit.cancel_probe(now + FIRST_COOLDOWN);
+                }
+                Failure::Transient { .. } | Failure::Unavailable { .. } => {
+                    self.circuit.record_failure(now, was_probe);
+                }
+                _ if was_probe => self.circuit.cancel_probe(now),
+                _ => {}
+            },
             _ if was_probe => self.circuit.cancel_probe(now),
             _ => {}
         }
@@ -295,6 +298,27 @@ mod tests {
             now,
         );
         assert!(queue.take(now).is_some() && queue.take(now).is_some());
+    }
+
+    #[test]
+    fn keys_that_always_fail_use_up_their_attempts_at_one_per_second() {
+        let (mut queue, start) = (queue(&(0..100).collect::<Vec<_>>()), Instant::now());
+        let (transient, backoff) = (
+            failed(Failure::transient("500"), None, Duration::ZERO),
+            Backoff::default(),
+        );
+        let mut remaining_after = |seconds: std::ops::Range<u64>| {
+            for now in seconds.map(|seconds| start + Duration::from_secs(seconds)) {
+                while let Some(item) = queue.take(now) {
+                    queue.settle(item, &transient, &backoff, now);
+                }
+            }
+            queue.len()
+        };
+        assert_eq!(
+            (remaining_after(0..300), remaining_after(300..1200)),
+            (100, 0)
+        );
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Measures what the history costs the gateway. [`search`] measures a large history.
 //!
-//! Each of 100 connections sends 2 KiB GitHub events of random text, which cannot be compressed, as fast as possible. No
+//! Each of 100 connections sends 2 KiB GitHub events of random letters and digits as fast as possible. No
 //! worker runs. The setups take turns, and the table shows medians.
 
 #![allow(
