@@ -49,8 +49,10 @@ for name in hookgate hookgate-worker; do
         [ -s "$prefix/$file" ] || wrong "the archive lacks $file"
     done
     completion=$prefix/share/bash-completion/completions/$name
+    expected=replay
+    [ "$name" = hookgate-worker ] || expected="replay replays"
     [ "$(bash -c '. "$1"; read -ra how < <(complete -p "$2"); COMP_WORDS=("$2" rep) COMP_CWORD=1
-        "${how[-2]}" "$2" rep "$2"; echo "${COMPREPLY[*]}"' - "$completion" "$name")" = replay ] ||
+        "${how[-2]}" "$2" rep "$2"; printf "%s\n" "${COMPREPLY[@]}"' - "$completion" "$name" | sort | xargs)" = "$expected" ] ||
         wrong "bash does not complete \"$name rep\""
 done
 ok "checksums match; each program has a unit, manual pages, and completions that bash can use"
