@@ -69,7 +69,7 @@ pub(super) struct DestinationQueue {
     delayed: BTreeSet<(Instant, i64)>,
     len: usize,
     in_flight: usize,
-    /// The destination's own circuit breaker is left alone, because it decides whether live events wait or are parked.
+    /// Separate from the destination's own circuit breaker, which decides whether live events wait or are parked.
     circuit: CircuitBreaker<Instant>,
     /// The key whose attempt in flight is the probe.
     probe: Option<i64>,
