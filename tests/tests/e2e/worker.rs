@@ -28,14 +28,14 @@ use serde_json::Value;
 
 use crate::consume::{ACCESS_SECRET, Consumed};
 use crate::remote::site::stand_in;
-use crate::world::{self, port, until};
+use crate::world::{self, port, until, until_zero};
 
 const TABLE: &str = "parking";
 /// The prefix of the event names that the mock destination records.
 const SOURCE: &str = "/acme/orders ";
-/// How long a test waits for events to pass through a backlog. Each takes several transactions in the AWS emulator, which
-/// all tests share.
-const BACKLOG_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
+/// How long a test waits for a few events to pass through the parking store. Each takes several requests to the AWS
+/// emulator, which has one thread for all tests.
+const PARKING_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
 
 /// The store in which the worker parks failed events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -188,7 +188,8 @@ to = ["effects"]
     async fn killed_at(&self, place: &str, passes: usize) {
         let doomed =
             std::cell::RefCell::new(self.worker(&format!("{place}={passes}*off->return")).await);
-        until(place, || async { doomed.borrow_mut().has_ended() }).await;
+        let has_ended = || async { doomed.borrow_mut().has_ended() };
+        world::until_within(PARKING_DEADLINE, place, has_ended).await;
     }
 
     /// Replaces the text `from` with `to` in `worker.toml`.
@@ -203,8 +204,16 @@ to = ["effects"]
     /// Waits until the queue is empty, and so are the backlogs of the worker that has the configured admin address.
     async fn emptied(&self) {
         self.dequeued().await;
-        until("the backlogs are empty", || async {
-            !self.destinations().await.contains("in the backlog")
+        until_zero("events in the backlogs", || async {
+            self.destinations().await.lines().map(backlog_size).sum()
+        })
+        .await;
+    }
+
+    /// Waits until the site's destination has processed `count` events.
+    async fn processed(&self, count: usize) {
+        until_zero("events to process", || async {
+            count.saturating_sub(self.destination.effects().len())
         })
         .await;
     }
@@ -221,7 +230,7 @@ to = ["effects"]
     async fn dequeued(&self) {
         let queue = self.consumed.consumer();
         let is_empty = || async { queue.depth().await == (0, 0) };
-        world::until_within(BACKLOG_DEADLINE, "the queue is empty", is_empty).await;
+        world::until_within(PARKING_DEADLINE, "the queue is empty", is_empty).await;
     }
 
     fn log(&self) -> String {
@@ -269,6 +278,25 @@ to = ["effects"]
         assert!(output.status.success(), "{said}");
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
+}
+
+impl Drop for Site {
+    #[allow(clippy::print_stderr, reason = "the workers' log of a test that fails")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = self.log();
+            let lines: Vec<_> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(20)..];
+            eprintln!("the end of worker.log:\n{}", last.join("\n"));
+        }
+    }
+}
+
+/// Returns the size of the backlog in one line of a worker's list of destinations.
+fn backlog_size(line: &str) -> usize {
+    let before = line.split_once(" in the backlog");
+    let count = before.and_then(|(before, _)| before.rsplit(' ').next());
+    count.map_or(0, |count| count.parse().expect("a number"))
 }
 
 /// Creates the parking table in an account of the AWS emulator. Returns a client of that account.

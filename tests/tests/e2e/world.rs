@@ -124,9 +124,51 @@ pub async fn until_within<F: Future<Output = bool>>(
     let wait = async {
         let begun = Instant::now();
         while !holds().await {
-            tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
+            pause(begun).await;
         }
     };
     let came = tokio::time::timeout(limit, wait).await;
     assert!(came.is_ok(), "this did not come about in {limit:?}: {what}");
+}
+
+/// Polls until `remaining` returns zero. Panics if the count does not reach a new minimum for [`DEADLINE`].
+///
+/// Use this to wait for many events. A timeout for all of them would require a rate, which a busy machine does not reach.
+pub async fn until_zero<F: Future<Output = usize>>(what: &str, mut remaining: impl FnMut() -> F) {
+    let (begun, mut minimum) = (Instant::now(), usize::MAX);
+    while minimum > 0 {
+        let decrease = async {
+            loop {
+                pause(begun).await;
+                let count = remaining().await;
+                if count < minimum {
+                    break count;
+                }
+            }
+        };
+        minimum = tokio::time::timeout(DEADLINE, decrease)
+            .await
+            .unwrap_or_else(|_| panic!("no progress in {DEADLINE:?}: {minimum} {what}"));
+    }
+}
+
+/// Sleeps between two checks of a wait that started at `begun`.
+async fn pause(begun: Instant) {
+    tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_countdown_may_outlast_the_deadline() {
+    let start = tokio::time::Instant::now();
+    let step = DEADLINE.as_secs() - 1;
+    let steps = || usize::try_from(start.elapsed().as_secs() / step).unwrap();
+    until_zero("steps", || async { 3 - steps() }).await;
+    assert_eq!(steps(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "no progress in 30s: 1 events")]
+async fn a_count_that_only_rises_and_falls_is_no_progress() {
+    let mut counts = [2, 1].into_iter().cycle();
+    until_zero("events", || std::future::ready(counts.next().unwrap())).await;
 }

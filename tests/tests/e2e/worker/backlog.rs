@@ -80,21 +80,14 @@ impl FanOut {
     async fn backlog_size(&self, name: &str) -> usize {
         let list = self.site.destinations().await;
         let line = list.lines().find(|line| line.starts_with(name));
-        let before = line.and_then(|line| line.split_once(" in the backlog"));
-        let count = before.and_then(|(before, _)| before.rsplit(' ').next());
-        count.map_or(0, |count| count.parse().expect("a number"))
+        line.map_or(0, backlog_size)
     }
 
     /// Asserts that both destinations have received every event in order. A kill may repeat a request back to back.
     async fn expect_everything_in_order(&self) {
         self.site.destination.heal();
         let total = KEYS * self.sent;
-        for count in (0..=total).step_by(KEYS) {
-            until("more events arrive", || async {
-                self.site.destination.effects().len() >= count
-            })
-            .await;
-        }
+        self.site.processed(total).await;
         self.site.emptied().await;
         for destination in [&self.site.destination, &self.healthy] {
             for key in (0..KEYS).map(|n| format!("{SOURCE}{}", key(n))) {
@@ -141,10 +134,10 @@ async fn kill_everywhere(parking: Parking, seed: u64) {
             // With fewer entries, both workers could drain them without being killed.
             let is_ready =
                 || async { has_ended() || all.backlog_size("effects").await > 2 * MAX_PASSES };
-            world::until_within(BACKLOG_DEADLINE, "a backlog", is_ready).await;
+            world::until_within(PARKING_DEADLINE, "a backlog", is_ready).await;
             all.site.destination.heal();
         }
-        world::until_within(BACKLOG_DEADLINE, place, || async { has_ended() }).await;
+        world::until_within(PARKING_DEADLINE, place, || async { has_ended() }).await;
         for survivor in other.into_inner().into_iter().chain([doomed.into_inner()]) {
             survivor.terminate().await.expect("it ends");
         }

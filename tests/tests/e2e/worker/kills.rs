@@ -42,14 +42,14 @@ async fn killed_everywhere(consumed: Consumed) {
             let site = Arc::clone(&site);
             async move {
                 for id in numbered(&key, OF_EACH) {
-                    while site.consumed.deliver(&id, &key).await >= 409 {}
+                    until("the event is accepted", || async {
+                        site.consumed.deliver(&id, &key).await < 409
+                    })
+                    .await;
                 }
             }
         });
-        let sent = senders.collect::<JoinSet<_>>().join_all();
-        tokio::time::timeout(4 * world::DEADLINE, sent)
-            .await
-            .expect("all are accepted");
+        senders.collect::<JoinSet<_>>().join_all().await;
         let before = site.destination.calls();
         site.killed_at(place, passes).await;
         assert!(
@@ -57,12 +57,10 @@ async fn killed_everywhere(consumed: Consumed) {
             "{place}"
         );
         let worker = site.worker("").await;
-        for calls in (0..=KEYS * OF_EACH).step_by(100) {
-            until("more effects", || async {
-                site.destination.calls() >= before + calls
-            })
-            .await;
-        }
+        until_zero("requests to receive", || async {
+            (before + KEYS * OF_EACH).saturating_sub(site.destination.calls())
+        })
+        .await;
         site.emptied().await;
         worker.terminate().await.expect("it ends");
         let repeated: usize = keys.map(|key| repeats(&site, &key, OF_EACH)).sum();

@@ -82,12 +82,11 @@ async fn story(parking: Parking, seed: u64) {
     }
     let worker = site.worker("").await;
     let queue = site.consumed.consumer();
-    for left in (0..=800).rev().step_by(50) {
-        until("the queue shrinks", || async {
-            queue.depth().await.0 <= left
-        })
-        .await;
-    }
+    until_zero("messages in the queue", || async {
+        let (visible, in_flight) = queue.depth().await;
+        visible + in_flight
+    })
+    .await;
     site.emptied().await;
     worker.terminate().await.expect("it ends");
     for (key, number) in &poisons {
@@ -127,9 +126,14 @@ async fn story(parking: Parking, seed: u64) {
     }
     let _worker = site.worker("").await;
     let rest = async { tokio::join!(site.json("replay --all"), deliver(&site, sent..OF_EACH)) };
-    tokio::time::timeout(4 * world::DEADLINE, rest)
-        .await
-        .expect("the replay ends");
+    let overdue = async {
+        site.processed(KEYS * OF_EACH).await;
+        tokio::time::sleep(world::DEADLINE).await;
+    };
+    tokio::select! {
+        _ = rest => site.processed(KEYS * OF_EACH).await,
+        () = overdue => panic!("the replay did not end after the last event"),
+    }
     site.emptied().await;
     assert_eq!(site.json("parked list").await["keys"], Value::Array(vec![]));
     count_effects([&earlier, &site.destination]);
