@@ -254,6 +254,30 @@ async fn a_paused_or_unavailable_destination_holds_up_only_its_own_events() {
 }
 
 #[tokio::test]
+async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
+    let application = Application::start().await;
+    let tenants = application.tenant("acme", "") + &application.tenant("beta", "") + SQLITE;
+    let site = Site::new(&tenants);
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a1").await;
+    send(&gateway, "beta", "b1").await;
+    site.finds("--state delivered", &["a1", "b1"]).await;
+    assert!(gateway.terminate().await.unwrap().success());
+
+    // With this configuration, the command does not know the destination's tenant, so the job selects both events.
+    site.configure(&(world::orders("acme", "orders", "SECRET") + SQLITE));
+    site.run("history replay --all --to acme/app --detach", 0)
+        .await;
+    site.configure(&tenants);
+    let _gateway = site.serve().await;
+    assert_contains(
+        &site.run("replays show 1 --follow", 0).await,
+        "delivered 1\nunrouted  1, ",
+    );
+    assert_eq!(application.ids_after(2), ["a1"]);
+}
+
+#[tokio::test]
 async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     let database = Postgres::shared().database().await.unwrap();
     let site = Site::new(&format!(
