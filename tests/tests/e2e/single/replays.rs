@@ -278,6 +278,21 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
 }
 
 #[tokio::test]
+async fn a_job_does_not_exceed_its_rate() {
+    let application = Application::start().await;
+    let site = Site::new(&(application.tenant("acme", "") + SQLITE));
+    let gateway = site.serve().await;
+    let ids = ["a1", "b1", "c1", "d1", "e1", "f1"];
+    site.deliver(&gateway, &ids).await;
+    let begun = std::time::Instant::now();
+    site.run("history replay --all --rate 1", 0).await;
+    // This is a lower bound, which a busy machine cannot violate.
+    let took = begun.elapsed();
+    assert!(took.as_millis() >= 4900, "{took:?}");
+    assert_eq!(application.ids_after(ids.len()), ids);
+}
+
+#[tokio::test]
 async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     let database = Postgres::shared().database().await.unwrap();
     let site = Site::new(&format!(
