@@ -67,6 +67,18 @@ impl Site {
     }
 }
 
+/// Waits until the store keeps up again, and asserts that a search warns of a gap.
+async fn recovers_with_a_gap(site: &Site, gateway: &Gateway) {
+    until("the store keeps up", async || {
+        gateway.metric("hookgate_history_behind").await.unwrap() == 0
+    })
+    .await;
+    assert_contains(
+        &site.run("history search", 0).await,
+        "warning: the history has a gap from",
+    );
+}
+
 #[tokio::test]
 async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
     let database = Postgres::shared().database().await.unwrap();
@@ -338,14 +350,7 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
 
         assert!(site.reload(&gateway, &(tenant + &repaired)).await);
         site.finds("--state delivered", &["a1", "a2"]).await;
-        until("the store keeps up", async || {
-            gateway.metric("hookgate_history_behind").await.unwrap() == 0
-        })
-        .await;
-        assert_contains(
-            &site.run("history search", 0).await,
-            "warning: the history has a gap from",
-        );
+        recovers_with_a_gap(&site, &gateway).await;
         assert!(
             !site
                 .run("history search --until 1h", 0)

@@ -28,14 +28,7 @@ async fn survives(
 
     repair().await;
     site.finds("--state delivered", &["a1", "a2", "a3"]).await;
-    until("the store keeps up", async || {
-        gateway.metric("hookgate_history_behind").await.unwrap() == 0
-    })
-    .await;
-    assert_contains(
-        &site.run("history search", 0).await,
-        "warning: the history has a gap from",
-    );
+    recovers_with_a_gap(&site, &gateway).await;
     assert_contains(
         &site.run("history replay --all", 0).await,
         "warning: the history has a gap from",
