@@ -1,7 +1,10 @@
 //! The stored form of a message, and its display without the provider's signatures.
 //!
 //! The stored form is the message without its body as JSON, a line feed, and the request's body. It is compressed as one
-//! Zstandard frame. Schema version 1 used one LZ4 block instead, after its original length as four little-endian bytes.
+//! Zstandard frame, with [`DICTIONARY`] since schema version 3. Version 1 used one LZ4 block instead, after its original
+//! length as four little-endian bytes.
+
+use std::io::Read as _;
 
 use data_encoding::BASE64;
 use hookgate_message::{Encoding, KeptNames, Message, Received, attribute};
@@ -21,12 +24,29 @@ const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// The fastest level that still encodes frequent bytes in fewer bits, which shortens any text.
 const ZSTD_LEVEL: i32 = 1;
 
+/// The text that all messages have in common, as a raw-content dictionary. It is part of the format and must not change.
+/// A frame that was written without it never refers to it, so one decoder reads both.
+const DICTIONARY: &str = concat!(
+    r#"{"deduplication_id":"","group_id":"","attributes":[["ce-specversion","1.0"],["ce-id",""],["ce-source","/"],"#,
+    r#"["ce-type",""],["ce-time","20Z"],["ce-subject",""],["content-type","application/json"],["traceparent","00-"],"#,
+    r#"["hookgate","{\"v\":1,\"encoding\":\"identity\",\"received_at\":1,\"delivery\":\"\",\"plugin\":{\"name\":\"\","#,
+    r#"\"version\":\"0.2.0\"},\"generation\":0,\"effect\":\"\",\"id\":\"\",\"headers\":[[\"user-agent\",\"\"],[\"x-\"]]}"]]}"#,
+    "\n",
+);
+
+/// The schema version that added the dictionary.
+const DICTIONARY_SINCE: i64 = 3;
+
 /// Converts messages to their stored form. It keeps its buffers between messages.
 pub(crate) struct Encoder(zstd::bulk::Compressor<'static>);
 
 impl Encoder {
-    pub fn new() -> Result<Self> {
-        zstd::bulk::Compressor::new(ZSTD_LEVEL)
+    pub fn new(schema_version: i64) -> Result<Self> {
+        let dictionary = match schema_version >= DICTIONARY_SINCE {
+            true => DICTIONARY,
+            false => "",
+        };
+        zstd::bulk::Compressor::with_dictionary(ZSTD_LEVEL, dictionary.as_bytes())
             .map(Self)
             .map_err(HistoryError::Compression)
     }
@@ -84,10 +104,16 @@ impl Signatures {
     }
 }
 
+fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut plain = Vec::new();
+    zstd::Decoder::with_dictionary(frame, DICTIONARY.as_bytes())?.read_to_end(&mut plain)?;
+    Ok(plain)
+}
+
 /// Returns the message without its body, and the request's body.
 fn split(stored: &[u8]) -> Result<(Message, Vec<u8>)> {
     let plain = match stored.starts_with(&ZSTD_MAGIC) {
-        true => zstd::decode_all(stored).ok(),
+        true => decompress(stored).ok(),
         false => lz4_flex::block::decompress_size_prepended(stored).ok(),
     };
     let mut plain = plain.ok_or(HistoryError::Damaged)?;
@@ -186,5 +212,19 @@ impl Serialize for Payload {
             Err(_) => map.serialize_entry("body_base64", &BASE64.encode(&self.body))?,
         }
         map.end()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DICTIONARY;
+
+    #[test]
+    fn the_dictionary_is_that_of_schema_version_3() {
+        let digest = ring::digest::digest(&ring::digest::SHA256, DICTIONARY.as_bytes());
+        assert_eq!(
+            data_encoding::HEXLOWER.encode(digest.as_ref()),
+            "f49a1aae5befea61527c7c160727484943d20188851e00f68d9eff1521113522"
+        );
     }
 }

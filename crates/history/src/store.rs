@@ -20,13 +20,18 @@ use crate::settings::Location;
 use partitions::Partitions;
 
 /// The statements that create each version of the catalog from the one before.
-const MIGRATIONS: [&str; 2] = [
+const MIGRATIONS: [&str; 3] = [
     include_str!("store/catalog.sql"),
     include_str!("store/replays.sql"),
+    // Version 3 changes only the compression of payloads.
+    "INSERT INTO {schema_versions} VALUES (3, 3)",
 ];
 
 /// The schema version of this release.
-const VERSION: i64 = 2;
+const VERSION: i64 = 3;
+
+/// The version to which an existing store is upgraded. The previous release may share the store, and supports no later one.
+const UPGRADE_VERSION: i64 = 2;
 
 /// The time that a call of a recorder may take.
 const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,7 +60,7 @@ impl HistoryStore {
     /// Opens a store for recording, and creates or upgrades it if necessary.
     pub fn create(location: &Location) -> Result<Self> {
         let mut store = Self::connect(location, true, RECORDER_TIMEOUT)?;
-        if store.read_version(Access::Read)? < VERSION {
+        if store.read_version(Access::Read)? < UPGRADE_VERSION {
             store.read_version(Access::Exclusive)?;
         }
         Ok(store)
@@ -106,15 +111,19 @@ impl HistoryStore {
             }
             self.version = versions.int(0)?;
         }
-        if access == Access::Exclusive && self.version < VERSION {
+        if access == Access::Exclusive && self.version < UPGRADE_VERSION {
             database.check_usable()?;
+            let target = match self.version {
+                0 => VERSION,
+                _ => UPGRADE_VERSION,
+            };
             for (_, migration) in (1..)
                 .zip(MIGRATIONS)
-                .filter(|(version, _)| *version > self.version)
+                .filter(|(version, _)| (self.version + 1..=target).contains(version))
             {
                 database.create(Scope::Catalog, migration)?;
             }
-            self.version = VERSION;
+            self.version = target;
         }
         database.commit()?;
         Ok(self.version)
@@ -171,11 +180,7 @@ impl HistoryStore {
             .unwrap();
         database.commit().unwrap();
         store.write(std::slice::from_ref(record)).unwrap();
-        let stored = store
-            .database
-            .query(partition, "SELECT payload FROM {payloads}", &[])
-            .unwrap();
-        let plain = zstd::decode_all(stored[0].bytes(0).unwrap()).unwrap();
+        let plain = zstd::decode_all(&*store.stored_payloads()[0]).unwrap();
         let payload = lz4_flex::block::compress_prepend_size(&plain);
         store
             .database
@@ -185,6 +190,16 @@ impl HistoryStore {
                 &[payload.into()],
             )
             .unwrap();
+    }
+
+    /// Returns the payloads in the first partition, as they are stored.
+    pub(crate) fn stored_payloads(&mut self) -> Vec<Vec<u8>> {
+        let rows = self.transact(Access::Read, |database, partitions| {
+            let sql = "SELECT payload FROM {payloads} ORDER BY event";
+            database.query(partitions.all()[0].scope(), sql, &[])
+        });
+        let bytes = |row: &crate::database::Row| row.bytes(0).unwrap().to_vec();
+        rows.unwrap().iter().map(bytes).collect()
     }
 
     /// Blocks all writers until the store is dropped.

@@ -223,10 +223,25 @@ contract! {
 
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         let mut store = site.store();
-        store.execute("INSERT INTO {schema_versions} VALUES (3, 2)");
+        store.execute("INSERT INTO {schema_versions} VALUES (4, 3)");
         HistoryStore::create(&site.location).unwrap();
-        store.execute("INSERT INTO {schema_versions} VALUES (4, 4)");
-        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 4, supported: 2 })));
+        store.execute("INSERT INTO {schema_versions} VALUES (5, 5)");
+        assert!(matches!(HistoryStore::create(&site.location), Err(HistoryError::Version { needed: 5, supported: 3 })));
+    }
+
+    fn only_a_new_store_compresses_with_the_dictionary(site) {
+        let (first, second) = (Sample::new("a", 0), Sample::new("b", 1));
+        site.store().write(&[first.record()]).unwrap();
+        // A store that the previous release has created.
+        site.store().execute("DELETE FROM {schema_versions} WHERE version = 3");
+        let mut store = site.store();
+        store.write(&[second.record()]).unwrap();
+
+        let [with, without] = &store.stored_payloads()[..] else { panic!("expected two payloads") };
+        assert!(with.len() + 100 < without.len(), "{} and {} bytes", with.len(), without.len());
+        assert!(zstd::decode_all(&without[..]).is_ok(), "the previous release must be able to read it");
+        let messages = store.messages(&[first.delivery, second.delivery]).unwrap();
+        assert_eq!([&messages[&first.delivery], &messages[&second.delivery]], [&first.message(), &second.message()]);
     }
 }
 

@@ -249,7 +249,7 @@ impl HistoryStore {
             return Ok(());
         };
         self.database.check_space()?;
-        let mut encoder = Encoder::new()?;
+        let mut encoder = Encoder::new(self.version)?;
         self.transact(Access::Write, |database, partitions| {
             let erasures = Erasures::read(database, lowest, highest)?;
             let mut batches = BTreeMap::<i64, Batch<'_>>::new();
