@@ -21,8 +21,8 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
-hookgate 357
-hookgate-consumer 230
+hookgate 358
+hookgate-consumer 231
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS

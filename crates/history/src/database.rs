@@ -11,9 +11,10 @@
 pub(crate) mod postgres;
 pub(crate) mod sqlite;
 
+pub(crate) use hookgate_sql::{Row, Value, row};
 use uuid::Uuid;
 
-use crate::error::{HistoryError, Result};
+use crate::error::Result;
 
 const CATALOG_TABLES: [&str; 8] = [
     "schema_versions",
@@ -33,9 +34,6 @@ const PARTITION_TABLES: [&str; 6] = [
     "steps",
     "deliveries",
 ];
-
-/// The maximum length of a text value in bytes. PostgreSQL cannot index much more, and no gateway writes more.
-const MAX_TEXT: usize = 1024;
 
 /// The tables that a statement uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -102,98 +100,6 @@ pub(crate) trait Database: Send {
     fn check_space(&mut self) -> Result<()> {
         Ok(())
     }
-}
-
-/// A parameter or a column's value. No column is ever null.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Value {
-    Int(i64),
-    Text(String),
-    Bytes(Vec<u8>),
-}
-
-impl From<i64> for Value {
-    fn from(number: i64) -> Self {
-        Self::Int(number)
-    }
-}
-
-impl From<u64> for Value {
-    fn from(number: u64) -> Self {
-        Self::Int(i64::try_from(number).unwrap_or(i64::MAX))
-    }
-}
-
-/// Makes the text acceptable to PostgreSQL, so that one value cannot fail a batch.
-impl From<&str> for Value {
-    fn from(text: &str) -> Self {
-        Self::Text(text[..text.floor_char_boundary(MAX_TEXT)].replace('\0', "\u{fffd}"))
-    }
-}
-
-impl From<Vec<u8>> for Value {
-    fn from(bytes: Vec<u8>) -> Self {
-        Self::Bytes(bytes)
-    }
-}
-
-impl From<Uuid> for Value {
-    fn from(key: Uuid) -> Self {
-        Self::Bytes(key.as_bytes().into())
-    }
-}
-
-/// The values of one row.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Row(pub Vec<Value>);
-
-/// Creates a [`Row`] from anything that converts to values.
-macro_rules! row {
-    ($($value:expr),* $(,)?) => {
-        $crate::database::Row(vec![$($value.into()),*])
-    };
-}
-pub(crate) use row;
-
-impl Row {
-    pub fn int(&self, column: usize) -> Result<i64> {
-        match self.0.get(column) {
-            Some(Value::Int(number)) => Ok(*number),
-            _ => Err(HistoryError::Damaged),
-        }
-    }
-
-    pub fn unsigned<T: TryFrom<i64>>(&self, column: usize) -> Result<T> {
-        T::try_from(self.int(column)?).map_err(|_| HistoryError::Damaged)
-    }
-
-    pub fn text(&self, column: usize) -> Result<&str> {
-        match self.0.get(column) {
-            Some(Value::Text(text)) => Ok(text),
-            _ => Err(HistoryError::Damaged),
-        }
-    }
-
-    pub fn bytes(&self, column: usize) -> Result<&[u8]> {
-        match self.0.get(column) {
-            Some(Value::Bytes(bytes)) => Ok(bytes),
-            _ => Err(HistoryError::Damaged),
-        }
-    }
-
-    pub fn key(&self, column: usize) -> Result<Uuid> {
-        Uuid::from_slice(self.bytes(column)?).map_err(|_| HistoryError::Damaged)
-    }
-}
-
-/// Replaces each placeholder in a statement with the result of `replacement`.
-fn expand(sql: &str, replacement: impl Fn(&str) -> String) -> String {
-    let mut parts = sql.split('{');
-    let mut expanded = parts.next().unwrap_or_default().to_owned();
-    for (name, rest) in parts.filter_map(|part| part.split_once('}')) {
-        expanded.extend([&replacement(name), rest]);
-    }
-    expanded
 }
 
 /// Returns `$1, $2, …` for `count` parameters.

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use hookgate_sql::SqlError;
+
 /// The reason why the history could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
@@ -81,6 +83,16 @@ impl HistoryError {
     pub(crate) fn at(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |reason| Self::File { path, reason }
+    }
+}
+
+impl From<SqlError> for HistoryError {
+    fn from(error: SqlError) -> Self {
+        match error {
+            SqlError::Sqlite(error) => Self::Sqlite(error),
+            SqlError::Postgres { message, .. } => Self::Postgres(message),
+            SqlError::UnexpectedValue => Self::Damaged,
+        }
     }
 }
 

@@ -7,16 +7,15 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hookgate_process::directory::create_private_directory;
-use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, OpenFlags, ToSql, params_from_iter};
+use hookgate_sql::{expand, sqlite};
+use rusqlite::{Connection, params_from_iter};
 use uuid::Uuid;
 
-use super::{Access, Database, Row, Scope, Statement, Value, expand, parameter_list};
+use super::{Access, Database, Row, Scope, Statement, Value, parameter_list};
 use crate::error::{HistoryError, Result};
 use crate::settings::Location;
 
@@ -43,16 +42,6 @@ pub(crate) struct Sqlite {
     is_writing: bool,
 }
 
-impl ToSql for Value {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
-            Self::Int(number) => ValueRef::Integer(*number),
-            Self::Text(text) => ValueRef::Text(text.as_bytes()),
-            Self::Bytes(bytes) => ValueRef::Blob(bytes),
-        }))
-    }
-}
-
 fn file_name(scope: Scope) -> String {
     match scope {
         Scope::Catalog => CATALOG.into(),
@@ -60,20 +49,8 @@ fn file_name(scope: Scope) -> String {
     }
 }
 
-/// Creates an empty file that only its owner can read. SQLite gives its log the same mode.
 fn create_private_file(path: &Path) -> Result<()> {
-    // Closing any descriptor of an existing file would release the locks that SQLite holds in this process.
-    match fs::File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-    {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            Err(HistoryError::at(path)(error))
-        }
-        _ => Ok(()),
-    }
+    sqlite::create_private_file(path).map_err(HistoryError::at(path))
 }
 
 fn translate(sql: &str, columns: usize) -> String {
@@ -122,8 +99,7 @@ impl Sqlite {
             Entry::Occupied(entry) => return Ok(entry.into_mut()),
             Entry::Vacant(entry) => entry,
         };
-        // SQLite would read a relative path that starts with `file:` as a URI.
-        let path = Path::new(".").join(&self.directory).join(file_name(scope));
+        let path = self.directory.join(file_name(scope));
         if !path
             .try_exists()
             .map_err(HistoryError::at(&self.directory))?
@@ -135,11 +111,7 @@ impl Sqlite {
                 Scope::Partition(id) => HistoryError::PartitionMissing(id),
             });
         }
-        let connection = Connection::open_with_flags(
-            path,
-            OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX,
-        )?;
-        connection.busy_timeout(self.lock_timeout)?;
+        let connection = sqlite::open(&path, self.lock_timeout)?;
         connection.execute_batch(EACH_CONNECTION)?;
         Ok(entry.insert(connection))
     }
@@ -249,19 +221,11 @@ impl Database for Sqlite {
     }
 
     fn query(&mut self, scope: Scope, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
-        let mut statement = self.joined(scope)?.prepare_cached(&translate(sql, 0))?;
-        let (columns, mut found) = (statement.column_count(), Vec::new());
-        let mut rows = statement.query(params_from_iter(parameters))?;
-        while let Some(row) = rows.next()? {
-            let values = (0..columns).map(|column| match row.get_ref(column)? {
-                ValueRef::Integer(number) => Ok(Value::Int(number)),
-                ValueRef::Text(text) => Ok(Value::Text(String::from_utf8_lossy(text).into())),
-                ValueRef::Blob(bytes) => Ok(Value::Bytes(bytes.into())),
-                ValueRef::Null | ValueRef::Real(_) => Err(HistoryError::Damaged),
-            });
-            found.push(Row(values.collect::<Result<_>>()?));
-        }
-        Ok(found)
+        Ok(sqlite::query(
+            self.joined(scope)?,
+            &translate(sql, 0),
+            parameters,
+        )?)
     }
 
     fn write(&mut self, scope: Scope, statements: &[Statement<'_>]) -> Result<()> {
@@ -272,7 +236,9 @@ impl Database for Sqlite {
 
     fn insert_new(&mut self, scope: Scope, statement: &Statement<'_>) -> Result<Vec<Uuid>> {
         let mut keys = Vec::new();
-        self.execute(scope, statement, |row| row.key(0).map(|key| keys.push(key)))?;
+        self.execute(scope, statement, |row| {
+            Ok(row.key(0).map(|key| keys.push(key))?)
+        })?;
         Ok(keys)
     }
 

@@ -94,7 +94,7 @@ impl HistoryStore {
         let parameters = row![now, json(request), json(&ReplayProgress::default())];
         self.in_catalog(Access::Exclusive, |database| {
             let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
-            rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)
+            Ok(rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?)
         })
     }
 

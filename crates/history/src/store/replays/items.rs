@@ -257,9 +257,7 @@ impl HistoryStore {
         let rows = self.in_catalog(Access::Read, |database| {
             database.query(Scope::Catalog, sql, &[id.into()])
         })?;
-        rows.iter()
-            .map(|row| row.text(0).map(str::to_owned))
-            .collect()
+        rows.iter().map(|row| Ok(row.text(0)?.to_owned())).collect()
     }
 
     /// Returns a job's next items for one destination, oldest first, and for each whether its key has been stopped.
@@ -296,7 +294,7 @@ impl HistoryStore {
             let rows = database.query(Scope::Catalog, &sql, &keys)?;
             let stopped = rows
                 .iter()
-                .map(|row| row.bytes(0))
+                .map(|row| Ok(row.bytes(0)?))
                 .collect::<Result<HashSet<_>>>()?;
             Ok(items
                 .into_iter()

@@ -1,0 +1,23 @@
+//! Blocking access to SQLite and PostgreSQL, for stores whose statements are written once, in the SQL that both share.
+//!
+//! A statement names its parameters `$1`, `$2` and so on. Values are never part of its text.
+
+mod error;
+mod location;
+pub mod postgres;
+pub mod sqlite;
+mod value;
+
+pub use error::SqlError;
+pub use location::{Connect, Connecting, Location};
+pub use value::{Row, Value};
+
+/// Replaces each `{placeholder}` in a statement with the result of `replacement`.
+pub fn expand(sql: &str, replacement: impl Fn(&str) -> String) -> String {
+    let mut parts = sql.split('{');
+    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    for (name, rest) in parts.filter_map(|part| part.split_once('}')) {
+        expanded.extend([&replacement(name), rest]);
+    }
+    expanded
+}
