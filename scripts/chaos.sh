@@ -35,6 +35,9 @@ run CHAOS_WORKER_SEEDS="${CHAOS_WORKER_SEEDS:-10}" $e2e worker::poison -- --noca
 # Kill one of two workers at each fail point of the backlog, with each kind of parking store.
 run CHAOS_BACKLOG_SEEDS="${CHAOS_BACKLOG_SEEDS:-10}" $e2e worker::backlog::no_kill -- --nocapture
 
+# Create 1,000 tenants, and send an event to each of two gateways as soon as a source exists.
+run $e2e single::api::fleet::a_thousand -- --ignored
+
 # Kill the single process, which runs gateway and worker, at the fail points of both.
 run CHAOS_SINGLE_SEEDS="${CHAOS_SINGLE_SEEDS:-30}" $e2e single::kills -- --nocapture
 

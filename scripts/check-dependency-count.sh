@@ -11,6 +11,7 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 # older RustCrypto release, which the gateway already links.
 # The history adds its own crate, lz4_flex, and rusqlite with six dependencies. In the worker it also adds zstd with two
 # dependencies, which the gateway already links.
+# The management API adds its own crate, axum, utoipa and their dependencies. rpds and hookgate-sql are in both programs.
 # The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
@@ -21,8 +22,8 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
-hookgate 358
-hookgate-consumer 231
+hookgate 372
+hookgate-consumer 234
 hookgate-freshness 107
 hookgate-message 25
 BUDGETS

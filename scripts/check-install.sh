@@ -91,7 +91,7 @@ await '^ready' app.log
 
 # serve: starts `hookgate serve` with the configuration in the current directory, and sends it a webhook.
 serve() {
-    sed -i "/listen = \|^address = /{s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:9324\b/:$queue/}" hookgate.toml
+    sed -i "/listen = \|^address = /{s/:8080\b/:$ingress/; s/:8081\b/:$admin/; s/:8082\b/:0/; s/:9324\b/:$queue/}" hookgate.toml
     hookgate serve >gateway.log 2>&1 &
     started+=($!)
     await '^ready' gateway.log

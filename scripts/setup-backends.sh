@@ -11,6 +11,8 @@ ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/n
     apt_install "which the tests use as a database" postgresql
 PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "which the tests use as a connection pooler" pgbouncer
 command -v git >/dev/null 2>&1 || apt_install "which the tests of the CI scripts use" git
+command -v curl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" curl
+command -v openssl >/dev/null 2>&1 || apt_install "which the test of the onboarding guide uses" openssl
 pip_install tests/requirements.txt "$target/venv" "the AWS emulator, DuckDB and the Python example consumer's dependencies"
 npm_install docs/guides/consumers "$target/node" "the TypeScript example consumer's dependencies"
 pip_install tests/applications/requirements.txt "$target/applications/venv" "the Python test application's libraries"

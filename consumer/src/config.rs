@@ -20,6 +20,7 @@ mod relay;
 pub(crate) mod reloadable;
 mod routes;
 pub(crate) mod sections;
+pub(crate) mod tenant;
 #[cfg(test)]
 mod tests;
 
@@ -401,7 +402,11 @@ fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
         .history
         .as_ref()
         .and_then(|history| history.database.as_ref());
-    let used: HashSet<_> = databases_with_schema(file).chain(of_history).collect();
+    let of_api = file.api.as_ref().and_then(|api| api.database.as_ref());
+    let used: HashSet<_> = databases_with_schema(file)
+        .chain(of_history)
+        .chain(of_api)
+        .collect();
     // If a database name is misspelled, do not also report the intended database as unused.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {

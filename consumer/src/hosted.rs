@@ -3,6 +3,7 @@
 //! This module is not part of the stable API.
 
 mod backlog_counts;
+mod tenants;
 
 use hookgate_process::admin::AdminResponse;
 use http::request::Parts;
@@ -19,8 +20,11 @@ use crate::work::backlog::BacklogRuntime;
 pub use crate::config::admin::AdminEndpoint;
 pub use crate::config::coverage::RoutedSource;
 pub use crate::config::history::check_history;
-pub use crate::config::sections::{ParsedSections, WorkerSections};
+pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
+pub use crate::config::tenant::TenantPlan;
 pub use crate::program::set_program_name;
+pub use crate::routing::tenant::TenantMode;
+pub use crate::work::tenants::TenantRefresh;
 pub use crate::worker::instance::WorkerInstance;
 pub use crate::worker::plan::{RemoteQueues, WorkerPlan};
 pub use backlog_counts::BacklogCounts;

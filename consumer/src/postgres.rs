@@ -137,8 +137,8 @@ impl Manager for Connector {
 }
 
 impl DatabaseSettings {
-    /// Returns the function with which the history opens its connection.
-    pub(crate) fn for_history(self) -> Connect {
+    /// Returns the function with which the history or the control store opens a connection.
+    pub(crate) fn for_store(self) -> Connect {
         let connector = Arc::new(Connector::new(self, RequiredVersion::Inbox));
         Arc::new(move || {
             let connector = Arc::clone(&connector);

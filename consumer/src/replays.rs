@@ -138,7 +138,7 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                     continue;
                 }
             }
-            if !self.can_run(&seen) {
+            if !self.can_run(&seen) || !self.work.has_current_tenants().await {
                 continue;
             }
             let began = Instant::now();

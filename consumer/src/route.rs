@@ -48,7 +48,7 @@ pub fn destinations<'a>(
 }
 
 /// Returns the destinations of the matching routes, in order and without duplicates, or `None` if there are no routes.
-fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Vec<&'a str>> {
+pub(crate) fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Vec<&'a str>> {
     let mut fitting = matching.peekable();
     fitting.peek()?;
     let mut all: Vec<&str> = Vec::new();
@@ -111,8 +111,18 @@ impl RouteIndex {
 
     /// Returns the same as [`destinations`].
     pub fn destinations(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
+        select(self.matching(tenant, source, kind))
+    }
+
+    /// Returns the routes that match an event, in order.
+    pub fn matching<'a>(
+        &'a self,
+        tenant: &str,
+        source: &str,
+        kind: &str,
+    ) -> impl Iterator<Item = &'a Route> {
         let routes = self.of_tenant(tenant).map(|(_, route)| route);
-        select(routes.filter(|route| fits(&route.source, source) && fits(&route.kind, kind)))
+        routes.filter(move |route| fits(&route.source, source) && fits(&route.kind, kind))
     }
 }
 

@@ -1,6 +1,7 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
 pub(crate) mod state;
+pub(crate) mod tenant;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -9,11 +10,13 @@ use std::time::Duration;
 
 use hookgate_config::problem::KeyPath;
 use hookgate_message::Received;
+use rpds::HashTrieMapSync;
 
 use crate::backoff::Backoff;
 use crate::destination::{Deliver, Destination, Destinations};
-use crate::route::{Route, RouteIndex};
+use crate::route::{self, Route, RouteIndex};
 use state::{DestinationLoad, StoredPause};
+use tenant::TenantRouting;
 
 /// What a configuration file says about a destination, apart from its settings.
 #[derive(Default)]
@@ -71,60 +74,128 @@ impl<D> ActiveDestination<D> {
     }
 }
 
+/// Prepares destinations for use. One without a declaration is global.
+pub(crate) fn activate<D>(
+    destinations: Destinations<D>,
+    mut declarations: BTreeMap<String, Declaration>,
+) -> HashMap<String, Arc<ActiveDestination<D>>> {
+    let all = destinations.into_iter().map(|(name, destination)| {
+        let declaration = declarations.remove(&name).unwrap_or_else(|| Declaration {
+            at: KeyPath::new(&["destinations", &name]),
+            ..Declaration::default()
+        });
+        let active = ActiveDestination {
+            destination,
+            has_metrics: AtomicBool::new(!declaration.is_owned),
+            declaration,
+            last_failure: Mutex::default(),
+            load: DestinationLoad::default(),
+            stored_pause: StoredPause::default(),
+        };
+        (name, Arc::new(active))
+    });
+    all.collect()
+}
+
+/// Replaces `new` by its predecessor if it is unchanged, which keeps its connections, limits and circuit breaker.
+fn take_over<D>(new: &mut Arc<ActiveDestination<D>>, old: &Arc<ActiveDestination<D>>) {
+    let (was, is) = (&old.declaration, &new.declaration);
+    if was.error == is.error && was.fingerprint == is.fingerprint {
+        *new = Arc::clone(old);
+    } else {
+        new.has_metrics.fetch_or(old.has_metrics(), Relaxed);
+        new.stored_pause
+            .apply(old.stored_pause.is_paused(), &new.destination.breaker);
+    }
+}
+
 /// The destinations, the routes that select them, and the retry policy.
 pub(crate) struct Routing<D> {
-    destinations: HashMap<String, Arc<ActiveDestination<D>>>,
-    routes: RouteIndex,
+    /// The destinations and routes of the configuration file.
+    destinations: Arc<HashMap<String, Arc<ActiveDestination<D>>>>,
+    routes: Arc<RouteIndex>,
+    /// The tenants of the management API.
+    tenants: HashTrieMapSync<String, TenantRouting<D>>,
     pub backoff: Backoff,
     /// Whether any destination enforces the provider's sequence.
     pub has_guard: bool,
-    /// The number of reloads before this version.
+    /// The number of reloads and changes of tenants before this version.
     pub version: u64,
     /// The names of the destinations that those reloads have removed.
-    pub removed: HashSet<String>,
+    pub removed: Arc<HashSet<String>>,
 }
 
 impl<D: Deliver> Routing<D> {
     pub fn new(
         destinations: Destinations<D>,
-        mut declarations: BTreeMap<String, Declaration>,
+        declarations: BTreeMap<String, Declaration>,
         routes: Vec<Route>,
         backoff: Backoff,
     ) -> Self {
-        let has_guard = destinations.values().any(|to| to.call.guards_sequence());
-        let destinations = destinations.into_iter().map(|(name, destination)| {
-            let declaration = declarations.remove(&name).unwrap_or_else(|| Declaration {
-                at: KeyPath::new(&["destinations", &name]),
-                ..Declaration::default()
-            });
-            let active = ActiveDestination {
-                destination,
-                has_metrics: AtomicBool::new(!declaration.is_owned),
-                declaration,
-                last_failure: Mutex::default(),
-                load: DestinationLoad::default(),
-                stored_pause: StoredPause::default(),
-            };
-            (name, Arc::new(active))
-        });
         Self {
-            destinations: destinations.collect(),
-            routes: RouteIndex::new(routes),
+            has_guard: destinations.values().any(|to| to.call.guards_sequence()),
+            destinations: Arc::new(activate(destinations, declarations)),
+            routes: Arc::new(RouteIndex::new(routes)),
+            tenants: HashTrieMapSync::new_sync(),
             backoff,
-            has_guard,
             version: 0,
-            removed: HashSet::new(),
+            removed: Arc::default(),
         }
     }
 
     pub fn get(&self, name: &str) -> Option<&Arc<ActiveDestination<D>>> {
-        self.destinations.get(name)
+        self.destinations
+            .get(name)
+            .or_else(|| self.owner(name)?.destinations.get(name))
+    }
+
+    /// Returns a tenant of the management API.
+    pub fn tenant(&self, name: &str) -> Option<&TenantRouting<D>> {
+        (!self.tenants.is_empty()).then(|| self.tenants.get(name))?
+    }
+
+    /// Returns the tenant of the management API to which a destination's name belongs, whether or not the destination exists.
+    pub fn owner(&self, destination: &str) -> Option<&TenantRouting<D>> {
+        self.tenant(destination.split_once('/')?.0)
+            .filter(|_| !self.destinations.contains_key(destination))
+    }
+
+    /// Returns the next version, in which one tenant of the management API is replaced or removed.
+    pub fn with_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) -> Self {
+        let tenants = match tenant {
+            Some(mut tenant) => {
+                for (name, new) in &mut tenant.destinations {
+                    if let Some(old) = self
+                        .owner(name)
+                        .and_then(|owner| owner.destinations.get(name))
+                    {
+                        take_over(new, old);
+                    }
+                }
+                self.tenants.insert(name.to_owned(), tenant)
+            }
+            None => self.tenants.remove(name),
+        };
+        Self {
+            destinations: Arc::clone(&self.destinations),
+            routes: Arc::clone(&self.routes),
+            tenants,
+            backoff: self.backoff.clone(),
+            has_guard: self.has_guard,
+            version: self.version + 1,
+            removed: Arc::clone(&self.removed),
+        }
     }
 
     /// Returns the destinations with their names, in no particular order.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &ActiveDestination<D>)> + Clone {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &ActiveDestination<D>)> {
+        let owned = self
+            .tenants
+            .values()
+            .flat_map(|tenant| &tenant.destinations);
         self.destinations
             .iter()
+            .chain(owned)
             .map(|(name, active)| (name.as_str(), &**active))
     }
 
@@ -142,11 +213,18 @@ impl<D: Deliver> Routing<D> {
 
     /// Like [`Self::route`], for an event with these attributes.
     pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
-        self.routes.destinations(tenant, source, kind)
+        match self.tenant(tenant) {
+            Some(own) => route::select(
+                self.routes
+                    .matching(tenant, source, kind)
+                    .chain(own.routes.matching(tenant, source, kind)),
+            ),
+            None => self.routes.destinations(tenant, source, kind),
+        }
     }
 
     pub fn has_several_destinations(&self) -> bool {
-        self.destinations.len() > 1
+        self.destinations.len() > 1 || !self.tenants.is_empty()
     }
 
     /// Returns `retry.max_age`, if any destination has that limit.
@@ -169,30 +247,24 @@ impl<D: Deliver> Routing<D> {
             .collect()
     }
 
-    /// Makes this the successor of `before`. Takes over each destination that is unchanged, with its connections, limits
-    /// and circuit breaker. A destination that works is also kept if its successor's secrets cannot be used.
+    /// Makes this the successor of `before`. Takes over the tenants of the management API, and each destination that is
+    /// unchanged. A destination that works is also kept if its successor's secrets cannot be used.
     pub fn inherit(&mut self, before: &Self) {
-        self.version = before.version + 1;
+        (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
         let known = before.removed.iter().chain(before.destinations.keys());
-        self.removed = known
-            .filter(|name| !self.destinations.contains_key(*name))
-            .cloned()
-            .collect();
-        for (name, new) in &mut self.destinations {
-            let Some(old) = before.get(name) else {
-                continue;
-            };
-            let (was, is) = (&old.declaration, &new.declaration);
-            let is_kept = match (&was.error, &is.error) {
-                (None, Some(_)) => true,
-                (before, now) => before == now && was.fingerprint == is.fingerprint,
-            };
-            if is_kept {
-                *new = Arc::clone(old);
-            } else {
-                new.has_metrics.fetch_or(old.has_metrics(), Relaxed);
-                new.stored_pause
-                    .apply(old.stored_pause.is_paused(), &new.destination.breaker);
+        self.removed = Arc::new(
+            known
+                .filter(|name| !self.destinations.contains_key(*name))
+                .cloned()
+                .collect(),
+        );
+        for (name, new) in Arc::make_mut(&mut self.destinations) {
+            match before.get(name) {
+                Some(old) if old.declaration.error.is_none() && new.declaration.error.is_some() => {
+                    *new = Arc::clone(old);
+                }
+                Some(old) => take_over(new, old),
+                None => {}
             }
         }
     }

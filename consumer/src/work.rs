@@ -17,9 +17,10 @@ pub(crate) mod rate;
 mod reload;
 mod replay;
 mod sequence;
+pub(crate) mod tenants;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -38,6 +39,7 @@ use crate::routing::Routing;
 use crate::telemetry::Telemetry;
 use crate::{clock, failpoint, program};
 use backlog::{BacklogRuntime, BacklogWorker};
+use tenants::TenantRefresh;
 
 /// The released log target of this module and its submodules.
 const LOG_TARGET: &str = "hookgate_consumer::work";
@@ -95,6 +97,8 @@ pub(crate) struct Processor<D, P> {
     pub routing: ArcSwap<Routing<D>>,
     /// Notified after `routing` has been replaced.
     pub reloaded: Notify,
+    /// Set if the management API defines tenants.
+    pub refresh: OnceLock<TenantRefresh>,
     pub parking: Arc<P>,
     /// `None` if the parking store has no backlog.
     pub backlog: Option<Arc<BacklogRuntime>>,
@@ -114,6 +118,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         Self {
             routing: ArcSwap::from_pointee(routing),
             reloaded: Notify::new(),
+            refresh: OnceLock::new(),
             backlog: BacklogRuntime::of(&*work.parking, limits),
             parking: work.parking,
             telemetry: work.telemetry,
@@ -229,10 +234,13 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             .is_some_and(|runtime| runtime.backlog.is_enabled())
     }
 
-    /// Returns whether a destination exists, or has been removed while this worker was running.
+    /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
+    /// the management API, whose routes are refreshed before any entry is parked.
     fn knows(&self, name: &str) -> bool {
         let routing = self.routing.load();
-        routing.get(name).is_some() || routing.removed.contains(name)
+        routing.get(name).is_some()
+            || routing.removed.contains(name)
+            || routing.owner(name).is_some()
     }
 
     /// Returns the total time for which a destination has been paused, in milliseconds, as the parking store has it.

@@ -63,6 +63,8 @@ pub enum BackupError {
     Check { store: &'static str, reason: String },
     #[error("the backup has the other stores, but the history could not be copied: {0}")]
     History(hookgate_history::HistoryError),
+    #[error("the control store could not be copied: {0}")]
+    Control(hookgate_control::ControlError),
     #[error("database error: {0}")]
     Database(#[from] redb::Error),
     #[error(transparent)]

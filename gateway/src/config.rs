@@ -9,6 +9,8 @@
 //! configured in one place.
 
 pub mod admin;
+pub mod api;
+pub mod api_tenant;
 mod aws;
 pub mod aws_environment;
 mod fetch;
@@ -104,11 +106,32 @@ pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
 /// `./env:NAME`.
 pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
     let mut problems = Problems::of(file);
-    let Some((document, config)) = Document::read(file, environment, &mut problems) else {
+    let Some((document, config)) = Document::read::<Config>(file, environment, &mut problems)
+    else {
         return Err(problems);
     };
     let directory = directory_of(file);
-    let settings = validate::validate(config, directory, &mut problems);
+    let names: Vec<_> = config
+        .api
+        .iter()
+        .flat_map(|_| config.tenants.keys().cloned())
+        .collect();
+    let mut settings = validate::validate(config, directory, &mut problems);
+    if let Some(api) = &mut settings.api {
+        let written: Option<(_, api::FileTenants)> =
+            Document::read(file, environment, &mut problems.none());
+        // The file may have changed since it was first read, and the names must be those of the settings.
+        let mut written = written
+            .map(|(_, written)| written.tenants)
+            .unwrap_or_default();
+        let tenants = names
+            .into_iter()
+            .map(|name| written.remove_entry(&name).unwrap_or((name, false.into())));
+        api.file_tenants = api::FileTenants {
+            tenants: tenants.collect(),
+        }
+        .into();
+    }
     document.locate(&mut problems);
     Ok(LoadedConfig {
         settings,

@@ -3,6 +3,7 @@
 
 mod activity;
 pub mod admin;
+mod api;
 mod budget;
 pub mod client;
 mod connection_log;
@@ -15,7 +16,7 @@ pub mod sqs;
 use std::convert::Infallible;
 use std::error::Error;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,6 +158,9 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// The type of the response body.
     type Body: Body<Data = bytes::Bytes, Error: Error + Send + Sync> + Send + 'static;
 
+    /// Whether each request has the client's [`IpAddr`] among its extensions, which costs an allocation.
+    const NEEDS_PEER: bool = false;
+
     /// Responds to a request. `connection` tracks how much of the memory budget the request's connection uses.
     fn handle(
         self: &Arc<Self>,
@@ -211,7 +215,8 @@ pub async fn serve<H: RequestHandler>(
                 let open = server.connections.open();
                 tokio::spawn(async move {
                     telemetry.connections().inc();
-                    let served = server.connection(stream, &open.activity, handler, ended);
+                    let served =
+                        server.connection((stream, from.ip()), &open.activity, handler, ended);
                     if let Err(error) = served.await {
                         let read = open.activity.head_bytes();
                         connection_log::tell(&*error, from, read, &server.limits, &telemetry);
@@ -292,7 +297,7 @@ impl ConnectionServer {
 
     async fn connection<H: RequestHandler>(
         &self,
-        stream: TcpStream,
+        (stream, peer): (TcpStream, IpAddr),
         activity: &Arc<ConnectionActivity>,
         handler: Arc<H>,
         mut ended: watch::Receiver<()>,
@@ -309,20 +314,20 @@ impl ConnectionServer {
             }
             let is_http2 = timeout(header_timeout, begins_http2(&stream)).await??;
             return self
-                .requests(stream, activity, is_http2, handler, ended)
+                .requests((stream, peer), activity, is_http2, handler, ended)
                 .await;
         };
         // Boxed because the TLS state is large, and plaintext connections should not pay for it.
         let accepting = Box::pin(tls.accept(stream));
         let stream = Box::new(timeout(header_timeout, accepting).await??);
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        self.requests(stream, activity, is_http2, handler, ended)
+        self.requests((stream, peer), activity, is_http2, handler, ended)
             .await
     }
 
     async fn requests<H: RequestHandler>(
         &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        (stream, peer): (impl AsyncRead + AsyncWrite + Unpin + Send + 'static, IpAddr),
         activity: &Arc<ConnectionActivity>,
         is_http2: bool,
         handler: Arc<H>,
@@ -330,7 +335,10 @@ impl ConnectionServer {
     ) -> Result<(), ConnectionError> {
         activity.rests();
         let (part, running) = (Arc::<MemoryAccount>::default(), Arc::clone(activity));
-        let service = service_fn(move |request| {
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            if H::NEEDS_PEER {
+                request.extensions_mut().insert(peer);
+            }
             let (handler, part) = (Arc::clone(&handler), Arc::clone(&part));
             let at_work = running.begins();
             async move {

@@ -460,6 +460,7 @@ impl PendingEvent {
             is_body_signed: self.is_body_signed,
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
             tokens: &self.tokens,
+            tenant_version: self.source.tenant_version,
         }
     }
 }

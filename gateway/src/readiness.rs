@@ -12,6 +12,7 @@ pub struct Readiness {
     wanted: AtomicBool,
     troubles: ArcSwap<HealthProblems>,
     refresh: ArcSwap<HealthProblems>,
+    control: ArcSwap<HealthProblems>,
     refused: ArcSwapOption<String>,
 }
 
@@ -48,6 +49,19 @@ impl Readiness {
     /// Returns the problems with refreshing the configuration or secrets from AWS.
     pub fn refresh_troubles(&self) -> Arc<HealthProblems> {
         self.refresh.load_full()
+    }
+
+    /// Replaces the list of problems with the control store. They never affect readiness.
+    pub fn control_trouble(&self, all: Vec<String>) {
+        self.control.store(Arc::new(HealthProblems {
+            all,
+            is_grave: false,
+        }));
+    }
+
+    /// Returns the problems with the control store.
+    pub fn control_troubles(&self) -> Arc<HealthProblems> {
+        self.control.load_full()
     }
 
     /// Sets the reason why the latest configuration change was rejected, or clears it with `None`.

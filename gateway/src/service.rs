@@ -4,10 +4,12 @@
 //! caller. The caller is the command line, or another program that runs a gateway with [`Service`] or validates a
 //! configuration with [`check()`].
 
+mod api;
 pub(crate) mod backends;
 mod backlog_limit;
 mod change;
 mod check;
+mod compilers;
 mod consumers;
 mod history;
 mod monitor;
@@ -39,6 +41,7 @@ use crate::providers::registry::Registry;
 use crate::readiness::Readiness;
 use crate::telemetry::{SharedTelemetry, Telemetry, target};
 use crate::tenants::Tenants;
+use api::ApiService;
 use backends::{BackendFindings, Backends};
 use consumers::ConsumerListenerConfig;
 use reload::Reloader;
@@ -92,6 +95,8 @@ pub struct Addresses {
     pub is_tls: bool,
     /// The URL of the SQS-compatible listener for consumers, if one is configured.
     pub queue: Option<String>,
+    /// The URL of the management API's listener, if it is on.
+    pub api: Option<String>,
 }
 
 /// A gateway that has been initialized but is not listening yet.
@@ -121,6 +126,8 @@ pub struct Service {
     access: AdminAccess,
     consumers: ConsumerListenerConfig,
     worker: Arc<WorkerHost>,
+    api: Option<Arc<ApiService>>,
+    api_tls: Option<TlsAcceptor>,
     /// The shared parking store, if the workers are other processes.
     backlog_counts: Result<Option<BacklogCounts>, backlog_limit::UnusableStore>,
 }
@@ -138,6 +145,7 @@ impl ProblemPolicy for ServePolicy {
             | StartStage::Tls
             | StartStage::AdminToken
             | StartStage::Consumers
+            | StartStage::Api
             | StartStage::Worker
             | StartStage::Keys => true,
             StartStage::Plugins | StartStage::Sources | StartStage::Destinations => false,
@@ -232,6 +240,16 @@ async fn open_backends(
     Ok((opened, look))
 }
 
+/// Applies the settings of the history and of backpressure to a new gateway.
+fn configure(gateway: &mut Gateway<Backends>, loaded: &LoadedConfig, fetched: &AwsEnvironment) {
+    let settings = &loaded.settings;
+    history::configure(&gateway.history, loaded, fetched);
+    gateway.pressure.limit(settings.pressure.clone());
+    for queue in settings.backend.queue.separate() {
+        gateway.pressure.add_queue(&queue.name, &queue.tenants);
+    }
+}
+
 impl Service {
     /// Runs all startup stages and opens the backends, but does not open the listeners.
     pub fn start(file: &Path) -> Result<Self, ServiceError> {
@@ -277,11 +295,7 @@ impl Service {
         if let Some(parts) = parts.worker {
             worker.apply(parts).map_err(ServiceError::Failed)?;
         }
-        history::configure(&gateway.history, &parts.loaded, &fetched);
-        gateway.pressure.limit(settings.pressure.clone());
-        for queue in settings.backend.queue.separate() {
-            gateway.pressure.add_queue(&queue.name, &queue.tenants);
-        }
+        configure(&mut gateway, &parts.loaded, &fetched);
         let proxy = settings.secrets_at.proxy.clone();
         let backlog_counts = parking
             .map(|parking| runtime.block_on(Box::pin(BacklogCounts::open(&parking?, proxy))));
@@ -292,6 +306,13 @@ impl Service {
             registry: parts.registry,
             keys: parts.keys,
         }));
+        let api = ApiService::start(
+            &live.load(),
+            parts.control,
+            &parts.sandbox,
+            &gateway,
+            &worker,
+        )?;
         let readiness = Arc::new(Readiness::default());
         readiness.refuse(refused);
         let reload = Reloader::new(
@@ -299,7 +320,7 @@ impl Service {
             fetched,
             parts.sandbox,
             Arc::clone(&live),
-            (Arc::clone(&gateway), Arc::clone(&worker)),
+            (Arc::clone(&gateway), Arc::clone(&worker), api.clone()),
             Arc::clone(&readiness),
             Arc::clone(&parts.consumers.keys),
         );
@@ -314,6 +335,8 @@ impl Service {
             access,
             consumers: parts.consumers,
             worker,
+            api,
+            api_tls: parts.api_tls,
             backlog_counts,
         })
     }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use hookgate_control::ControlMetrics;
 use hookgate_history::RecorderMetrics;
 use hookgate_plugin_host::keys::FetchObserver;
 use hookgate_process::log::{LogPermit, LogRateLimit};
@@ -77,6 +78,7 @@ pub struct Telemetry {
     connections_refused: Counter,
     consumers: consumers::ConsumerMetrics,
     history: RecorderMetrics,
+    control: ControlMetrics,
     sources_unavailable: Gauge,
     sources_forgeable: Gauge,
     steps: [Histogram; Step::ALL.len()],
@@ -91,6 +93,11 @@ impl Telemetry {
     /// Returns the metrics for the recorder of the history.
     pub fn history_metrics(&self) -> RecorderMetrics {
         self.history.clone()
+    }
+
+    /// Returns the metrics for the control store and the management API.
+    pub fn control_metrics(&self) -> ControlMetrics {
+        self.control.clone()
     }
 
     /// Counts an event that was sent to the queue without a claim.
@@ -167,6 +174,27 @@ impl Telemetry {
             refusals: RejectionLimiters::of(&self.lines),
             tenant,
             source,
+        }
+    }
+
+    /// Removes the series that every source has, so that sources that come and go do not accumulate.
+    pub fn remove_source(&self, metrics: &SourceMetrics) {
+        let (tenant, source) = (|| metrics.tenant.clone(), || metrics.source.clone());
+        for outcome in OutcomeLabel::ALL {
+            self.deliveries.remove(&DeliveryLabels {
+                tenant: tenant(),
+                source: source(),
+                outcome: outcome.name(),
+            });
+        }
+        for step in Step::ALL {
+            let labels = labels::SourceStepLabels {
+                tenant: tenant(),
+                source: source(),
+                step: step.name(),
+            };
+            self.source_steps.count.remove(&labels);
+            self.source_steps.seconds.remove(&labels);
         }
     }
 

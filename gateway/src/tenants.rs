@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use hookgate_plugin_host::{Plugin, SourceSetup};
 use http::HeaderName;
+use rpds::HashTrieMapSync;
 use serde::Deserialize;
 
 use crate::delivery::signatures::KeptSignatures;
@@ -22,13 +23,68 @@ pub use quota::{RateLimit, TenantLimits, TenantQuota};
 /// All sources, indexed by tenant name and source name.
 #[derive(Default)]
 pub struct Tenants {
-    by_tenant: HashMap<Name, HashMap<Name, Arc<Source>>>,
+    /// The tenants of the configuration file. They take precedence.
+    by_tenant: Arc<HashMap<Name, TenantSources>>,
+    /// The tenants of the management API, which change one at a time.
+    managed: HashTrieMapSync<Name, TenantSources>,
 }
 
+type TenantSources = HashMap<Name, Arc<Source>>;
+
 impl Tenants {
+    /// Returns only the tenants of the configuration file.
+    #[must_use]
+    pub fn of_file(&self) -> Self {
+        Self {
+            by_tenant: Arc::clone(&self.by_tenant),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the next snapshot, which has the tenants of the configuration file from `file`.
+    #[must_use]
+    pub fn with_file(&self, file: &Self) -> Self {
+        Self {
+            by_tenant: Arc::clone(&file.by_tenant),
+            managed: self.managed.clone(),
+        }
+    }
+
+    /// Returns the next snapshot, in which a tenant of the management API has these sources.
+    #[must_use]
+    pub fn with_managed(&self, tenant: &Name, sources: &[Arc<Source>]) -> Self {
+        let by_name = sources
+            .iter()
+            .map(|source| (source.name.clone(), Arc::clone(source)));
+        Self {
+            by_tenant: Arc::clone(&self.by_tenant),
+            managed: match sources.is_empty() {
+                true => self.managed.remove(tenant),
+                false => self.managed.insert(tenant.clone(), by_name.collect()),
+            },
+        }
+    }
+
+    /// Returns the sources of a tenant of the management API.
+    pub fn managed(&self, tenant: &Name) -> impl Iterator<Item = &Arc<Source>> {
+        self.managed
+            .get(tenant)
+            .into_iter()
+            .flat_map(HashMap::values)
+    }
+
+    /// Returns whether the configuration file has sources of this tenant.
+    pub fn is_in_file(&self, tenant: &str) -> bool {
+        self.by_tenant.contains_key(tenant)
+    }
+
+    fn tenant(&self, name: &str) -> Option<&TenantSources> {
+        self.by_tenant.get(name).or_else(|| self.managed.get(name))
+    }
+
     /// Returns the source at `/in/{tenant}/{source}`.
     pub fn find(&self, tenant: &str, source: &str) -> Option<&Arc<Source>> {
-        self.by_tenant.get(tenant)?.get(source)
+        self.tenant(tenant)?.get(source)
     }
 
     /// Returns the number of unavailable sources.
@@ -51,11 +107,12 @@ impl Tenants {
     pub fn quotas(&self) -> impl Iterator<Item = (&Name, &TenantQuota)> {
         self.by_tenant
             .keys()
+            .chain(self.managed.keys())
             .filter_map(|tenant| Some((tenant, self.quota(tenant)?)))
     }
 
     fn quota(&self, tenant: &Name) -> Option<&TenantQuota> {
-        Some(&self.by_tenant.get(tenant)?.values().next()?.quota)
+        Some(&self.tenant(tenant.as_str())?.values().next()?.quota)
     }
 
     /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
@@ -78,7 +135,10 @@ impl Tenants {
 
     /// Returns all sources in unspecified order.
     pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
-        self.by_tenant.values().flat_map(HashMap::values)
+        self.by_tenant
+            .values()
+            .chain(self.managed.values())
+            .flat_map(HashMap::values)
     }
 }
 
@@ -91,12 +151,15 @@ impl Source {
 
 impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
     fn from_iter<I: IntoIterator<Item = S>>(sources: I) -> Self {
-        let mut tenants = Self::default();
+        let mut by_tenant = HashMap::<Name, TenantSources>::new();
         for source in sources.into_iter().map(S::into) {
-            let of_tenant = tenants.by_tenant.entry(source.tenant.clone()).or_default();
+            let of_tenant = by_tenant.entry(source.tenant.clone()).or_default();
             of_tenant.insert(source.name.clone(), source);
         }
-        tenants
+        Self {
+            by_tenant: Arc::new(by_tenant),
+            ..Self::default()
+        }
     }
 }
 
@@ -114,6 +177,8 @@ pub struct Source {
     pub quota: Arc<TenantQuota>,
     /// The metrics of this source.
     pub metrics: SourceMetrics,
+    /// For a tenant of the management API: the version of its settings, which each message carries.
+    pub tenant_version: Option<u64>,
 }
 
 /// The plugin and settings of a source that is able to authenticate deliveries.

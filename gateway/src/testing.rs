@@ -114,6 +114,7 @@ pub(crate) fn source(
     Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
+        tenant_version: None,
         tenant,
         name,
         state: Ok(ReadySource {

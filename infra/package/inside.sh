@@ -134,7 +134,8 @@ does dpkg --install /opt/hookgate.deb
 rm /etc/hookgate/*
 does gateway init
 does worker init
-sed -i -e 's|^path = "data"$|path = "/var/lib/hookgate"|' -e '/^cache = /d' /etc/hookgate/hookgate.toml
+sed -i -e 's|^path = "data"$|path = "/var/lib/hookgate"|' -e '/^cache = /d' -e '/^\[api\]$/,/^$/d' /etc/hookgate/hookgate.toml
+rm /etc/hookgate/{admin,encryption}.key
 sed -i "s|http://localhost:3000/hooks|$application|" /etc/hookgate/worker.toml
 printf '\n[parking]\npath = "/var/lib/hookgate-worker"\n' >>/etc/hookgate/worker.toml
 while read -r file owner mode; do

@@ -109,7 +109,7 @@ python3 "$project/infra/package/application.py" port app.key >received 2>&1 &
 application=$!
 await . port "$application" "the application does not start"
 hookgate init --to "http://127.0.0.1:$(cat port)/hooks" >/dev/null
-sed -i 's/:\(8080\|8081\)"/:0"/' hookgate.toml
+sed -i 's/:\(8080\|8081\|8082\)"/:0"/' hookgate.toml
 hookgate serve >served 2>log &
 gateway=$!
 await '^ready: .* admin ' served "$gateway" "the gateway does not become ready"

@@ -29,6 +29,8 @@ pub struct Gateway {
     pub admin: SocketAddr,
     /// The address of the queue listener for consumers, if one is configured.
     pub queue: Option<SocketAddr>,
+    /// The address of the management API, if it is on.
+    pub api: Option<SocketAddr>,
 }
 
 /// The reason why a gateway did not start.
@@ -119,7 +121,8 @@ impl Gateway {
         let mut line = String::new();
         let read = timeout(START, stdout.read_line(&mut line)).await;
         read.map_err(|_| StartError::Late)?.map_err(run)?;
-        let Some((ingress, admin, queue)) = addresses(&line) else {
+        let Some((ingress, admin)) = address(&line, "deliveries").zip(address(&line, "admin"))
+        else {
             let mut said = String::new();
             let _ = stderr.read_to_string(&mut said).await;
             let status = child.wait().await.map_err(run)?;
@@ -139,7 +142,8 @@ impl Gateway {
             log,
             ingress,
             admin,
-            queue,
+            queue: address(&line, "queue"),
+            api: address(&line, "api"),
         })
     }
 
@@ -267,12 +271,13 @@ fn open_log(directory: &Path) -> io::Result<File> {
     options.open(directory.join("log"))
 }
 
-/// Parses the addresses from the line
-/// `ready: deliveries http[s]://ADDRESS admin http://ADDRESS[ queue http[s]://ADDRESS]`.
-fn addresses(line: &str) -> Option<(SocketAddr, SocketAddr, Option<SocketAddr>)> {
-    let mut urls = line.split("://").skip(1);
-    let mut next = || urls.next()?.split_whitespace().next()?.parse().ok();
-    Some((next()?, next()?, next()))
+/// Returns the address of a listener from the gateway's `ready:` line.
+fn address(line: &str, listener: &str) -> Option<SocketAddr> {
+    let url = line
+        .split_whitespace()
+        .skip_while(|word| *word != listener)
+        .nth(1)?;
+    url.split_once("://")?.1.parse().ok()
 }
 
 /// Returns the provider's event id from a message's attributes, or the `ce-id` if the provider sent no id.

@@ -2,6 +2,7 @@
 
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
 use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_history::Location;
 
 use super::file::{Database, File, Horizon};
 use super::loader::Loader;
@@ -25,6 +26,28 @@ pub(super) fn named(
         return None;
     };
     read(name, written, &file.horizon, loader)
+}
+
+/// Returns the location of a store that has a schema of its own in the database `name`. The schema's name ends with `suffix`.
+pub(super) fn store(
+    file: &File,
+    name: &str,
+    suffix: &str,
+    at: &KeyPath,
+    loader: &mut Loader<'_>,
+) -> Option<Location> {
+    /// The maximum length of a database's `schema` that leaves room for `_history` or `_control`.
+    const MAX_SCHEMA: usize = 55;
+    let settings = named(file, name, at.clone(), loader)?;
+    let is_long = settings.schema.len() > MAX_SCHEMA;
+    loader.refuse(
+        at.clone(),
+        is_long.then_some("the database's `schema` must have at most 55 characters"),
+    );
+    Some(Location::Postgres {
+        schema: format!("{}_{suffix}", settings.schema),
+        connect: settings.for_store(),
+    })
 }
 
 /// Reads `[databases.NAME]`.

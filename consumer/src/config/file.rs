@@ -72,6 +72,8 @@ pub(super) struct File {
     pub outbox: Option<Outbox>,
     pub aws: Aws,
     pub reload: Reload,
+    #[serde(skip)]
+    pub api: Option<ApiUse>,
 }
 
 impl File {
@@ -99,8 +101,13 @@ impl File {
             .collect()
     }
 
-    /// Returns whether there is any destination or route.
+    /// Returns whether there is any destination or route, or the management API can add one.
     pub fn delivers(&self) -> bool {
+        self.has_routing() || self.api.as_ref().is_some_and(|api| api.has_destinations)
+    }
+
+    /// Returns whether the file itself has any destination or route.
+    pub fn has_routing(&self) -> bool {
         let has_any = |of: &Tenant| !of.destinations.is_empty() || !of.routes.is_empty();
         !self.destinations.is_empty()
             || !self.routes.is_empty()
@@ -118,6 +125,14 @@ impl File {
             .map(|secret| secret.below(directory))
             .collect()
     }
+}
+
+/// How the `[api]` section of `hookgate.toml` uses the worker's sections.
+pub struct ApiUse {
+    /// The name of the control store's database in `[databases]`.
+    pub database: Option<String>,
+    /// Whether the API's tenants may have destinations and routes.
+    pub has_destinations: bool,
 }
 
 /// Returns the path of a tenant's table, or the root if there is no tenant.

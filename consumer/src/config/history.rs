@@ -14,9 +14,6 @@ use crate::bounds;
 /// Below this size, the empty tables of the partitions would take much of the space.
 const MIN_SIZE: usize = 16 << 20;
 
-/// The maximum length of a database's `schema` that leaves room for `_history`.
-const MAX_SCHEMA: usize = 55;
-
 fn retention(written: &History) -> Retention {
     Retention {
         max_age: written.retention,
@@ -44,16 +41,7 @@ pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettin
         Some(name) => {
             let both = "this key cannot be combined with `history.path`\nhint: set only one of the two keys";
             loader.refuse(at("database"), written.path.as_ref().map(|_| both));
-            let settings = database::named(file, name, at("database"), loader)?;
-            let is_long = settings.schema.len() > MAX_SCHEMA;
-            loader.refuse(
-                at("database"),
-                is_long.then_some("the database's `schema` must have at most 55 characters"),
-            );
-            Location::Postgres {
-                schema: format!("{}_history", settings.schema),
-                connect: settings.for_history(),
-            }
+            database::store(file, name, "history", &at("database"), loader)?
         }
     };
     Some(HistorySettings {

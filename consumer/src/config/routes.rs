@@ -1,47 +1,101 @@
 //! Reads the global routes and the routes of tenants, and warns of routes that cannot match any event.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use hookgate_config::problem::{KeyPath, nearest_of_few};
 use hookgate_message::Name;
 
-use super::file::{File, Route as Written, table_of};
+use super::file::{Destination, File, Route as Written, table_of};
 use super::loader::Loader;
 use crate::route::Route;
 
 /// The maximum length of the name of a tenant's destination.
 const MAX_NAME: usize = 63;
 
+/// The destinations that routes can name.
+#[derive(Clone, Copy)]
+struct RouteScope<'a> {
+    /// The file with the tenants' destinations.
+    file: &'a File,
+    /// For a tenant of the management API: the configuration file, which has the global destinations.
+    outer: Option<&'a File>,
+}
+
+impl RouteScope<'_> {
+    fn global(&self) -> &BTreeMap<String, Destination> {
+        &self.outer.unwrap_or(self.file).destinations
+    }
+}
+
 /// Returns the valid routes with their places in the file. The global routes come first.
 pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
-    check_names(file, loader);
+    read_all(RouteScope { file, outer: None }, loader)
+}
+
+/// Like [`read`], for a tenant that is not in the configuration file `outer`.
+pub(super) fn read_beside(
+    file: &File,
+    outer: &File,
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, Route)> {
+    read_all(
+        RouteScope {
+            file,
+            outer: Some(outer),
+        },
+        loader,
+    )
+}
+
+/// Returns only the global routes.
+pub(super) fn global(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
+    read_list(RouteScope { file, outer: None }, None, &file.routes, loader)
+}
+
+fn read_list(
+    scope: RouteScope<'_>,
+    owner: Option<&str>,
+    list: &[Written],
+    loader: &mut Loader<'_>,
+) -> Vec<(KeyPath, Route)> {
+    let routes = list.iter().enumerate().filter_map(|(index, written)| {
+        let at = table_of(owner).then("routes").element(index);
+        route(scope, (owner, written), &at, loader).map(|route| (at, route))
+    });
+    routes.collect()
+}
+
+fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Route)> {
+    let file = scope.file;
+    check_names(scope, loader);
     let owned = file
         .tenants
         .iter()
         .map(|(tenant, of)| (Some(tenant.as_str()), &of.routes));
-    let (mut routes, mut is_complete) = (Vec::new(), true);
+    let (mut routes, mut expected) = (Vec::new(), 0);
     for (owner, list) in std::iter::once((None, &file.routes)).chain(owned) {
-        for (index, written) in list.iter().enumerate() {
-            let at = table_of(owner).then("routes").element(index);
-            let route = route(file, (owner, written), &at, loader);
-            is_complete &= route.is_some();
-            routes.extend(route.map(|route| (at, route)));
-        }
+        expected += list.len();
+        routes.extend(read_list(scope, owner, list, loader));
     }
     let used: HashSet<_> = routes.iter().flat_map(|(_, route)| &route.to).collect();
     for unused in file
         .all_destinations()
-        .filter(|declared| is_complete && !used.contains(&declared.name))
+        .filter(|declared| routes.len() == expected && !used.contains(&declared.name))
     {
         let what =
             "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
-        loader.error(unused.at, what);
+        // The API creates a destination before its route, and its routes may be all that use a global destination.
+        if scope.outer.is_none() && (file.api.is_none() || unused.tenant.is_some()) {
+            loader.error(unused.at, what);
+        } else if scope.outer.is_some() {
+            loader.warn(unused.at, what);
+        }
     }
     routes
 }
 
-fn check_names(file: &File, loader: &mut Loader<'_>) {
-    for (tenant, of) in &file.tenants {
+fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
+    for (tenant, of) in &scope.file.tenants {
         let at = table_of(Some(tenant));
         let what = "this is not a valid name for a tenant\n\
             hint: use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen";
@@ -54,7 +108,7 @@ fn check_names(file: &File, loader: &mut Loader<'_>) {
                 let what = "this is not a valid name for a tenant's destination\n\
                     hint: use at most 63 letters, digits, hyphens and underscores";
                 loader.error(at, what);
-            } else if file.destinations.contains_key(&full) {
+            } else if scope.global().contains_key(&full) {
                 loader.error(
                     at,
                     format!(
@@ -67,7 +121,7 @@ fn check_names(file: &File, loader: &mut Loader<'_>) {
 }
 
 fn route(
-    file: &File,
+    scope: RouteScope<'_>,
     (owner, written): (Option<&str>, &Written),
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -87,7 +141,13 @@ fn route(
     .map(|pattern| pattern.unwrap_or("*").to_owned());
     let mut to = Vec::new();
     for name in names {
-        to.extend(loader.take(&at.then("to"), resolve(file, owner, &tenant, name)));
+        // A stored route outlives the global destination that it names. Its events must then be parked, and not dropped.
+        let missing = scope.outer.map(|_| format!("{tenant}/{name}"));
+        to.extend(
+            loader
+                .take(&at.then("to"), resolve(scope, owner, &tenant, name))
+                .or(missing),
+        );
     }
     for (key, pattern) in [("tenant", &written.tenant), ("source", &written.source)] {
         if let Some(hint) = pattern.as_deref().and_then(impossible_name) {
@@ -103,14 +163,19 @@ fn route(
 }
 
 /// Returns the full name of a destination in a route's `to` list. `tenant` is the route's pattern for the tenant.
-fn resolve(file: &File, owner: Option<&str>, tenant: &str, name: &str) -> Result<String, String> {
-    let names_of = |tenant: &str| file.tenants.get(tenant).map(|of| &of.destinations);
+fn resolve(
+    scope: RouteScope<'_>,
+    owner: Option<&str>,
+    tenant: &str,
+    name: &str,
+) -> Result<String, String> {
+    let names_of = |tenant: &str| scope.file.tenants.get(tenant).map(|of| &of.destinations);
     let owns =
         |tenant: &str, name: &str| names_of(tenant).is_some_and(|names| names.contains_key(name));
     if let Some(owner) = owner.filter(|owner| owns(owner, name)) {
         return Ok(format!("{owner}/{name}"));
     }
-    if file.destinations.contains_key(name) {
+    if scope.global().contains_key(name) {
         return Ok(name.to_owned());
     }
     let shown = name.escape_debug();
@@ -136,7 +201,7 @@ fn resolve(file: &File, owner: Option<&str>, tenant: &str, name: &str) -> Result
             let hint = nearest_of_few(
                 name,
                 "destinations",
-                own.chain(file.destinations.keys()).map(String::as_str),
+                own.chain(scope.global().keys()).map(String::as_str),
             );
             Err(format!("there is no destination `{shown}`\nhint: {hint}"))
         }

@@ -6,18 +6,20 @@ use std::path::{Path, PathBuf};
 
 use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_config::secret::{Environment, SecretRef};
-use hookgate_history::HistorySettings;
+use hookgate_history::{HistorySettings, Location};
 use hookgate_net::proxy::Proxy;
 
 use super::MigrationTargets;
 use super::coverage::{self, RoutedSource};
+pub use super::file::ApiUse;
 use super::file::{
     Database, Destination, File, History, Horizon, Parking, Queue, Retry, Route, Tenant,
     WorkerTable,
 };
 use super::loader::{Loader, SecretSource};
 use super::{
-    backoff, destinations, history, ignored_proxy, limits, migration_targets, parking, routes,
+    backoff, database, destinations, history, ignored_proxy, limits, migration_targets, parking,
+    routes,
 };
 use crate::bounds;
 use crate::parking::any::ParkingSettings;
@@ -44,6 +46,8 @@ pub struct ParsedSections {
     pub routes: Vec<Route>,
     /// The destinations and routes in `[tenants]`.
     pub tenants: BTreeMap<String, Tenant>,
+    /// Set if the file has `[api]`.
+    pub api: Option<ApiUse>,
 }
 
 /// The worker's sections, before any secret is read.
@@ -82,6 +86,7 @@ impl WorkerSections {
             destinations: parsed.destinations,
             routes: parsed.routes,
             tenants: parsed.tenants,
+            api: parsed.api,
             ..File::default()
         };
         Self {
@@ -91,9 +96,14 @@ impl WorkerSections {
         }
     }
 
-    /// Returns whether there is any destination or route, without which no worker is started.
+    /// Returns whether there is any destination or route, or the management API can add one. Otherwise no worker is started.
     pub fn delivers(&self) -> bool {
         self.file.delivers()
+    }
+
+    /// Returns whether the file itself has any destination or route.
+    pub fn has_routing(&self) -> bool {
+        self.file.has_routing()
     }
 
     /// Returns the URL in `worker.dead_letters`.
@@ -111,7 +121,7 @@ impl WorkerSections {
         self.file.references(&self.directory)
     }
 
-    fn loader<'a>(&'a self, secrets: SecretSource<'a>) -> Loader<'a> {
+    pub(super) fn loader<'a>(&'a self, secrets: SecretSource<'a>) -> Loader<'a> {
         let mut loader = Loader::new(&self.directory, secrets);
         loader.aws.proxy.clone_from(&self.aws_proxy);
         loader
@@ -126,11 +136,22 @@ impl WorkerSections {
         );
         self.build(&mut loader);
         history::read(&self.file, &mut loader);
+        control_location(&self.file, &mut loader);
         let routes = routes::read(&self.file, &mut loader);
         let is_valid = loader.first_error.is_none();
         let mut problems = loader.into_problems();
         if is_valid && self.delivers() {
-            problems.extend(coverage::check(&self.file, routes, sources));
+            let mut found = coverage::check(&self.file, routes, sources);
+            // A global route may be meant for the tenants of the management API.
+            found.retain(|problem| {
+                self.file.api.is_none()
+                    || problem
+                        .path
+                        .keys()
+                        .first()
+                        .is_none_or(|table| table != "routes")
+            });
+            problems.extend(found);
         }
         problems
     }
@@ -199,6 +220,21 @@ impl WorkerSections {
                 .as_ref()
                 .and_then(|history| history.database.as_ref()),
         )
+    }
+
+    /// Returns the references to the secrets of the control store's database, if it has one.
+    pub fn control_references(&self) -> Vec<SecretRef> {
+        self.references_of(self.file.api.as_ref().and_then(|api| api.database.as_ref()))
+    }
+
+    /// Returns the control store's location if it is in PostgreSQL. Reads only the secrets of its database.
+    pub fn control_location(
+        &self,
+        environment: &dyn Environment,
+    ) -> Result<Option<Location>, Vec<Problem>> {
+        self.read(environment, |file, loader| {
+            Some(control_location(file, loader))
+        })
     }
 
     fn references_of(&self, database: Option<&String>) -> Vec<SecretRef> {
@@ -273,4 +309,15 @@ impl WorkerSections {
         let value = read(&self.file, &mut loader).filter(|_| loader.first_error.is_none());
         value.ok_or_else(|| loader.into_problems())
     }
+}
+
+fn control_location(file: &File, loader: &mut Loader<'_>) -> Option<Location> {
+    let name = file.api.as_ref()?.database.as_ref()?;
+    database::store(
+        file,
+        name,
+        "control",
+        &KeyPath::new(&["api", "database"]),
+        loader,
+    )
 }

@@ -19,8 +19,10 @@ use crate::parking::backlog::parked::ParkedScope;
 use crate::parking::backlog::record::BacklogId;
 use crate::parking::view::ParkedView;
 use crate::parking::{FailureRecord, Parking, ParkingError, is_finished};
+use crate::routing::tenant::TenantMode;
 use crate::work::backlog::BacklogWorker;
 use crate::work::backlog::reroute::predecessor;
+use crate::work::tenants::has_been_held;
 use crate::work::{self, WorkOutcome};
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
@@ -120,11 +122,18 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             ParkedView::for_all(&*self.work.parking),
         );
         let done = parking.done(event.known_by()).await?;
+        let mode = self.work.tenant_mode(event, None).await;
+        if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
+            return Ok(WorkOutcome::Done {
+                is_noted: !done.is_empty(),
+                at: done,
+            });
+        }
         let failed = never_acknowledged(event, "it came by the dead-letter queue");
         if let Some(backlog) = self
             .work
             .backlog_worker()
-            .filter(|_| self.work.is_backlog_enabled())
+            .filter(|_| mode.is_some() && self.work.is_backlog_enabled())
             && !is_finished(&done)
             && for_all.key(event.group()).await?.is_none()
             && let Some(at) =

@@ -18,6 +18,7 @@ use crate::outcome::{FailedAttempt, Failure};
 use crate::parking::Parking;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::Processor;
+use crate::work::tenants::is_held;
 
 const REMOVED: &str = "the destination was removed from the configuration";
 
@@ -82,6 +83,9 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         event.context.flags.push(REPLAYED.into());
         if request.new_key {
             event.context.effect = new_key(&self.replay, &event.effect()).into();
+        }
+        if is_held(routing.tenant(event.tenant)) {
+            return AttemptEnd::Deferred;
         }
         let Some(active) = routing.get(&self.destination) else {
             return self.reject(&event, REMOVED);

@@ -32,6 +32,19 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             return Ok(WorkOutcome::Parked);
         };
         let mut was_noted = !lookup.done.is_empty();
+        if self.refresh.get().is_some()
+            && let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await?
+        {
+            self.telemetry.event(if at.is_empty() {
+                "dropped"
+            } else {
+                "backlogged"
+            });
+            return Ok(WorkOutcome::Done {
+                is_noted: was_noted || !at.is_empty(),
+                at,
+            });
+        }
         let origin = if event.receives > 1 {
             Origin::Redelivery
         } else {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::{LOG_TARGET, Processor};
 use crate::destination::Deliver;
 use crate::routing::Routing;
+use crate::routing::tenant::TenantRouting;
 
 impl<D: Deliver, P> Processor<D, P> {
     /// Applies `routing`. Calls must not overlap.
@@ -33,6 +34,20 @@ impl<D: Deliver, P> Processor<D, P> {
                     self.telemetry.remove_destination(name);
                 }
             }
+        }
+        self.reloaded.notify_waiters();
+    }
+
+    /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.
+    pub(crate) fn replace_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) {
+        let routing = Arc::new(self.routing.load().with_tenant(name, tenant));
+        let before = self.routing.swap(Arc::clone(&routing));
+        let known = before
+            .tenant(name)
+            .into_iter()
+            .flat_map(|old| old.destinations.keys());
+        for removed in known.filter(|name| routing.get(name).is_none()) {
+            self.telemetry.remove_destination(removed);
         }
         self.reloaded.notify_waiters();
     }

@@ -30,6 +30,9 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
         lookup.done.extend(parked.done.iter().cloned());
         lookup.done.sort_unstable();
         lookup.done.dedup();
+        if let Some(at) = Box::pin(self.hold_or_discard(event, &lookup, hold)).await? {
+            return self.unpark(&parked, &at, &**hold).await;
+        }
         let is_enabled = self.is_backlog_enabled();
         if let Some(worker) = self.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
             let mode = if is_enabled {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use hookgate_history::Recorder;
@@ -33,6 +33,8 @@ pub struct WorkerInstance<D = ConfiguredDestination> {
     pub(crate) work: Arc<Processor<D, AnyParking>>,
     limits: Limits,
     parking: ParkingSettings,
+    /// Held while the routing is replaced.
+    changing: Mutex<()>,
 }
 
 impl<D: Deliver> WorkerInstance<D> {
@@ -51,6 +53,7 @@ impl<D: Deliver> WorkerInstance<D> {
             parking: Arc::new(parking),
             routing: ArcSwap::from_pointee(plan.routing),
             reloaded: Notify::new(),
+            refresh: OnceLock::new(),
             telemetry: Arc::new(telemetry),
             stop,
         };
@@ -58,6 +61,7 @@ impl<D: Deliver> WorkerInstance<D> {
             work: Arc::new(work),
             limits: plan.limits,
             parking: plan.parking,
+            changing: Mutex::default(),
         })
     }
 
@@ -140,9 +144,14 @@ impl<D: Deliver> WorkerInstance<D> {
         (self.limits != plan.limits, self.parking != plan.parking)
     }
 
-    /// Applies the destinations, routes and retry policy of `plan`. Calls must not overlap.
+    /// Applies the destinations, routes and retry policy of `plan`.
     pub fn reload(&self, plan: WorkerPlan<D>) {
+        let _changing = self.lock_routing();
         self.work.reload(plan.routing);
+    }
+
+    pub(crate) fn lock_routing(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts an attempt to reload the configuration.

@@ -63,7 +63,8 @@ impl Document {
         }
     }
 
-    fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
+    /// Like [`Self::read`], for text that is already in memory.
+    pub fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
         let (root, errors) = DeTable::parse_recoverable(text);
         let lines = LineIndex::of(text);
         let mut document = Self {
@@ -349,7 +350,7 @@ fn is_element(value: &DeValue<'_>, span: &std::ops::Range<usize>) -> bool {
 }
 
 /// Converts an error message from serde into a problem that an operator can understand.
-fn described(path: KeyPath, message: &str) -> Problem {
+pub fn described(path: KeyPath, message: &str) -> Problem {
     if let Some((name, known)) = unknown(message, "unknown field ") {
         return Problem::error(path, "unknown key").hint(nearest(name, "valid keys", known));
     }

@@ -102,7 +102,7 @@ pub fn write_section<'a>(
             "usize" | "u64" | "u32" => "number",
             "bool" => "`true` or `false`",
             "PathBuf" => "path",
-            "Vec<String>" | "Vec<SecretRef>" => "list of strings",
+            "Vec<String>" | "Vec<SecretRef>" | "SecretRefs" => "list of strings",
             "Vec<toml::Value>" => "list",
             "BTreeMap<String, SecretRefs>" => "table of lists of strings",
             "BTreeMap<String, toml::Value>" | "toml::Table" => "table",

@@ -45,6 +45,11 @@ pub trait Environment {
                 .into(),
         )
     }
+
+    /// Returns the value of a [`SecretRef::Stored`].
+    fn stored_secret(&self, _index: usize) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// The real environment variables and file system of this process.
@@ -127,7 +132,13 @@ pub enum SecretRef {
     File(PathBuf),
     /// The value is in AWS Secrets Manager or Parameter Store.
     Aws(Box<AwsSecret>),
+    /// The value was sent to the management API, and has this index among the secrets of its tenant. One trailing newline
+    /// is ignored, as for a variable.
+    Stored(usize),
 }
+
+/// The scheme of [`SecretRef::Stored`]. No path or URL starts with it.
+const STORED: &str = "\0";
 
 impl SecretRef {
     /// Parses `env:NAME`, `file:PATH`, `secretsmanager:NAME` or `ssm:NAME`.
@@ -139,23 +150,29 @@ impl SecretRef {
             ("file", path) => Some(Self::File(path.into())),
             ("secretsmanager", name) => aws(SecretService::SecretsManager, name),
             ("ssm", name) => aws(SecretService::Ssm, name),
+            (STORED, index) => index.parse().ok().map(Self::Stored),
             _ => None,
         }
     }
 
-    /// Returns the AWS secret, or `None` if this refers to a variable or a file.
+    /// Returns the text that is parsed as [`Self::Stored`].
+    pub fn stored_text(index: usize) -> String {
+        format!("{STORED}:{index}")
+    }
+
+    /// Returns the AWS secret, if this refers to one.
     pub fn at_aws(&self) -> Option<&AwsSecret> {
         match self {
             Self::Aws(secret) => Some(secret),
-            Self::Env(_) | Self::File(_) => None,
+            Self::Env(_) | Self::File(_) | Self::Stored(_) => None,
         }
     }
 
-    /// Returns the file's path, or `None` if this refers to a variable or a secret in AWS.
+    /// Returns the file's path, if this refers to a file.
     pub fn path(&self) -> Option<&Path> {
         match self {
             Self::File(path) => Some(path),
-            Self::Env(_) | Self::Aws(_) => None,
+            Self::Env(_) | Self::Aws(_) | Self::Stored(_) => None,
         }
     }
 
@@ -163,7 +180,7 @@ impl SecretRef {
     #[must_use]
     pub fn below(&self, directory: &Path) -> Self {
         match self {
-            Self::Env(_) | Self::Aws(_) => self.clone(),
+            Self::Env(_) | Self::Aws(_) | Self::Stored(_) => self.clone(),
             Self::File(path) => Self::File(directory.join(path)),
         }
     }
@@ -186,6 +203,7 @@ hint: {}", file_hint(&error))
                 let value = from.aws_secret(secret);
                 value.map_err(|why| format!("cannot read {secret}: {why}"))
             }
+            Self::Stored(index) => from.stored_secret(*index).map(SecretValue::of_variable).ok_or_else(|| format!("the value is {NO_REFERENCE}")),
         }
     }
 }
@@ -196,6 +214,7 @@ impl fmt::Display for SecretRef {
             Self::Env(name) => write!(f, "env:{name}"),
             Self::File(path) => write!(f, "file:{}", path.display()),
             Self::Aws(secret) => secret.fmt(f),
+            Self::Stored(_) => f.write_str("the secret"),
         }
     }
 }

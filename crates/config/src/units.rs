@@ -50,13 +50,18 @@ trait Quantity: Sized {
     fn parse(text: &str) -> Option<Self>;
 }
 
+/// Parses a duration such as `5m`. humantime panics if a sum of several parts is exactly 2^64 seconds.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    std::panic::catch_unwind(|| humantime::parse_duration(text).ok()).ok()?
+}
+
 impl Quantity for Time {
     const EXPECTED: &'static str = "a duration";
     const UNIT: &'static str = "s";
     const EXAMPLES: &'static str = "\"500ms\" or \"5m\"";
 
     fn parse(text: &str) -> Option<Self> {
-        let duration = humantime::parse_duration(text).ok()?;
+        let duration = parse_duration(text)?;
         (duration <= LONGEST).then_some(Self(duration))
     }
 }

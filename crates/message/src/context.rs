@@ -48,6 +48,18 @@ impl KeptNames {
     }
 }
 
+/// Returns the key `tenant_version` of the `hookgate` attribute: the version of the tenant's settings with which the
+/// gateway accepted the event. Only the messages of tenants that the management API defines have one.
+pub fn tenant_version(message: &Message) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        tenant_version: Option<u64>,
+    }
+    serde_json::from_str::<Versioned>(message.attribute(attribute::HOOKGATE)?)
+        .ok()?
+        .tenant_version
+}
+
 /// The JSON in the `hookgate` message attribute, which describes the delivery (the inbound webhook request).
 ///
 /// Unknown keys are ignored when the JSON is parsed.

@@ -26,7 +26,7 @@ mod text;
 pub use body::{Encoding, NotBase64};
 pub use context::{
     CONTEXT_VERSION, Context, HEADERS_CUT, KeptNames, METADATA_ONLY, POSSIBLE_DUPLICATE, Plugin,
-    REPLAYED, SAME_CONTENT, SAME_ID,
+    REPLAYED, SAME_CONTENT, SAME_ID, tenant_version,
 };
 pub use headers::header;
 pub use identity::{EventId, Fingerprint, Identity, MAX_EVENT_ID, Name};

@@ -23,6 +23,9 @@ const PROGRESS: Duration = Duration::from_secs(2);
 /// The name of the history's directory in a backup.
 const HISTORY: &str = "history";
 
+/// The name of the control store's directory in a backup.
+const CONTROL: &str = "control";
+
 /// The arguments of `backup`.
 #[derive(Debug, clap::Args)]
 pub struct BackupCommand {
@@ -54,11 +57,22 @@ fn back_up(
         .as_ref()
         .and_then(|settings| settings.worker.sections.history_directory());
     let history = history.filter(|directory| directory.exists());
-    if sources.iter().all(|source| source.stores.is_empty()) && history.is_none() {
+    let control = settings
+        .as_ref()
+        .and_then(|settings| settings.api.as_ref()?.store_directory());
+    let control = control.filter(|directory| directory.exists());
+    if sources.iter().all(|source| source.stores.is_empty())
+        && history.is_none()
+        && control.is_none()
+    {
         return Err(BackupError::NoData.into());
     }
     let target = BackupTarget::create(directory)?;
     let copied = copy_all(sources, target.staging(), err)?;
+    // The tenants are copied after the events, so that each event's tenant is in the backup.
+    let tenants = control
+        .map(|directory| hookgate_control::back_up(directory, &target.staging().join(CONTROL)));
+    let tenants = tenants.transpose().map_err(BackupError::Control)?.flatten();
     // The history is last, so that it has all events of the other stores.
     let history = history.map(|directory| copy_history(&directory, target.staging(), err));
     target.publish()?;
@@ -74,6 +88,16 @@ fn back_up(
             ),
         }?;
     }
+    if let Some(tenants) = tenants {
+        let (plural, size) = (
+            if tenants == 1 { "" } else { "s" },
+            size(&directory.join(CONTROL)),
+        );
+        writeln!(
+            out,
+            "{CONTROL}: {tenants} tenant{plural}, without the encryption keys ({size})"
+        )?;
+    }
     match (history, settings) {
         (Some(Ok(events)), _) => writeln!(
             out,
@@ -83,7 +107,8 @@ fn back_up(
         )?,
         (None, None) => writeln!(
             out,
-            "{HISTORY}: not included, because it cannot be copied with `--admin`"
+            "{HISTORY}: not included, because it cannot be copied with `--admin`\n\
+             {CONTROL}: not included, for the same reason"
         )?,
         (None | Some(Err(HistoryError::Missing(_))), _) => {}
         (Some(Err(error)), _) => return Err(BackupError::History(error).into()),

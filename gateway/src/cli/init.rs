@@ -157,10 +157,10 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
         ("worker.key", "")
     };
     let mut secrets = Vec::new();
-    for (file, prefix) in shared
-        .map(|(_, file)| (file, ""))
-        .chain([(own.0.to_owned(), own.1)])
-    {
+    for (file, prefix) in shared.map(|(_, file)| (file, "")).chain(
+        [own, ("admin.key", "hgt_"), ("encryption.key", "")]
+            .map(|(file, prefix)| (file.to_owned(), prefix)),
+    ) {
         // Hexadecimal digits are valid in every encoding of a secret.
         let random = new_secret().ok_or("the system's random number generator failed")?;
         secrets.push((file, Zeroizing::new([prefix, &random].concat())));
@@ -203,6 +203,12 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
             writeln!(out, "  {description}")?;
         }
     }
+    let token = init.config.with_file_name("admin.key");
+    writeln!(
+        out,
+        "\nThe management API is at http://127.0.0.1:8082/api/v1, and its admin token is in {}.",
+        token.display()
+    )?;
     let named = match init.config == Path::new("hookgate.toml") {
         true => "",
         false => " (pass the same `--config` to each command)",

@@ -118,7 +118,7 @@ fn new_key(
             err,
             "# The secret was not stored. Start the gateway with {name}=$AWS_SECRET_ACCESS_KEY."
         )?,
-        SecretRef::Aws(_) => writeln!(
+        SecretRef::Aws(_) | SecretRef::Stored(_) => writeln!(
             err,
             "# The secret was not stored. Store the value of $AWS_SECRET_ACCESS_KEY in {place}."
         )?,
@@ -147,7 +147,7 @@ fn new_key(
 fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
     match place {
         SecretRef::File(path) => path.exists(),
-        SecretRef::Env(_) | SecretRef::Aws(_) => place.read(fetched).is_ok(),
+        SecretRef::Env(_) | SecretRef::Aws(_) | SecretRef::Stored(_) => place.read(fetched).is_ok(),
     }
 }
 

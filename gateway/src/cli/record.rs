@@ -18,6 +18,9 @@ use crate::http::recorder::{Exchange, Recorder, RecorderEvent};
 use crate::http::{self, ListenError, route};
 use crate::plugin_tools::recordings::Recordings;
 
+/// The default port, which is also that of the management API.
+const PORT: u16 = 8082;
+
 /// The arguments of `record`.
 #[derive(Debug, clap::Args)]
 pub struct RecordCommand {
@@ -27,9 +30,10 @@ pub struct RecordCommand {
     /// The directory in which to save the deliveries
     #[arg(long, value_name = "DIR", default_value = "deliveries")]
     out: PathBuf,
-    /// The address to listen on; point the provider or its tunnel here
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8082")]
-    listen: SocketAddr,
+    /// The address to listen on; point the provider or its tunnel here [default: 127.0.0.1:8082, or 127.0.0.1:8083 if the
+    /// management API has that port]
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<SocketAddr>,
     /// Maximum number of files to write; later deliveries are only forwarded
     #[arg(long, default_value_t = 1000)]
     limit: usize,
@@ -79,10 +83,17 @@ impl RecordCommand {
     async fn run(&self, settings: &Settings, out: &mut dyn Write) -> Result<(), RecordError> {
         let providers = self.providers(settings)?;
         let to = source::gateway(self.to.as_deref(), settings)?;
-        if to.addresses.contains(&connectable(self.listen)) {
-            return Err(RecordError::Round(self.listen));
+        let is_taken = settings
+            .api
+            .as_ref()
+            .is_some_and(|api| api.listen.port() == PORT);
+        let listen = self
+            .listen
+            .unwrap_or(([127, 0, 0, 1], PORT + u16::from(is_taken)).into());
+        if to.addresses.contains(&connectable(listen)) {
+            return Err(RecordError::Round(listen));
         }
-        let listener = http::listen(self.listen, "--listen").await?;
+        let listener = http::listen(listen, "--listen").await?;
         let files = Recordings::open(&self.out);
         let mut keeper = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,

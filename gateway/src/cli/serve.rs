@@ -29,7 +29,15 @@ pub(super) fn run(serve: &ServeCommand, out: &mut dyn Write, err: &mut dyn Write
                 Role::All | Role::Gateway => format!(" deliveries {scheme}://{}", at.ingress),
                 Role::Worker => String::new(),
             };
-            let _ = writeln!(out, "ready:{deliveries} admin http://{}{queue}", at.admin);
+            let api = at
+                .api
+                .as_ref()
+                .map_or_else(String::new, |url| format!(" api {url}"));
+            let _ = writeln!(
+                out,
+                "ready:{deliveries} admin http://{}{queue}{api}",
+                at.admin
+            );
             let _ = out.flush();
             let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
         })

@@ -15,20 +15,28 @@ use super::problem::{KeyPath, Problem, Problems};
 use crate::telemetry::SharedTelemetry;
 
 impl LoadedConfig {
-    /// Creates the cache that fetches providers' keys over HTTPS. Returns `None` if no source has `key_hosts`.
+    /// Creates the cache that fetches providers' keys over HTTPS. Returns `None` if no source has `key_hosts`, and the
+    /// management API cannot add one.
     pub fn keys(
         &self,
         clock: &SharedClock,
         telemetry: &SharedTelemetry,
     ) -> (Option<Arc<KeyCache>>, Problems) {
         let mut problems = self.problems.none();
-        if self.settings.sources.iter().all(|s| s.key_hosts.is_empty()) {
+        let is_needed = self
+            .settings
+            .sources
+            .iter()
+            .any(|s| !s.key_hosts.is_empty());
+        if !is_needed && (self.settings.api.is_none() || self.settings.role == super::Role::Worker)
+        {
             return (None, problems);
         }
         let fetch = &self.settings.fetch;
         let (roots, found) = match &fetch.certificate_authorities {
             Some(path) => read(path),
-            None => system(),
+            None if is_needed => system(),
+            None => (system().0, Vec::new()),
         };
         problems.add_all(found);
         self.document.locate(&mut problems);

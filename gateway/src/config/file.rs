@@ -11,6 +11,7 @@ use hookgate_plugin_host::crypto::KeyForm;
 use serde::Deserialize;
 use units::{Rate, Size, Time, Ttl};
 
+use super::api::Api;
 use super::aws::Aws;
 use super::limits::Limits;
 use super::queue::Queue;
@@ -27,6 +28,8 @@ pub(crate) struct Config {
     pub server: Server,
     /// The listener for health checks and metrics.
     pub admin: Admin,
+    /// The management API.
+    pub api: Option<Api>,
     /// The location of plugins, and their resource limits.
     pub plugins: Plugins,
     /// The claim store, which keeps a record (a claim) of each event in order to detect duplicates.
@@ -51,7 +54,7 @@ pub(crate) struct Config {
     pub retry: tables::Retry,
     /// The worker's parking store.
     pub parking: tables::Parking,
-    /// The PostgreSQL databases of destinations, the parking store and the history, by name.
+    /// The PostgreSQL databases of destinations, the parking store, the history and the control store, by name.
     pub databases: BTreeMap<String, tables::Database>,
     /// How long a duplicate can wait before it reaches the worker.
     pub horizon: tables::Horizon,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, de};
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::units::Size;
+use super::units::{Size, parse_duration};
 use crate::tenants::{RateLimit, TenantLimits};
 
 /// The default of `max_backlog`.
@@ -17,7 +17,7 @@ const MAX_REFILL: Duration = Duration::from_hours(24 * 366);
 
 /// The [limits of a tenant](../guides/limits.md). `[limits]` sets the defaults, and `[tenants.TENANT.limits]` overrides
 /// single keys.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Limits {
     /// Maximum rate of new events per gateway process, as a number per second or as a string such as `"600/m"` or
@@ -58,9 +58,8 @@ impl EventRate {
             events.trim().parse::<f64>().ok()?,
             period.trim().to_ascii_lowercase(),
         );
-        let period = humantime::parse_duration(&period)
-            .or_else(|_| humantime::parse_duration(&format!("1{period}")));
-        let period = period.ok().filter(|period| !period.is_zero())?;
+        let period = parse_duration(&period).or_else(|| parse_duration(&format!("1{period}")));
+        let period = period.filter(|period| !period.is_zero())?;
         (0.0..=f64::from(u32::MAX))
             .contains(&events)
             .then_some(Self(events, period))

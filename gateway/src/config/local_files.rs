@@ -11,8 +11,24 @@ impl LoadedConfig {
     /// Loads the certificate and its private key. Returns `None` if TLS is not configured or loading fails. A failure
     /// is reported at `server.tls_certificate` or `server.tls_key`, depending on which file caused it.
     pub fn tls(&self) -> (Option<TlsAcceptor>, Problems) {
+        self.tls_of("server", self.settings.tls.as_ref())
+    }
+
+    /// Like [`Self::tls`], for the listener of the management API.
+    pub fn api_tls(&self) -> (Option<TlsAcceptor>, Problems) {
+        self.tls_of(
+            "api",
+            self.settings.api.as_ref().and_then(|api| api.tls.as_ref()),
+        )
+    }
+
+    fn tls_of(
+        &self,
+        section: &str,
+        files: Option<&tls::TlsFiles>,
+    ) -> (Option<TlsAcceptor>, Problems) {
         let mut problems = self.problems.none();
-        let Some(files) = &self.settings.tls else {
+        let Some(files) = files else {
             return (None, problems);
         };
         let loaded = tls::load(files).map_err(|error| {
@@ -22,7 +38,7 @@ impl LoadedConfig {
                 "tls_certificate"
             };
             problems.add(Problem::error(
-                KeyPath::new(&["server", key]),
+                KeyPath::new(&[section, key]),
                 error.to_string(),
             ));
         });

@@ -72,6 +72,15 @@ impl LoadedConfig {
     /// Returns an error for each fixed claim TTL that is too short for `retention`, and the largest shortfall among
     /// them.
     pub fn outlives(&self, retention: Retention) -> (Problems, Duration) {
+        self.outlives_for(&self.settings.sources, retention)
+    }
+
+    /// Like [`Self::outlives`], for these sources.
+    pub fn outlives_for(
+        &self,
+        sources: &[super::settings::SourceSettings],
+        retention: Retention,
+    ) -> (Problems, Duration) {
         let needs = retention.total() + DAY;
         let mut problems = self.problems.none();
         let mut lacks = Duration::ZERO;
@@ -84,7 +93,7 @@ impl LoadedConfig {
         };
         let of_store = self.settings.claim_ttl;
         check(KeyPath::new(&["store", "claim_ttl"]), of_store);
-        for source in &self.settings.sources {
+        for source in sources {
             // A TTL equal to `store.claim_ttl` was already checked above.
             let own = source.claim_ttl.filter(|ttl| Some(*ttl) != of_store);
             check(source.path().then("claim_ttl"), own);

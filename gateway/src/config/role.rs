@@ -74,6 +74,9 @@ fn remove_gateway(settings: &mut Settings) {
         .worker
         .admin_listen
         .unwrap_or(settings.admin_listen);
+    if let Some(api) = &mut settings.api {
+        (api.tls, api.admin_token) = (None, None);
+    }
     settings.sources.clear();
     settings.pins.clear();
     settings.tls = None;

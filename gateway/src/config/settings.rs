@@ -17,6 +17,7 @@ use hookgate_plugin_host::crypto::KeyForm;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::{SandboxLimits, SignedBody};
 
+use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
 use super::secret::SecretRef;
@@ -104,6 +105,8 @@ pub struct Settings {
     pub admin_hosts: Vec<String>,
     /// A reference to the admin listener's bearer token.
     pub admin_token: Option<SecretRef>,
+    /// The management API, if it is on.
+    pub api: Option<ApiSettings>,
     /// The certificate and key for TLS.
     pub tls: Option<TlsFiles>,
     /// The limits on connections and requests.
@@ -194,6 +197,7 @@ impl Settings {
             .chain(self.access_keys())
             .chain(&self.worker.secrets)
             .chain(&self.worker.history_secrets)
+            .chain(self.api.iter().flat_map(ApiSettings::secrets))
     }
 
     /// Returns the secret references of all sources.
@@ -239,6 +243,23 @@ impl Settings {
         if (policy.is_consumed, policy.max_receives) != (fixed.is_consumed, fixed.max_receives) {
             (policy.is_consumed, policy.max_receives) = (fixed.is_consumed, fixed.max_receives);
             sections.push("the queue's retention, water marks and `max_receives`");
+        }
+        let listener = |settings: &Self| {
+            settings.api.as_ref().map(|api| {
+                (
+                    api.listen,
+                    api.tls.clone(),
+                    api.directory.clone(),
+                    api.is_shared,
+                )
+            })
+        };
+        if listener(self) != listener(&before) {
+            sections.push("[api]");
+            if let (Some(api), Some(fixed)) = (&mut self.api, &before.api) {
+                (api.listen, api.tls, api.directory) =
+                    (fixed.listen, fixed.tls.clone(), fixed.directory.clone());
+            }
         }
         macro_rules! keep {
             ($($section:literal: $($field:ident),+;)+) => {

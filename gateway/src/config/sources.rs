@@ -38,14 +38,30 @@ impl LoadedConfig {
         telemetry: &Telemetry,
         keys: Option<&Arc<KeyCache>>,
     ) -> (Tenants, Problems) {
+        let (sources, problems) = self.build_sources(
+            &self.settings.sources,
+            plugins,
+            environment,
+            &SourceContext { keys, telemetry },
+        );
+        (sources.into_iter().collect(), self.located(problems))
+    }
+
+    /// Builds these sources, which need not be in the file.
+    pub fn build_sources(
+        &self,
+        sources: &[SourceSettings],
+        plugins: &impl PluginCatalog,
+        environment: &impl Environment,
+        about: &SourceContext<'_>,
+    ) -> (Vec<Source>, Problems) {
         let mut problems = self.problems.none();
-        let about = SourceContext { keys, telemetry };
         let mut quotas = BTreeMap::new();
         let mut build = |settings: &SourceSettings| {
             let (state, policy, found) =
-                prepare(settings, &self.settings, plugins, environment, &about);
+                prepare(settings, &self.settings, plugins, environment, about);
             problems.add_all(found);
-            let metrics = telemetry.source(&settings.tenant, &settings.name);
+            let metrics = about.telemetry.source(&settings.tenant, &settings.name);
             let (tenant, name) = (settings.tenant.clone(), settings.name.clone());
             let quota = quotas.entry(tenant.to_string());
             let quota = quota.or_insert_with(|| Arc::new(TenantQuota::new(settings.limits)));
@@ -56,18 +72,20 @@ impl LoadedConfig {
                 state,
                 policy,
                 metrics,
+                tenant_version: None,
             }
         };
-        let tenants = self.settings.sources.iter().map(&mut build).collect();
-        self.document.locate(&mut problems);
-        (tenants, problems)
+        let sources = sources.iter().map(&mut build).collect();
+        (sources, problems)
     }
 }
 
 /// Services that all sources share.
-struct SourceContext<'a> {
-    keys: Option<&'a Arc<KeyCache>>,
-    telemetry: &'a Telemetry,
+pub struct SourceContext<'a> {
+    /// The cache of keys that are fetched from URLs.
+    pub keys: Option<&'a Arc<KeyCache>>,
+    /// The metrics to which the sources are added.
+    pub telemetry: &'a Telemetry,
 }
 
 type PreparedSource = (

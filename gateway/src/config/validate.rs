@@ -1,6 +1,7 @@
 //! Converts the parsed configuration to [`Settings`], and collects every problem that can be found without plugins or
 //! secrets.
 
+mod api;
 mod backends;
 mod public_url;
 mod sources;
@@ -17,7 +18,7 @@ use hookgate_plugin_host::SandboxLimits;
 
 use super::problem::{KeyPath, Problem, Problems, nearest};
 use super::settings::{
-    FetchSettings, PluginDirectory, Role, Settings, WorkerQueue, WorkerSettings,
+    FetchSettings, PluginDirectory, Role, Settings, SourceSettings, WorkerQueue, WorkerSettings,
 };
 use super::units::Ttl;
 use super::{Config, limits, listen, sizes, worker};
@@ -40,13 +41,19 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let backend = backends::backend(config, delivers, directory, problems);
     let settings = Settings {
         role: Role::All,
+        api: api::settings(config, &worker, directory, problems),
         worker_queue: WorkerQueue::of(&backend.queue, &worker.sections),
         worker,
         listen: address(&config.server.listen, "server", problems),
         admin_listen: address(&config.admin.listen, "admin", problems),
         admin_hosts: config.admin.hosts.clone(),
         admin_token: config.admin.token.as_ref().map(|at| at.below(directory)),
-        tls: tls(config, directory, problems),
+        tls: tls(
+            "server",
+            [&config.server.tls_certificate, &config.server.tls_key].map(Option::as_ref),
+            directory,
+            problems,
+        ),
         http: http_limits(config),
         drain_delay: config.server.drain_delay.0,
         plugin_directory: PluginDirectory::of(directory, config.plugins.directory.as_deref()),
@@ -70,20 +77,39 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());
-    let tenant_limits = config
+    validate_limits(config, config.server.max_body(), problems);
+    if settings.api.is_none() {
+        unknown_queue_tenants(config, problems);
+    }
+    relations(&settings, problems);
+    api::relations(&settings, problems);
+    worker::validate(&settings, problems);
+    settings
+}
+
+/// Validates the sources and limits in `config`, which has only a tenant of the management API. The defaults come from `settings`.
+pub(super) fn api_tenant(
+    mut config: Config,
+    settings: &Settings,
+    problems: &mut Problems,
+) -> Vec<SourceSettings> {
+    let Some(api) = &settings.api else {
+        return Vec::new();
+    };
+    (config.limits, config.store.claim_ttl) = (
+        api.default_limits.clone(),
+        settings.claim_ttl.map_or(Ttl::Auto, Ttl::Fixed),
+    );
+    validate_limits(&config, settings.http.max_body, problems);
+    sources::sources(&config, &api.base, problems)
+}
+
+fn validate_limits(config: &Config, max_body: usize, problems: &mut Problems) {
+    let tenants = config
         .tenants
         .iter()
         .map(|(name, tenant)| (name.as_str(), &tenant.limits));
-    limits::validate(
-        &config.limits,
-        tenant_limits,
-        config.server.max_body(),
-        problems,
-    );
-    unknown_queue_tenants(config, problems);
-    relations(&settings, problems);
-    worker::validate(&settings, problems);
-    settings
+    limits::validate(&config.limits, tenants, max_body, problems);
 }
 
 fn relations(settings: &Settings, problems: &mut Problems) {
@@ -105,7 +131,7 @@ fn relations(settings: &Settings, problems: &mut Problems) {
                 .hint("give the admin listener a different port"),
         );
     }
-    if settings.sources.is_empty() && !problems.has_errors() {
+    if settings.sources.is_empty() && settings.api.is_none() && !problems.has_errors() {
         let what = "there are no sources, so every delivery will get 404";
         problems.add_new(
             Problem::warning(KeyPath::new(&["tenants"]), what)
@@ -179,9 +205,13 @@ fn fetch(config: &Config, directory: &Path, problems: &mut Problems) -> FetchSet
 }
 
 /// Returns the locations of the certificate and its private key. Reports an error if only one of them is configured.
-fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<TlsFiles> {
-    let server = &config.server;
-    let (given, missing) = match (&server.tls_certificate, &server.tls_key) {
+fn tls(
+    section: &str,
+    [certificate, key]: [Option<&PathBuf>; 2],
+    directory: &Path,
+    problems: &mut Problems,
+) -> Option<TlsFiles> {
+    let (given, missing) = match (certificate, key) {
         (None, None) => return None,
         (Some(certificate), Some(key)) => {
             let at = |path: &PathBuf| match tls::variable(path) {
@@ -194,8 +224,8 @@ fn tls(config: &Config, directory: &Path, problems: &mut Problems) -> Option<Tls
         (Some(_), None) => ("tls_certificate", "tls_key"),
         (None, Some(_)) => ("tls_key", "tls_certificate"),
     };
-    let what = format!("`server.{missing}` must also be set");
-    problems.add_new(Problem::error(KeyPath::new(&["server", given]), what));
+    let what = format!("`{section}.{missing}` must also be set");
+    problems.add_new(Problem::error(KeyPath::new(&[section, given]), what));
     None
 }
 

@@ -8,14 +8,14 @@ use std::time::Duration;
 use hookgate_consumer::aws::AccessKey;
 use hookgate_consumer::broker::sqs::QueueSettings as RemoteQueue;
 use hookgate_consumer::hosted::{
-    ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
+    ApiUse, ParsedSections, RemoteQueues, RoutedSource, WorkerPlan, WorkerSections, tables,
 };
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef};
-use super::settings::{QueueSettings, Settings, WorkerQueue, WorkerSettings};
+use super::settings::{QueueSettings, Settings, SourceSettings, WorkerQueue, WorkerSettings};
 use super::{Config, LoadedConfig};
 use crate::queue::consume::QueueId;
 
@@ -45,6 +45,10 @@ impl WorkerSettings {
             databases: take(&mut config.databases),
             destinations: take(&mut config.destinations),
             routes: take(&mut config.routes),
+            api: config.api.as_ref().map(|api| ApiUse {
+                database: api.database.clone(),
+                has_destinations: api.destinations,
+            }),
         };
         let sections = WorkerSections::new(parsed, directory, aws_proxy);
         Self {
@@ -77,22 +81,46 @@ impl WorkerQueue {
     }
 }
 
-/// Adds the problems of the worker's sections that can be found without secrets.
-pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
-    let sections = &settings.worker.sections;
-    let sources = settings.sources.iter().map(|source| RoutedSource {
+/// Returns the sources to compare with the routes. After an error there are none, because sources or routes may be missing,
+/// and warnings about them would only be consequences.
+pub(super) fn routed<'a>(
+    sources: &'a [SourceSettings],
+    problems: &Problems,
+) -> Vec<RoutedSource<'a>> {
+    let sources = if problems.has_errors() { &[] } else { sources };
+    let routed = sources.iter().map(|source| RoutedSource {
         tenant: source.tenant.as_str(),
         name: source.name.as_str(),
         plugin: &source.plugin,
         keeps_signature: source.keep_signature,
         at: source.path(),
     });
-    // After an error, sources or routes may be missing, and warnings about them would only be consequences.
-    let sources: Vec<_> = if problems.has_errors() {
-        Vec::new()
-    } else {
-        sources.collect()
-    };
+    routed.collect()
+}
+
+/// Warns of each source that has `search` although there is no history.
+pub(super) fn unsearchable(
+    sources: &[SourceSettings],
+    sections: &WorkerSections,
+) -> impl Iterator<Item = Problem> {
+    let searched = sources
+        .iter()
+        .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
+    searched.map(|source| {
+        Problem::warning(
+            source.path().then("search"),
+            "this key has no effect without a history",
+        )
+        .hint("add a [history] section")
+    })
+}
+
+/// Adds the problems of the worker's sections that can be found without secrets.
+pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
+    let (sections, sources) = (
+        &settings.worker.sections,
+        routed(&settings.sources, problems),
+    );
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
     if sections.delivers() && settings.backend.queue == QueueSettings::Memory {
@@ -107,19 +135,7 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
             what,
         ));
     }
-    let searched = settings
-        .sources
-        .iter()
-        .filter(|source| !source.history.fields.is_empty() && !sections.has_history());
-    for source in searched {
-        found.add(
-            Problem::warning(
-                source.path().then("search"),
-                "this key has no effect without a history",
-            )
-            .hint("add a [history] section"),
-        );
-    }
+    found.add_all(unsearchable(&settings.sources, sections).collect());
     problems.extend_new(found);
 }
 

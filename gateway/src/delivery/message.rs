@@ -57,6 +57,8 @@ pub struct Envelope<'a> {
     pub hidden_parameters: &'a [String],
     /// The secret tokens that authenticated the delivery, which are redacted from the message.
     pub tokens: &'a [CarriedSecret],
+    /// The version of the tenant's settings, if the management API defines them.
+    pub tenant_version: Option<u64>,
 }
 
 /// The warnings that a message carries for consumers.
@@ -179,6 +181,10 @@ impl Envelope<'_> {
         let mut json = Vec::with_capacity(1024);
         write_json(&mut json, &context);
         json.pop();
+        if let Some(version) = self.tenant_version {
+            json.extend_from_slice(b",\"tenant_version\":");
+            write_json(&mut json, &version);
+        }
         self.write_kept_names(&mut json);
         // The path and query are part of the event's content and are never truncated. The limit applies only to the
         // headers.

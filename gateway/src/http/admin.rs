@@ -108,7 +108,11 @@ impl<B: Backend> AdminHandler<B> {
         // The worker's problems never make a gateway unready, because it can still accept events.
         let is_cut_off =
             !self.is_gateway && !self.worker.get().is_some_and(WorkerInstance::is_ready);
-        let troubles = [self.readiness.troubles(), self.readiness.refresh_troubles()];
+        let troubles = [
+            self.readiness.troubles(),
+            self.readiness.refresh_troubles(),
+            self.readiness.control_troubles(),
+        ];
         let troubles = troubles.iter().flat_map(|of| &of.all).cloned();
         let troubles = troubles.chain(is_cut_off.then(|| "the queue is not responding".into()));
         (self.readiness.get() && !is_cut_off, troubles.collect())

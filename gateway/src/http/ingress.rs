@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hookgate_control::Follower;
 use hookgate_process::log::LogContext;
 use http::request::Parts;
 use http::{Method, Request, Response};
@@ -18,7 +19,7 @@ use super::budget::{BudgetShare, MemoryAccount, MemoryBudget};
 use super::response_body::{ResponseBody, response};
 use super::{ConnectionLimits, RequestHandler, closing};
 use crate::backend::Backend;
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, Name};
 use crate::failpoint;
 use crate::outcome::{HttpResponse, Outcome};
 use crate::pipeline::Gateway;
@@ -31,6 +32,8 @@ pub struct Ingress<B> {
     gateway: Arc<Gateway<B>>,
     limits: ConnectionLimits,
     budget: Arc<MemoryBudget>,
+    /// Set if the management API defines tenants.
+    follower: Option<Follower>,
 }
 
 /// The parts of a delivery's path, `/in/{tenant}/{source}[/rest]`.
@@ -78,7 +81,39 @@ impl<B: Backend> Ingress<B> {
             gateway,
             limits,
             budget,
+            follower: None,
         }
+    }
+
+    /// Makes requests for unknown sources wait for the next check of the control store.
+    #[must_use]
+    pub fn with_follower(self, follower: Option<Follower>) -> Self {
+        Self { follower, ..self }
+    }
+
+    /// Finds a source that another gateway may just have created. Providers give up after a 404, so that is the outcome only
+    /// if the control store confirms it.
+    #[cold]
+    async fn find_new(&self, path: &str) -> Result<(Arc<Source>, String), Outcome> {
+        let is_possible = |route: &DeliveryPath<'_>| {
+            Name::new(route.tenant)
+                .and(Name::new(route.source))
+                .is_some()
+                && !self.gateway.tenants.load().is_in_file(route.tenant)
+        };
+        let Some((follower, route)) = self
+            .follower
+            .as_ref()
+            .zip(DeliveryPath::of(path).filter(is_possible))
+        else {
+            return Err(Outcome::UnknownSource);
+        };
+        let is_current = follower.refresh(route.tenant).await;
+        self.find(path).ok_or(if is_current {
+            Outcome::UnknownSource
+        } else {
+            Outcome::Unavailable
+        })
     }
 
     fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
@@ -288,10 +323,16 @@ impl<B: Backend> RequestHandler for Ingress<B> {
     ) -> Response<ResponseBody> {
         let (id, begun) = (uuid::Uuid::now_v7(), Instant::now());
         let (version, has_body) = (request.version(), !request.body().is_end_stream());
-        let Some((source, rest)) = self.find(request.uri().path()) else {
-            self.refuse_unroutable(request, id);
-            let answer = response(Outcome::UnknownSource.answer(None), id);
-            return closing(answer, version, has_body);
+        let found = match self.find(request.uri().path()) {
+            Some(found) => Ok(found),
+            None => Box::pin(self.find_new(request.uri().path())).await,
+        };
+        let (source, rest) = match found {
+            Ok(found) => found,
+            Err(outcome) => {
+                self.refuse_unroutable(request, id, &outcome);
+                return closing(response(outcome.answer(None), id), version, has_body);
+            }
         };
         let about = LogContext {
             tenant: source.tenant.clone(),

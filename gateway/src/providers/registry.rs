@@ -34,6 +34,8 @@ pub struct Registry {
     files: BTreeMap<String, PathBuf>,
     /// The errors of built-in providers that are needed but could not be loaded.
     unusable: BTreeMap<String, LoadError>,
+    /// False if the plugin directory could not be read.
+    is_loaded: bool,
     /// The files that could not be loaded.
     pub refused: Vec<RejectedPlugin>,
 }
@@ -133,7 +135,10 @@ impl Registry {
             }
         }
         paths.sort();
-        let mut registry = Self::default();
+        let mut registry = Self {
+            is_loaded: true,
+            ..Self::default()
+        };
         for path in paths.iter().filter(|path| is_component(path)) {
             registry.take_plugin(loader, path);
         }
@@ -145,15 +150,58 @@ impl Registry {
             registry.take_preset(loader, preset);
         }
         for name in wanted.into_iter().collect::<BTreeSet<_>>() {
-            let has_file = registry.files.contains_key(name);
-            if let Err(reason) = registry.named(loader, name)
-                && !has_file
-                && shipped::find(name).is_some()
-            {
-                registry.unusable.insert(name.to_owned(), reason);
-            }
+            registry.want(loader, name);
         }
         Ok(registry)
+    }
+
+    /// Returns a copy to which [`Self::load_shipped`] can add providers. It reuses the built-in plugins that are compiled in
+    /// `before`.
+    #[must_use]
+    pub fn fork(&self, before: &Self) -> Self {
+        let is_shipped = |plugin: &WasmPlugin| before.file(&plugin.manifest().name).is_none();
+        let kept = before
+            .compiled
+            .iter()
+            .filter(|(_, plugin)| is_shipped(plugin));
+        Self {
+            plugins: self.plugins.clone(),
+            compiled: kept
+                .chain(&self.compiled)
+                .map(|(digest, plugin)| (*digest, Arc::clone(plugin)))
+                .collect(),
+            files: self.files.clone(),
+            is_loaded: self.is_loaded,
+            ..Self::default()
+        }
+    }
+
+    /// Loads the built-in provider `name`, unless it is loaded already, has failed before, or a file may override it.
+    pub fn load_shipped(&mut self, sandbox: &Sandbox, pins: &PinnedDigests, name: &str) {
+        let before = &Self {
+            compiled: self.compiled.clone(),
+            ..Self::default()
+        };
+        if self.is_loaded && !self.unusable.contains_key(name) {
+            self.want(
+                Loader {
+                    sandbox,
+                    pins,
+                    before,
+                },
+                name,
+            );
+        }
+    }
+
+    fn want(&mut self, loader: Loader<'_>, name: &str) {
+        let has_file = self.files.contains_key(name);
+        if let Err(reason) = self.named(loader, name)
+            && !has_file
+            && shipped::find(name).is_some()
+        {
+            self.unusable.insert(name.to_owned(), reason);
+        }
     }
 
     fn take_plugin(&mut self, loader: Loader<'_>, path: &Path) {

@@ -31,6 +31,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             | StartStage::Tls
             | StartStage::AdminToken
             | StartStage::Consumers
+            | StartStage::Api
             | StartStage::Worker
             | StartStage::Keys
                 if found.has_errors() =>
@@ -50,6 +51,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             StartStage::Tls
             | StartStage::AdminToken
             | StartStage::Consumers
+            | StartStage::Api
             | StartStage::Worker
             | StartStage::Keys => Ok(()),
             StartStage::Plugins => {
@@ -110,7 +112,7 @@ pub(super) fn judge_routes(
     before: &LoadedConfig,
     object: Option<&[u8]>,
 ) -> Result<(), String> {
-    let delivers = |loaded: &LoadedConfig| loaded.settings.worker.sections.delivers();
+    let delivers = |loaded: &LoadedConfig| loaded.settings.worker.sections.has_routing();
     match object {
         _ if delivers(now) || !delivers(before) => Ok(()),
         Some(text) if !s3_cache::is_marked(text) => Err(truncated("routes")),

@@ -14,8 +14,8 @@ use hookgate_process::clock::{SharedClock, SystemClock};
 use tokio::time::timeout;
 
 use super::backends::Backends;
-use super::monitor;
 use super::start::{self, ProblemPolicy, StartInputs, StartStage};
+use super::{api, monitor};
 use crate::config::aws_environment::{AwsEnvironment, OFFLINE};
 use crate::config::problem::KeyPath;
 use crate::config::{self, LoadedConfig, Problem, Problems, Role, Severity, WorkerParts};
@@ -154,6 +154,13 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
                 .as_ref()
                 .and_then(check_history)
                 .into_iter()
+                .collect(),
+        );
+        found.add_all(
+            parts
+                .control
+                .iter()
+                .flat_map(api::check::problems)
                 .collect(),
         );
         problems.extend(loaded.located(found));

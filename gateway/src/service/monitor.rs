@@ -214,6 +214,13 @@ impl Monitor {
     async fn poll_depths(&self) {
         let (backend, pressure) = (&self.gateway.backend, &self.gateway.pressure);
         let (depth, separate) = tokio::join!(backend.depth(), backend.separate_depths());
+        if self.live.load().loaded.settings.api.is_some() {
+            // Counting at each change would make its cost depend on the number of tenants.
+            let tenants = self.gateway.tenants.load();
+            self.gateway
+                .telemetry
+                .sources(tenants.unavailable(), tenants.forgeable());
+        }
         // A gateway's only tenant has nobody to leave room for.
         let is_shared = self.gateway.tenants.load().quotas().nth(1).is_some();
         let queue = backend.consumed().filter(|_| is_shared);

@@ -19,8 +19,10 @@ use tokio::signal::unix::Signal;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::Instant;
 
+use super::api::ApiService;
 use super::backends::Backends;
 use super::change::{self, ReloadPolicy};
+use super::compilers::compile;
 use super::start::{self, StartInputs};
 use super::worker::WorkerHost;
 use super::{ActiveConfig, history};
@@ -49,6 +51,7 @@ pub(super) struct Reloader {
     readiness: Arc<Readiness>,
     access_keys: Arc<ArcSwap<AccessKeys>>,
     worker: Arc<WorkerHost>,
+    api: Option<Arc<ApiService>>,
     tried: Mutex<LastAttempt>,
 }
 
@@ -78,7 +81,11 @@ impl Reloader {
         fetched: AwsEnvironment,
         sandbox: Arc<Sandbox>,
         live: Arc<ArcSwap<ActiveConfig>>,
-        (gateway, worker): (Arc<Gateway<Backends>>, Arc<WorkerHost>),
+        (gateway, worker, api): (
+            Arc<Gateway<Backends>>,
+            Arc<WorkerHost>,
+            Option<Arc<ApiService>>,
+        ),
         readiness: Arc<Readiness>,
         access_keys: Arc<ArcSwap<AccessKeys>>,
     ) -> Arc<Self> {
@@ -102,6 +109,7 @@ impl Reloader {
             readiness,
             access_keys,
             worker,
+            api,
             tried: Mutex::new(tried),
         };
         reload.tried().remote.tell(&reload);
@@ -230,10 +238,7 @@ impl Reloader {
         }
         tried.files = tried.look(&self.file);
         let remote = &mut tried.remote;
-        let outcome = match compilers() {
-            Some(compilers) => compilers.install(|| self.take(&mut remote.fetched)),
-            None => self.take(&mut remote.fetched),
-        };
+        let outcome = compile(|| self.take(&mut remote.fetched));
         if outcome.is_ok() {
             remote.taken(self);
         } else {
@@ -254,7 +259,7 @@ impl Reloader {
     /// Reads, validates and compiles everything, and then applies the result. Returns the number of sources. After an
     /// error, the previous configuration stays active.
     fn take(&self, fetched: &mut AwsEnvironment) -> Result<usize, String> {
-        let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load_full());
+        let (old, tenants) = (self.live.load_full(), self.gateway.tenants.load().of_file());
         let telemetry = &self.gateway.telemetry;
         let given = StartInputs {
             role: old.loaded.settings.role,
@@ -278,6 +283,9 @@ impl Reloader {
             if short.has_errors() {
                 return Err(short.to_string());
             }
+        }
+        if let Some((api, control)) = self.api.as_ref().zip(parts.control.as_ref()) {
+            api.judge(control)?;
         }
         // This is the last step that can fail. It precedes the sources, so that a new source's events find their routes.
         if let Some(worker) = parts.worker {
@@ -305,24 +313,28 @@ impl Reloader {
             }
         }
         let count = parts.tenants.sources().count();
-        self.serve(parts.tenants);
+        self.serve(&parts.tenants);
         parts.consumers.hand_keys_to(&self.access_keys);
         self.live.store(Arc::new(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
             keys: parts.keys,
         }));
+        if let Some((api, control)) = self.api.as_ref().zip(parts.control) {
+            api.configure(self.live.load_full(), control);
+        }
         Ok(count)
     }
 
-    /// Replaces the gateway's sources with `tenants`.
-    fn serve(&self, tenants: Tenants) {
+    /// Replaces the sources of the configuration file.
+    fn serve(&self, file: &Tenants) {
         let gateway = &self.gateway;
+        file.follow(&gateway.tenants.load());
+        gateway.tenants.rcu(|tenants| tenants.with_file(file));
+        let all = gateway.tenants.load();
         gateway
             .telemetry
-            .sources(tenants.unavailable(), tenants.forgeable());
-        tenants.follow(&gateway.tenants.load());
-        gateway.tenants.store(Arc::new(tenants));
+            .sources(all.unavailable(), all.forgeable());
     }
 }
 
@@ -338,49 +350,5 @@ fn log_rotated_files(settings: &Settings, now: &WatchedFiles, before: &WatchedFi
     }
     if settings.access_keys().any(is_rotated) {
         tracing::info!(target: target::RELOAD, "[queue.listen] now uses a new secret");
-    }
-}
-
-/// Creates the thread pool that compiles plugins during a reload. Returns `None` if the threads cannot be started.
-///
-/// Compilation must not delay deliveries, so the pool uses all cores but one and runs at a low priority. A plugin of
-/// 100 KB takes about 0.1 s of CPU time, and a plugin that includes a language runtime takes tens of seconds.
-fn compilers() -> Option<rayon::ThreadPool> {
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let built = rayon::ThreadPoolBuilder::new()
-        .num_threads(of_cores(cores))
-        .thread_name(|n| format!("compile-{n}"))
-        // On Linux, `nice` affects only the calling thread.
-        .start_handler(|_| {
-            let _ = rustix::process::nice(GIVES_WAY);
-        })
-        .build();
-    built.ok()
-}
-
-/// The niceness of compiler threads. At this value, a thread gets about a tenth of a contended core.
-const GIVES_WAY: i32 = 10;
-
-fn of_cores(cores: usize) -> usize {
-    cores.saturating_sub(1).max(1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn compiling_leaves_a_core_to_deliveries_and_gives_way_on_the_others() {
-        assert_eq!([1, 2, 3, 8].map(of_cores), [1, 1, 2, 7]);
-        let own = rustix::process::getpriority_process(None).unwrap();
-        let compilers = compilers().unwrap();
-        let (threads, niceness) = compilers.install(|| {
-            let niceness = rustix::process::getpriority_process(None).unwrap();
-            (rayon::current_num_threads(), niceness)
-        });
-        let cores = std::thread::available_parallelism().unwrap().get();
-        assert_eq!(threads, of_cores(cores));
-        assert_eq!(niceness, (own + GIVES_WAY).min(19));
-        assert_eq!(rustix::process::getpriority_process(None).unwrap(), own);
     }
 }

@@ -6,16 +6,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
+use hookgate_net::address::connectable;
 use hookgate_process::admin::AdminAccess;
 use hookgate_process::signals::StopSignals;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
 use super::{Addresses, Service, ServiceError, backlog_limit, process_limits};
-use crate::config::Role;
+use crate::config::{Role, Settings};
 use crate::http::admin::AdminHandler;
 use crate::http::admin::backup::BackupEndpoint;
 use crate::http::{self, Ingress};
@@ -24,6 +27,9 @@ use crate::telemetry::target;
 /// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
 /// unsettled after that is safe to abandon.
 const DRAIN: Duration = Duration::from_secs(30);
+
+/// The maximum number of connections to the management API. Its clients must not use up the file descriptors.
+const API_CONNECTIONS: usize = 256;
 
 impl Service {
     pub(super) async fn serve_all(
@@ -49,6 +55,7 @@ impl Service {
         let consumed = self.gateway.backend.consumed();
         let consumers = consumers.open(consumed, clock, telemetry).await;
         let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
+        let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
         let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
         let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
         self.worker.start(
@@ -61,6 +68,7 @@ impl Service {
             admin: at(&admin),
             is_tls: self.tls.is_some(),
             queue: consumers.as_ref().map(consumers::BoundListener::url),
+            api: api.as_ref().map(|api| url(api, self.api_tls.is_some())),
         });
         let reload = tokio::spawn(Arc::clone(&self.reload).watch(hangup));
         let mut limits = settings.http.clone();
@@ -68,7 +76,7 @@ impl Service {
         let of_queue = limits.clone();
         let consumers = consumers.map(|opened| opened.serve(of_queue, Arc::clone(telemetry)));
         let served = self
-            .serve_on((ingress, admin), limits, access, signals)
+            .serve_on((ingress, admin, api), limits, access, signals)
             .await;
         reload.abort();
         // After a second signal, exit without waiting for consumers.
@@ -79,9 +87,65 @@ impl Service {
         served
     }
 
+    /// Opens the management API's listener, if the API is on and this process is a gateway.
+    async fn listen_for_api(
+        &self,
+        settings: &Settings,
+        ingress: Option<&TcpListener>,
+    ) -> Result<Option<TcpListener>, ServiceError> {
+        let (Some(api), Some(of_api), Some(ingress)) = (&self.api, &settings.api, ingress) else {
+            return Ok(None);
+        };
+        api.listens_at(url(ingress, self.tls.is_some()));
+        let listener = http::listen(of_api.listen, "api.listen").await;
+        listener
+            .map(Some)
+            .map_err(|error| ServiceError::because(&error))
+    }
+
+    /// Serves the management API until `stopped` is closed.
+    fn serve_api(
+        &self,
+        listener: Option<TcpListener>,
+        limits: &http::ConnectionLimits,
+        stopped: watch::Receiver<()>,
+    ) -> Option<JoinHandle<()>> {
+        let (listener, handler) = (listener?, Arc::clone(&self.api.as_ref()?.handler));
+        let limits = http::ConnectionLimits {
+            max_connections: API_CONNECTIONS,
+            ..limits.clone()
+        };
+        let telemetry = Arc::clone(&self.gateway.telemetry);
+        Some(tokio::spawn(http::serve(
+            listener,
+            self.api_tls.clone(),
+            handler,
+            limits,
+            telemetry,
+            closed(stopped),
+        )))
+    }
+
+    /// Runs the periodic tasks until a signal arrives or the worker fails.
+    async fn run_until_stopped(
+        &self,
+        monitor: &Monitor,
+        signals: &mut StopSignals,
+    ) -> Result<(), ServiceError> {
+        tokio::select! {
+            () = signals.next() => Ok(()),
+            () = monitor.watch() => Ok(()),
+            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.backlog_counts) => Ok(()),
+            () = self.gateway.telemetry.sum_up() => Ok(()),
+            Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
+            // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
+            () = self.worker.ended() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
+        }
+    }
+
     async fn serve_on(
         &self,
-        (ingress, admin): (Option<TcpListener>, TcpListener),
+        (ingress, admin, api): (Option<TcpListener>, TcpListener, Option<TcpListener>),
         limits: http::ConnectionLimits,
         access: AdminAccess,
         mut signals: StopSignals,
@@ -98,11 +162,15 @@ impl Service {
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());
         let (stop_admin, admin_stopped) = watch::channel(());
+        let api = self.serve_api(api, &limits, ingress_stopped.clone());
+        let follower = self.api.as_ref().map(|api| api.follower.clone());
         let deliveries = ingress.map(|ingress| {
             tokio::spawn(http::serve(
                 ingress,
                 self.tls.clone(),
-                Arc::new(Ingress::new(Arc::clone(&self.gateway), limits.clone())),
+                Arc::new(
+                    Ingress::new(Arc::clone(&self.gateway), limits.clone()).with_follower(follower),
+                ),
                 limits.clone(),
                 telemetry(),
                 closed(ingress_stopped),
@@ -123,14 +191,7 @@ impl Service {
             telemetry(),
             closed(admin_stopped),
         ));
-        let ended = tokio::select! {
-            () = signals.next() => Ok(()),
-            () = monitor.watch() => Ok(()),
-            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.backlog_counts) => Ok(()),
-            () = self.gateway.telemetry.sum_up() => Ok(()),
-            // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
-            () = self.worker.ended() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
-        };
+        let ended = self.run_until_stopped(&monitor, &mut signals).await;
         tracing::info!(
             target: target::SERVE,
             delay = ?settings.drain_delay,
@@ -141,8 +202,8 @@ impl Service {
         let drained = async {
             tokio::time::sleep(settings.drain_delay).await;
             drop(stop_ingress);
-            if let Some(deliveries) = deliveries {
-                let _ = deliveries.await;
+            for listener in deliveries.into_iter().chain(api) {
+                let _ = listener.await;
             }
             let is_settled = self.gateway.drain(DRAIN).await;
             self.worker.stop().await;
@@ -169,6 +230,14 @@ fn at(listener: &TcpListener) -> String {
     listener
         .local_addr()
         .map_or_else(|_| "?".into(), |address| address.to_string())
+}
+
+/// Returns the URL at which a client on this machine reaches a listener.
+fn url(listener: &TcpListener, is_tls: bool) -> String {
+    let address = listener
+        .local_addr()
+        .map_or_else(|_| "?".into(), |address| connectable(address).to_string());
+    format!("{}://{address}", if is_tls { "https" } else { "http" })
 }
 
 /// Resolves when the channel's sender has been dropped.

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hookgate_consumer::hosted::WorkerPlan;
+use hookgate_control::ControlSettings;
 use hookgate_plugin_host::keys::KeyCache;
 use hookgate_plugin_host::{Sandbox, SandboxError};
 use hookgate_process::admin::AdminToken;
@@ -34,6 +35,8 @@ pub(super) enum StartStage {
     AdminToken,
     /// Reads the access keys and the certificate of the consumers' listener.
     Consumers,
+    /// Reads the keys, the token and the certificate of the management API.
+    Api,
     /// Loads the plugin files.
     Plugins,
     /// Creates the cache of verification keys that are fetched from URLs.
@@ -105,6 +108,10 @@ pub(super) struct GatewayParts {
     pub admin_token: Option<AdminToken>,
     /// The settings of the consumers' listener, which is not open yet.
     pub consumers: ConsumerListenerConfig,
+    /// The settings of the control store, if the management API is on.
+    pub control: Option<ControlSettings>,
+    /// The TLS acceptor of the management API's listener.
+    pub api_tls: Option<TlsAcceptor>,
     /// The sandbox that compiles and runs plugins.
     pub sandbox: Arc<Sandbox>,
     /// The loaded plugins.
@@ -140,6 +147,8 @@ pub(super) fn assemble<P: ProblemPolicy>(
     policy.judge(StartStage::AdminToken, found)?;
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
     policy.judge(StartStage::Consumers, found)?;
+    let (api_tls, found) = loaded.api_tls();
+    policy.judge(StartStage::Api, found)?;
     let (sandbox, fixed) = if let Some((sandbox, live)) = given.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
         (Arc::clone(sandbox), fixed)
@@ -148,6 +157,8 @@ pub(super) fn assemble<P: ProblemPolicy>(
         let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
         (Arc::new(sandbox), Vec::new())
     };
+    let (control, found) = loaded.control(fetched);
+    policy.judge(StartStage::Api, found)?;
     let (registry, found) = match given.running {
         Some((_, live)) => loaded.plugins_after(&sandbox, &live.registry),
         None => loaded.plugins(&sandbox),
@@ -179,6 +190,8 @@ pub(super) fn assemble<P: ProblemPolicy>(
         tls,
         admin_token,
         consumers,
+        control,
+        api_tls,
         sandbox,
         registry,
         keys,

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use hookgate_consumer::hosted::{RemoteQueues, WorkerInstance, WorkerPlan};
+use hookgate_control::Follower;
 use hookgate_history::Recorder;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +29,8 @@ pub(super) struct WorkerHost {
     remote: OnceLock<RemoteQueues>,
     embedded: Option<Arc<Embedded>>,
     history: Recorder,
+    /// Set if the management API defines tenants.
+    follower: OnceLock<Follower>,
     runtime: Handle,
     /// The admin listener's address, which is set once the process serves.
     admin: OnceLock<SocketAddr>,
@@ -44,6 +47,7 @@ impl WorkerHost {
             remote: OnceLock::new(),
             embedded,
             history,
+            follower: OnceLock::new(),
             runtime,
             admin: OnceLock::new(),
             stop: CancellationToken::new(),
@@ -79,6 +83,8 @@ impl WorkerHost {
             self.remote.get_or_init(|| queues);
         }
         if let Some(admin) = self.admin.get() {
+            // The new worker has none of the API's tenants yet.
+            self.follower.get().inspect(|follower| follower.rebuild());
             self.spawn(*admin);
         }
         Ok(())
@@ -102,6 +108,11 @@ impl WorkerHost {
         }
     }
 
+    /// Makes the worker refresh the API's tenants through `follower`. Call this before [`Self::start`].
+    pub fn follow(&self, follower: Follower) {
+        self.follower.get_or_init(|| follower);
+    }
+
     /// Starts delivering, now or as soon as a reload adds a worker. Call this before the first reload.
     pub fn start(&self, admin: SocketAddr) {
         let _ = self.admin.set(admin);
@@ -111,6 +122,12 @@ impl WorkerHost {
     }
 
     fn spawn(&self, admin: SocketAddr) {
+        if let Some((worker, follower)) = self.slot.get().zip(self.follower.get().cloned()) {
+            worker.follow_tenants(Box::new(move |tenant| {
+                let follower = follower.clone();
+                Box::pin(async move { follower.refresh(&tenant).await })
+            }));
+        }
         let (slot, remote, embedded) = (
             Arc::clone(&self.slot),
             self.remote.get().cloned(),

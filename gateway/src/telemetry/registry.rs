@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hookgate_control::ControlMetrics;
 use hookgate_history::RecorderMetrics;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -67,6 +68,7 @@ impl Default for Telemetry {
             source_steps: SourceSteps::default(),
             consumers: consumers::ConsumerMetrics::default(),
             history: RecorderMetrics::default(),
+            control: ControlMetrics::default(),
             unroutable_lines: LogLimiter::of(&lines),
             connection_lines: RejectionLimiters::of(&lines),
             key_lines: LogLimiter::of(&lines),
@@ -78,18 +80,7 @@ impl Default for Telemetry {
             Unit::Seconds,
             steps,
         );
-        let of_sources = all.source_steps.clone();
-        all.registry.register(
-            "source_steps",
-            "Number of times that each processing step ran, by source",
-            of_sources.count,
-        );
-        all.registry.register_with_unit(
-            "source_step",
-            "Total time spent in each processing step, by source",
-            Unit::Seconds,
-            of_sources.seconds,
-        );
+        all.register_source_steps();
         all.register();
         all.register_changes();
         all.register_listeners();
@@ -97,11 +88,27 @@ impl Default for Telemetry {
         all.register_limits();
         all.consumers.clone().register(&mut all.registry);
         all.history.clone().register(&mut all.registry);
+        all.control.clone().register(&mut all.registry);
         all
     }
 }
 
 impl Telemetry {
+    fn register_source_steps(&mut self) {
+        let of_sources = self.source_steps.clone();
+        self.registry.register(
+            "source_steps",
+            "Number of times that each processing step ran, by source",
+            of_sources.count,
+        );
+        self.registry.register_with_unit(
+            "source_step",
+            "Total time spent in each processing step, by source",
+            Unit::Seconds,
+            of_sources.seconds,
+        );
+    }
+
     fn register_changes(&mut self) {
         let to = &mut self.registry;
         to.register(

@@ -36,6 +36,7 @@ fn used() -> Telemetry {
     telemetry.separate_queue_depth("large", 0);
     telemetry.reloaded(true);
     telemetry.backup_ended(true);
+    telemetry.control_metrics().count_request(200);
     telemetry
 }
 

@@ -48,7 +48,7 @@ impl TenantQuota {
     }
 
     /// Continues with the state of the quota that a reload replaces, for each limit that is unchanged.
-    pub(super) fn follow(&self, before: &Self) {
+    pub fn follow(&self, before: &Self) {
         if self.limits.rate.is_some() && self.limits.rate == before.limits.rate {
             self.limiter.get_or_init(|| before.limiter().cloned());
         }

@@ -137,7 +137,7 @@ impl Shell {
     /// Replaces the default ports that `init` wrote to `file` with free ports and with the application's port.
     fn replace_ports(&self, file: &str) {
         let mut config = self.with_application(&self.read(file));
-        for usual in [":8080", ":8081", ":8090", ":9324"] {
+        for usual in [":8080", ":8081", ":8082", ":8090", ":9324"] {
             config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
         }
         self.write(file, &config);
@@ -310,6 +310,31 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
     assert!(printed.ends_with("1 of 1 key unparked\n"), "{printed}");
     let expected = ids.map(|id| format!("/acme/orders {id}"));
     assert_eq!(shell.application.called(), expected);
+    shell.stop().await;
+}
+
+#[tokio::test]
+async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application() {
+    let mut shell = Shell::new().await;
+    shell.follow(&QUICK_START[..2]).await;
+    let gateway = shell.gateway.as_ref().expect("a gateway");
+    let script = blocks(
+        include_str!("../../../docs/guides/onboard-a-tenant.md"),
+        "sh",
+    )
+    .concat()
+    .replace("127.0.0.1:8080", &gateway.ingress.to_string())
+    .replace("127.0.0.1:8082", &gateway.api.expect("the API").to_string());
+    shell.write("onboard.sh", &shell.with_application(&script));
+    let output = shell
+        .command("bash -eu onboard.sh")
+        .env("NO_PROXY", "*")
+        .output()
+        .await
+        .expect("bash runs");
+    assert!(output.status.success(), "{output:?}");
+    until("the event arrives", async || shell.application.calls() > 0).await;
+    shell.assert_one_event_from("globex/github");
     shell.stop().await;
 }
 

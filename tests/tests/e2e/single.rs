@@ -5,6 +5,7 @@
     reason = "what helps a test fails as loudly as the test"
 )]
 
+mod api;
 mod commands;
 mod first_run;
 mod history;

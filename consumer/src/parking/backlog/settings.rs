@@ -65,6 +65,19 @@ impl BacklogSettings {
         self.pauses.get(destination).copied().unwrap_or_default()
     }
 
+    /// Returns the paused destinations of a tenant.
+    pub fn paused_of(&self, tenant: &str) -> Vec<String> {
+        let is_owned = |name: &str| {
+            name.split_once('/')
+                .is_some_and(|(owner, _)| owner == tenant)
+        };
+        let paused = self
+            .pauses
+            .iter()
+            .filter(|(name, pause)| pause.since.is_some() && is_owned(name));
+        paused.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Pauses or resumes a destination, in the store and in this copy of its settings.
     pub async fn set_paused(
         &mut self,

@@ -32,7 +32,7 @@ pub struct KeyFilter {
 /// Parses a timestamp, a date or an age into milliseconds since the Unix epoch. The default time zone is UTC.
 pub fn parse_time(text: &str) -> Result<u64, &'static str> {
     let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    if let Ok(ago) = humantime::parse_duration(text.trim()) {
+    if let Some(ago) = hookgate_config::units::parse_duration(text.trim()) {
         return Ok(wall_ms().saturating_sub(ms(ago)));
     }
     let text = text.trim().to_ascii_uppercase().replacen(' ', "T", 1);

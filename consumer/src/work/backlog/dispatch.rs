@@ -38,6 +38,8 @@ pub(crate) enum DispatchMode {
     Attempt(Origin, PendingMessages),
     /// The event is added without an attempt.
     Add(AddReason),
+    /// The event's tenant is paused or unknown. It is added to the backlog of this name, from which it is routed later.
+    Held(String),
     /// The destinations are left to the caller.
     ExistingOnly,
 }
@@ -142,10 +144,21 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             Ok(received) => received,
             Err(error) => return Ok(Err(unattempted(error.to_string()))),
         };
-        let Some(selected) = routing.route(&received) else {
+        let selected = match mode {
+            DispatchMode::Held(backlog) => Some(
+                lookup
+                    .done
+                    .iter()
+                    .chain([backlog])
+                    .map(String::as_str)
+                    .collect(),
+            ),
+            _ => routing.route(&received),
+        };
+        let Some(selected) = selected else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
         };
-        if !lookup.done.is_empty() {
+        if !lookup.done.is_empty() && !matches!(mode, DispatchMode::Held(_)) {
             let write =
                 || self.record_unreached(event.group(), received.kind, &selected, &lookup.done);
             Box::pin(self.work.insist(event.group(), &**hold, write)).await?;

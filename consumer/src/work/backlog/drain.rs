@@ -17,6 +17,7 @@ use crate::failpoint;
 use crate::parking::backlog::key::{KeyBacklog, Release};
 use crate::parking::backlog::record::{BacklogId, BacklogState, KeyRecord, PlacedEntry};
 use crate::parking::{FailureRecord, Parking, ParkingError};
+use crate::routing::tenant::{TenantMode, held_backlog};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered, removal_message};
 use crate::work::delivery::{NO_ROUTE, unattempted};
 use crate::work::rate::RateSchedule;
@@ -27,6 +28,9 @@ const TIME_SLICE: Duration = Duration::from_secs(1);
 
 /// How long a key that another task has leased keeps its place.
 const LEASED_DELAY: Duration = Duration::from_millis(100);
+
+/// How long an entry waits before its tenant is checked again.
+const TENANT_DELAY: Duration = Duration::from_secs(10);
 
 /// The number of interruptions after which an entry is not attempted together with other such entries.
 const SUSPECT: u32 = 2;
@@ -180,9 +184,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             (_, Some(failed)) if record.is_waiting() => return park(failed.clone()).await,
             (Ok(received), _) => received,
         };
+        if let Some(result) = self.result_for_tenant(entry, name, lease).await {
+            return Ok(result);
+        }
         let routing = self.work.routing.load_full();
         let active = routing.get(name);
-        if active.is_none() && record.is_waiting() {
+        if active.is_none() && record.is_waiting() && name != held_backlog(received.tenant) {
             let latest = history.map_or_else(
                 || unattempted(String::new()),
                 |history| history.latest.clone(),
@@ -237,6 +244,25 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             Err(Undelivered::Failed(failed)) => park(failed).await,
             result => Ok(result.into()),
         }
+    }
+
+    /// Returns the result for an entry whose tenant is paused, deleted or unknown.
+    async fn result_for_tenant(
+        &self,
+        entry: &PlacedEntry,
+        name: &str,
+        lease: &EntryLease<'_>,
+    ) -> Option<EntryResult> {
+        let result = match self.work.tenant_mode(&entry.entry.event, Some(name)).await {
+            Some(TenantMode::Deliver) => return None,
+            Some(TenantMode::Discard) => EntryResult::Dropped,
+            Some(TenantMode::Hold) | None => EntryResult::Kept(Release::Later(TENANT_DELAY, None)),
+        };
+        Some(if lease.lasts().await {
+            result
+        } else {
+            EntryResult::Kept(Release::Unchanged)
+        })
     }
 
     /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.

@@ -226,6 +226,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             at: started,
         };
         loop {
+            while self.work.is_owner_held(name) {
+                sleep(REST).await;
+            }
             let max_keys = self.max_keys(name);
             while lock(&drain.running).len() < max_keys {
                 if due.at.elapsed() > PAGE_LIFETIME && !due.keys.is_empty() {

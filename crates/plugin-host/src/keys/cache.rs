@@ -1,6 +1,7 @@
 //! The cache of fetched documents, with limits for each source.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -14,6 +15,9 @@ use super::host::HostPattern;
 use super::{DocumentKey, DocumentKind, FetchObserver, KeyDocument, KeyLookupError};
 use crate::crypto::certificate::Certificate;
 use crate::crypto::jwk::KeySet;
+
+/// The number of sources below which no cache is removed.
+const MIN_LANES: usize = 64;
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::keys";
@@ -143,6 +147,7 @@ pub struct KeyCache {
     observer: Arc<dyn FetchObserver>,
     /// One cache per source. The caches survive configuration reloads.
     lanes: DashMap<String, Arc<SourceCache>>,
+    prune_at: AtomicUsize,
 }
 
 impl KeyCache {
@@ -159,10 +164,17 @@ impl KeyCache {
             clock,
             observer,
             lanes: DashMap::new(),
+            prune_at: AtomicUsize::new(MIN_LANES),
         })
     }
 
     pub(super) fn lane(&self, source: &str) -> Arc<SourceCache> {
+        // The caches of sources that no longer exist are removed each time the number of caches has doubled.
+        if !self.lanes.contains_key(source) && self.lanes.len() >= self.prune_at.load(Relaxed) {
+            self.lanes.retain(|_, lane| Arc::strong_count(lane) > 1);
+            self.prune_at
+                .store(MIN_LANES.max(2 * self.lanes.len()), Relaxed);
+        }
         Arc::clone(&self.lanes.entry(source.to_owned()).or_default())
     }
 

@@ -11,6 +11,11 @@ use toml::Value;
 use super::InitCommand;
 
 const COMMON: &str = include_str!("hookgate.toml.txt");
+const API: &str = include_str!("api.toml.txt");
+const WITHOUT_WORKER: &str = "\
+# Leaves the events in the queue. To have `hookgate serve` deliver them instead, remove this line and [queue.listen].
+destinations = false
+";
 const CONSUMERS: &str = include_str!("consumers.toml.txt");
 const DESTINATION: &str = include_str!("destination.toml.txt");
 
@@ -40,7 +45,13 @@ impl Template<'_> {
 
     pub fn text(&self) -> String {
         let Some(url) = self.init.to.as_deref().map(str::trim) else {
-            return [COMMON, CONSUMERS, &self.source()].join("\n");
+            return [
+                COMMON,
+                &[API, WITHOUT_WORKER].concat(),
+                CONSUMERS,
+                &self.source(),
+            ]
+            .join("\n");
         };
         // The URL is inserted last, because it may contain one of the other placeholders.
         let destination = DESTINATION
@@ -48,7 +59,7 @@ impl Template<'_> {
             .replace("{provider}", &self.manifest.name)
             .replace("{allow_private}", &is_private(url).to_string())
             .replace("{url}", &Value::from(url).to_string());
-        [COMMON, &self.source(), &destination].join("\n")
+        [COMMON, API, &self.source(), &destination].join("\n")
     }
 
     fn source(&self) -> String {

@@ -75,6 +75,7 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
         is_body_signed: true,
         hidden_parameters: &[],
         tokens: &[],
+        tenant_version: None,
     }
 }
 

@@ -82,22 +82,33 @@ impl<B: Backend> Ingress<B> {
 
     /// Logs and records a request whose path matches no source.
     #[cold]
-    pub(super) fn refuse_unroutable(&self, request: http::Request<Incoming>, delivery: Uuid) {
+    pub(super) fn refuse_unroutable(
+        &self,
+        request: http::Request<Incoming>,
+        delivery: Uuid,
+        outcome: &Outcome,
+    ) {
         let (head, body) = request.into_parts();
         let near = self.near(head.uri.path());
+        let (reason, status) = match outcome {
+            Outcome::UnknownSource => ("no such source", 404),
+            _ => (
+                "the source is unknown, and the control store cannot be read",
+                503,
+            ),
+        };
         if let Some(line) = self.gateway.telemetry.unroutable() {
             let (path, left_out) = (shown_path(head.uri.path()), line.left_out);
-            tracing::info!(target: INGRESS, %delivery, path, near, left_out, "no such source: refused with 404");
+            tracing::info!(target: INGRESS, %delivery, path, near, left_out, "{reason}: refused with {status}");
         }
         let clues = RejectHints {
             near,
             ..RejectHints::default()
         };
-        let cause = RejectCause::explained("unknown-source", "no such source", Some(clues));
+        let cause = RejectCause::explained("unknown-source", reason, Some(clues));
         let request = RedactedRequest::unread(&head, body.size_hint().exact(), None);
         let arrival = (delivery, self.gateway.clock.wall_ms());
-        let reject =
-            RejectedDelivery::new(arrival, None, &Outcome::UnknownSource, cause, Some(request));
+        let reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
         self.gateway.rejects.keep(reject);
     }
 

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::Reloader;
+use crate::config::api::ApiSettings;
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::s3_cache::LastGoodCopy;
 use crate::config::secret::SecretRef;
@@ -99,6 +100,24 @@ impl AwsRefresher {
         if settings.worker.history_secrets.iter().any(is_changed) {
             history::configure(&to.gateway.history, &live.loaded, &self.fetched);
         }
+        if let Some(api) = &to.api
+            && settings
+                .api
+                .iter()
+                .flat_map(ApiSettings::secrets)
+                .any(is_changed)
+        {
+            let (control, found) = live.loaded.control(&self.fetched);
+            let control = control
+                .ok_or_else(|| found.to_string())
+                .and_then(|control| api.judge(&control).map(|()| control));
+            self.takes(
+                "[api]".into(),
+                control
+                    .map(|control| api.configure(Arc::clone(&live), control))
+                    .err(),
+            );
+        }
         for at in settings.fixed_secrets().filter(|at| is_changed(at)) {
             tracing::warn!(target: target::RELOAD, "the new value of {at} takes effect at the next start");
         }
@@ -114,7 +133,7 @@ impl AwsRefresher {
         if users.is_empty() {
             return;
         }
-        let (telemetry, before) = (&to.gateway.telemetry, to.gateway.tenants.load_full());
+        let (telemetry, before) = (&to.gateway.telemetry, to.gateway.tenants.load().of_file());
         let (loaded, keys) = (&live.loaded, live.keys.as_ref());
         let (renewed, _) = loaded.tenants(&live.registry, &self.fetched, telemetry, keys);
         let choose = |old: &Arc<Source>| {
@@ -126,7 +145,7 @@ impl AwsRefresher {
             });
             Arc::clone(new.unwrap_or(old))
         };
-        to.serve(before.sources().map(choose).collect::<Tenants>());
+        to.serve(&before.sources().map(choose).collect::<Tenants>());
     }
 
     /// Rebuilds the destinations. The worker keeps each one that is unchanged, or whose new secret is unusable.

@@ -327,6 +327,7 @@ fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> Arc<S
     Arc::new(Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
+        tenant_version: None,
         tenant,
         name,
         state: Ok(ReadySource {

@@ -72,7 +72,13 @@ async fn secrets_are_fresh_for_their_owner_alone_and_never_printed() {
         let at = directory.path();
         let text = said(at, &["init"]).await + &worker_said(at, &["init"]).await;
         let text = text + &read(at, "hookgate.toml") + &read(at, "worker.toml");
-        for name in ["github.key", "worker.key", "app.key"] {
+        for name in [
+            "github.key",
+            "worker.key",
+            "app.key",
+            "admin.key",
+            "encryption.key",
+        ] {
             let mode = fs::metadata(at.join(name)).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{name}");
             let secret = read(at, name).trim_end().to_owned();
@@ -177,7 +183,7 @@ async fn the_only_source_need_not_be_named_and_a_folder_of_plugins_may_come_late
     let at = directory.path();
     said(at, &["init"]).await;
     let mut config = read(at, "hookgate.toml");
-    for usual in [":8080", ":8081", ":9324"] {
+    for usual in [":8080", ":8081", ":8082", ":9324"] {
         config = config.replace(&format!("{usual}\""), &format!(":{}\"", port()));
     }
     fs::write(at.join("hookgate.toml"), &config).unwrap();

@@ -30,7 +30,7 @@ async fn init_names_the_url_and_the_secret_and_its_route_belongs_to_the_tenant()
     }
     assert!(!at.join("worker.key").exists());
     let mut text = fs::read_to_string(at.join("hookgate.toml")).unwrap();
-    for port in [":8080\"", ":8081\""] {
+    for port in [":8080\"", ":8081\"", ":8082\""] {
         text = text.replace(port, &format!(":{}\"", world::port()));
     }
     text = text.replace("\"compiled\"", &format!("{:?}", world::PLUGIN_CACHE));

@@ -1,0 +1,53 @@
+//! Builds the destinations and routes of a tenant that the management API defines, with the code that builds a file's.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use hookgate_config::problem::Problem;
+use hookgate_config::secret::Environment;
+
+use super::coverage::{self, RoutedSource};
+use super::file::{File, Retry, Tenant};
+use super::loader::SecretSource;
+use super::sections::WorkerSections;
+use super::{destinations, routes};
+use crate::destination::ConfiguredDestination;
+use crate::route::RouteIndex;
+use crate::routing::{ActiveDestination, activate};
+
+/// The destinations and routes of one tenant. Creating a plan opens no connection.
+pub struct TenantPlan {
+    pub(crate) destinations: HashMap<String, Arc<ActiveDestination<ConfiguredDestination>>>,
+    pub(crate) routes: RouteIndex,
+}
+
+impl WorkerSections {
+    /// Builds a tenant that is not in the file. It uses the file's retry policy, and its routes may name global
+    /// destinations. If there are `sources`, the problems include those of how they are routed.
+    pub fn tenant_plan(
+        &self,
+        (name, tenant): (&str, Tenant),
+        sources: &[RoutedSource<'_>],
+        environment: &dyn Environment,
+    ) -> (TenantPlan, Vec<Problem>) {
+        let own = File {
+            retry: Retry { ..self.file.retry },
+            tenants: [(name.to_owned(), tenant)].into(),
+            ..File::default()
+        };
+        let mut loader = self.loader(SecretSource::Given(environment));
+        let (destinations, declarations) = destinations::read(&own, &mut loader);
+        let routes = routes::read_beside(&own, &self.file, &mut loader);
+        let mut problems = loader.into_problems();
+        if !sources.is_empty() && self.delivers() {
+            let mut all = routes::global(&self.file, &mut self.loader(SecretSource::Skip));
+            all.extend(routes.iter().cloned());
+            problems.extend(coverage::check(&own, all, sources));
+        }
+        let plan = TenantPlan {
+            destinations: activate(destinations, declarations),
+            routes: RouteIndex::new(routes.into_iter().map(|(_, route)| route).collect()),
+        };
+        (plan, problems)
+    }
+}

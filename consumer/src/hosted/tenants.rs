@@ -1,0 +1,73 @@
+//! Applies the tenants of the management API to a running worker, and removes the stored events of deleted ones.
+
+use crate::clock::wall_ms;
+use crate::config::tenant::TenantPlan;
+use crate::parking::ParkingError;
+use crate::parking::backlog::settings::BacklogSettings;
+use crate::parking::command::{Command, CommandKind, KeyFilter};
+use crate::routing::tenant::{TenantMode, TenantRouting};
+use crate::work::tenants::TenantRefresh;
+use crate::worker::instance::WorkerInstance;
+
+impl WorkerInstance {
+    /// Sets the function with which the worker asks for a tenant's current settings. Call this before the worker runs.
+    pub fn follow_tenants(&self, refresh: TenantRefresh) {
+        self.work.refresh.get_or_init(|| refresh);
+    }
+
+    /// Replaces a tenant. `version` is the version of the control store in which it last changed.
+    pub fn set_tenant(&self, name: &str, plan: TenantPlan, mode: TenantMode, version: u64) {
+        let (
+            TenantPlan {
+                destinations,
+                routes,
+            },
+            _changing,
+        ) = (plan, self.lock_routing());
+        self.work.replace_tenant(
+            name,
+            Some(TenantRouting {
+                version,
+                mode,
+                destinations,
+                routes,
+            }),
+        );
+    }
+
+    /// Forgets a tenant, so that only the file's routes apply to its events.
+    pub fn remove_tenant(&self, name: &str) {
+        let _changing = self.lock_routing();
+        self.work.replace_tenant(name, None);
+    }
+
+    /// Drops a deleted tenant's parked events, and ends the pauses of its destinations. Returns whether the parking store
+    /// had nothing left of the tenant. Its backlogs drain by themselves.
+    pub async fn purge_tenant(&self, name: &str) -> Result<bool, ParkingError> {
+        let (parking, now) = (&*self.work.parking, wall_ms());
+        let store = parking.backlog_store();
+        // The backlog is read first, because an entry may be parked meanwhile.
+        let overview = store.overview().await?;
+        let is_drained = overview
+            .totals
+            .iter()
+            .all(|((_, tenant), events)| tenant != name || *events == 0);
+        let mut settings = BacklogSettings::of(&overview)?;
+        for destination in settings.paused_of(name) {
+            settings
+                .set_paused(&*store, &destination, false, now)
+                .await?;
+        }
+        let command = Command {
+            what: CommandKind::Drop,
+            which: KeyFilter {
+                source: Some(format!("{name}/*")),
+                ..KeyFilter::default()
+            },
+            who: "hookgate".into(),
+            reason: "the tenant was deleted".into(),
+            ..Command::default()
+        };
+        Ok(!command.run(parking, now).await?.changed && is_drained)
+    }
+}

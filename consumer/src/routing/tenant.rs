@@ -1,0 +1,33 @@
+//! The destinations and routes of a tenant that the management API defines. They change without a reload.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::ActiveDestination;
+use crate::route::RouteIndex;
+
+/// What a worker does with a tenant's events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TenantMode {
+    /// The events are delivered.
+    Deliver,
+    /// The events wait, because the tenant is paused or disabled.
+    Hold,
+    /// The events are dropped, because the tenant has been deleted.
+    Discard,
+}
+
+pub(crate) struct TenantRouting<D> {
+    /// The version of the control store in which the tenant last changed.
+    pub version: u64,
+    pub mode: TenantMode,
+    /// The destinations by their full names, `TENANT/NAME`.
+    pub destinations: HashMap<String, Arc<ActiveDestination<D>>>,
+    pub routes: RouteIndex,
+}
+
+/// Returns the name of the backlog in which a tenant's events wait while the tenant is paused, or a worker does not know
+/// their routes. No destination of a tenant can have this name.
+pub(crate) fn held_backlog(tenant: &str) -> String {
+    format!("{tenant}/(held)")
+}

@@ -1,0 +1,120 @@
+//! Decides whether this worker may route an event of a tenant that the management API defines.
+//!
+//! A gateway may know a tenant's settings before this worker does. The worker therefore refreshes its copy if the event was
+//! accepted with a later version, or if the copy would make it park the event. If it cannot, or the tenant is paused, the
+//! event moves to the tenant's [`held_backlog`], from which it is routed later like an event whose routes have changed.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use hookgate_message::tenant_version;
+use tokio::time::sleep;
+
+use super::backlog::dispatch::DispatchMode;
+use super::{Processor, WorkError, WorkLease};
+use crate::broker::REST;
+use crate::destination::Deliver;
+use crate::event::Event;
+use crate::parking::backlog::store::KeyLookup;
+use crate::parking::{Parking, is_finished};
+use crate::routing::tenant::{TenantMode, TenantRouting, held_backlog};
+
+/// Applies the current settings of the named tenant. The result is `false` if they cannot be read.
+pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
+
+/// Returns the names of an event's tenant and source.
+fn source_of(event: &Event) -> (&str, &str) {
+    event
+        .source()
+        .trim_start_matches('/')
+        .split_once('/')
+        .unwrap_or_default()
+}
+
+/// Returns whether an event with this progress has been added to its tenant's backlog, which stands for all destinations.
+pub(crate) fn has_been_held(event: &Event, done: &[String]) -> bool {
+    !done.is_empty() && done.contains(&held_backlog(source_of(event).0))
+}
+
+pub(crate) fn is_held<D>(tenant: Option<&TenantRouting<D>>) -> bool {
+    tenant.is_some_and(|tenant| tenant.mode == TenantMode::Hold)
+}
+
+impl<D: Deliver, P: Parking> Processor<D, P> {
+    /// Returns what to do with an event, or `None` if its tenant's current settings are unknown. `backlog` is the
+    /// destination in whose backlog the event is.
+    pub(crate) async fn tenant_mode(
+        &self,
+        event: &Event,
+        backlog: Option<&str>,
+    ) -> Option<TenantMode> {
+        let Some(refresh) = self.refresh.get() else {
+            return Some(TenantMode::Deliver);
+        };
+        let ((tenant, source), version) = (source_of(event), tenant_version(&event.message));
+        let is_doubtful = version.is_some_and(|version| {
+            let routing = self.routing.load();
+            let is_unknown = |name| routing.get(name).is_none() && name != held_backlog(tenant);
+            let would_park = || {
+                routing.route_of(tenant, source, event.kind()).is_none()
+                    || backlog.is_some_and(is_unknown)
+            };
+            routing.tenant(tenant).is_none_or(|known| {
+                known.version < version || (known.mode == TenantMode::Deliver && would_park())
+            })
+        });
+        if is_doubtful && !refresh(tenant.to_owned()).await {
+            return None;
+        }
+        Some(
+            match self.routing.load().tenant(tenant).map(|known| known.mode) {
+                // Without a version, the event belongs to a tenant of the file that has the name of a deleted one.
+                Some(TenantMode::Discard) if version.is_none() => TenantMode::Deliver,
+                mode => mode.unwrap_or(TenantMode::Deliver),
+            },
+        )
+    }
+
+    /// Returns `None` if an event can be routed now. Otherwise holds or discards it, and returns its new progress, which is
+    /// empty if it was discarded. While the backlog is off, a held event waits here.
+    pub(super) async fn hold_or_discard<H: WorkLease + Send + 'static>(
+        self: &Arc<Self>,
+        event: &Event,
+        lookup: &KeyLookup,
+        hold: &Arc<H>,
+    ) -> Result<Option<Vec<String>>, WorkError> {
+        if has_been_held(event, &lookup.done) {
+            return Ok(Some(lookup.done.clone()));
+        }
+        while !is_finished(&lookup.done) {
+            match self.tenant_mode(event, None).await {
+                Some(TenantMode::Deliver) => break,
+                Some(TenantMode::Discard) => return Ok(Some(Vec::new())),
+                Some(TenantMode::Hold) | None => {}
+            }
+            if let Some(worker) = self.backlog_worker().filter(|_| self.is_backlog_enabled()) {
+                let mode = DispatchMode::Held(held_backlog(source_of(event).0));
+                let progress = Box::pin(worker.dispatch(event, lookup, &mode, hold)).await?;
+                return Ok(progress.ok().map(|progress| progress.done));
+            }
+            hold.over()
+                .run_until_cancelled(sleep(REST))
+                .await
+                .ok_or(WorkError::Stopping)?;
+        }
+        Ok(None)
+    }
+
+    /// Returns whether a destination belongs to a tenant whose events must wait.
+    pub(crate) fn is_owner_held(&self, destination: &str) -> bool {
+        is_held(self.routing.load().owner(destination))
+    }
+
+    /// Returns whether this worker has the current routes of the API's tenants.
+    pub(crate) async fn has_current_tenants(&self) -> bool {
+        match self.refresh.get() {
+            Some(refresh) => refresh(String::new()).await,
+            None => true,
+        }
+    }
+}

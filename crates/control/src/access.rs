@@ -1,0 +1,133 @@
+//! Decides who may use a route. A route without a rule is closed to everyone.
+//!
+//! The fields that a tenant token may set are listed beside their definitions, in [`crate::model`].
+
+use axum::http::Method;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::problem::{ApiError, ApiResult};
+
+/// The permissions of a token. `admin` may do anything, `viewer` may read anything, and `tenant` manages the sources,
+/// destinations and routes of one tenant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Role {
+    Admin,
+    Viewer,
+    Tenant,
+}
+
+impl Role {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Admin => "admin",
+            Self::Viewer => "viewer",
+            Self::Tenant => "tenant",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Admin, Self::Viewer, Self::Tenant]
+            .into_iter()
+            .find(|role| role.name() == name)
+    }
+}
+
+/// The token with which a request was made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub(crate) struct Actor {
+    /// The token's id, or `configuration` for `api.admin_token`.
+    pub id: String,
+    /// The token's name.
+    pub name: String,
+    pub role: Role,
+    /// The tenant of a token with the role `tenant`.
+    pub tenant: Option<String>,
+}
+
+/// The tokens that may use a route, in addition to admin tokens.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rule {
+    AnyToken,
+    ViewerOrOwner,
+    Viewer,
+    Owner,
+    AdminOnly,
+}
+
+/// `route` is the route's pattern, without `/api/v1`.
+fn rule(method: &Method, route: &str) -> Option<Rule> {
+    let method = if method == Method::HEAD {
+        "GET"
+    } else {
+        method.as_str()
+    };
+    let segments: Vec<_> = route.split('/').skip(1).collect();
+    Some(match (method, &segments[..]) {
+        ("GET", ["whoami" | "providers"] | ["providers", "{name}"]) => Rule::AnyToken,
+        ("GET", ["tenants" | "tokens" | "audit" | "encryption-keys"]) => Rule::Viewer,
+        (
+            "GET",
+            ["tenants", "{tenant}"]
+            | [
+                "tenants",
+                "{tenant}",
+                "sources" | "destinations" | "routes" | "limits",
+            ]
+            | [
+                "tenants",
+                "{tenant}",
+                "sources" | "destinations" | "routes",
+                "{name}",
+            ],
+        ) => Rule::ViewerOrOwner,
+        (
+            "PUT" | "DELETE",
+            [
+                "tenants",
+                "{tenant}",
+                "sources" | "destinations" | "routes",
+                "{name}",
+            ],
+        )
+        | (
+            "PUT",
+            [
+                "tenants",
+                "{tenant}",
+                "sources",
+                "{name}",
+                "secrets",
+                "{secret}",
+            ],
+        ) => Rule::Owner,
+        ("PUT" | "DELETE", ["tenants", "{tenant}"])
+        | ("PUT", ["tenants", "{tenant}", "limits"])
+        | ("POST", ["tokens"] | ["encryption-keys", "reencrypt"])
+        | ("DELETE", ["tokens", "{id}"]) => Rule::AdminOnly,
+        _ => return None,
+    })
+}
+
+/// Fails unless `actor` may make this request. `tenant` is the tenant in the request's path.
+pub(crate) fn authorize(
+    actor: &Actor,
+    method: &Method,
+    route: &str,
+    tenant: Option<&str>,
+) -> ApiResult<()> {
+    if actor.role == Role::Tenant && tenant.is_some() && tenant != actor.tenant.as_deref() {
+        return Err(ApiError::not_found("tenant"));
+    }
+    match (actor.role, rule(method, route)) {
+        (Role::Admin, Some(_))
+        | (_, Some(Rule::AnyToken | Rule::ViewerOrOwner))
+        | (Role::Viewer, Some(Rule::Viewer))
+        | (Role::Tenant, Some(Rule::Owner)) => Ok(()),
+        (role, _) => Err(ApiError::forbidden(
+            "",
+            format!("a token with the role `{}` may not do this", role.name()),
+        )),
+    }
+}

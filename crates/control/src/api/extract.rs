@@ -1,0 +1,194 @@
+//! Reads bodies, query parameters and preconditions. An error names its field, and never quotes a value, which may be a
+//! secret.
+
+use std::time::Duration;
+
+use axum::extract::{FromRequest, FromRequestParts, Query, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, StatusCode, header};
+use hookgate_config::document::described;
+use hookgate_config::problem::KeyPath;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_path_to_error::Segment;
+use utoipa::IntoParams;
+
+use crate::access::Actor;
+use crate::operations::call::Call;
+use crate::problem::{ApiError, ApiResult, Finding};
+
+const MAX_BODY: usize = 64 << 10;
+
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+const DEFAULT_PAGE: usize = 100;
+const MAX_PAGE: usize = 1000;
+
+/// A JSON object. An empty body counts as an empty object, and the `Content-Type` is ignored.
+pub(super) struct JsonBody<T>(pub T);
+
+impl<T: DeserializeOwned, S: Sync> FromRequest<S> for JsonBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> ApiResult<Self> {
+        let body = tokio::time::timeout(
+            BODY_TIMEOUT,
+            Limited::new(request.into_body(), MAX_BODY).collect(),
+        )
+        .await;
+        match body {
+            Ok(Ok(body)) => parse(&body.to_bytes()).map(Self),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(ApiError::new(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "the body must be at most 64 KiB",
+            )),
+            Ok(Err(_)) | Err(_) => Err(ApiError::new(
+                StatusCode::BAD_REQUEST,
+                "the body did not arrive completely",
+            )),
+        }
+    }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
+    let body = match body
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(body)
+        .trim_ascii_end()
+    {
+        [] => b"{}",
+        body if body.trim_ascii_start().starts_with(b"{") => body,
+        _ => {
+            return Err(ApiError::new(
+                StatusCode::BAD_REQUEST,
+                "the body must be a JSON object, encoded as UTF-8",
+            ));
+        }
+    };
+    let mut json = serde_json::Deserializer::from_slice(body);
+    let value = serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let path = error
+            .path()
+            .iter()
+            .fold(KeyPath::default(), |path, segment| match segment {
+                Segment::Seq { index } => path.element(*index),
+                Segment::Map { key } => path.then(key),
+                Segment::Enum { .. } | Segment::Unknown => path,
+            });
+        rejection(path, error.inner())
+    })?;
+    json.end()
+        .map_err(|error| rejection(KeyPath::default(), &error))?;
+    Ok(value)
+}
+
+fn rejection(path: KeyPath, error: &serde_json::Error) -> ApiError {
+    let text = error.to_string();
+    if !error.is_data() {
+        return ApiError::at(
+            StatusCode::BAD_REQUEST,
+            &path.to_string(),
+            format!("the body is not valid JSON: {text}"),
+        );
+    }
+    let message = text
+        .rsplit_once(" at line ")
+        .map_or(&*text, |(message, _)| message);
+    if let Some(field) = message.strip_prefix("missing field ") {
+        return ApiError::invalid(
+            &path.then(field.trim_matches('`')).to_string(),
+            "this key is required",
+        );
+    }
+    let mut finding = Finding::from(described(path, message));
+    finding.message = finding.message.replace("a table", "an object");
+    ApiError::Rejected(StatusCode::UNPROCESSABLE_ENTITY, vec![finding])
+}
+
+/// The query parameters. An unknown one is an error, so that a misspelled `dry_run` changes nothing.
+pub(super) struct QueryParameters<T>(pub T);
+
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for QueryParameters<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let query = Query::try_from_uri(&parts.uri);
+        query.map(|Query(query)| Self(query)).map_err(|error| {
+            let text = error.body_text();
+            let (field, message) = text
+                .split_once(": ")
+                .and_then(|(_, cause)| cause.split_once(": "))
+                .unwrap_or(("", &text));
+            ApiError::at(StatusCode::BAD_REQUEST, field, message)
+        })
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct DryRun {
+    /// Only validates the request, and responds as if it had made the change.
+    dry_run: Option<bool>,
+}
+
+/// Describes the headers that [`Call`] reads.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "only the OpenAPI document uses the fields")]
+pub(super) struct Preconditions {
+    /// Makes the change only if the object still has this ETag.
+    #[param(rename = "If-Match", nullable = false)]
+    if_match: Option<String>,
+    /// With `*`, makes the change only if the object does not exist.
+    #[param(rename = "If-None-Match", nullable = false)]
+    if_none_match: Option<String>,
+}
+
+impl<S: Sync> FromRequestParts<S> for Call {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> ApiResult<Self> {
+        let QueryParameters(DryRun { dry_run }) =
+            QueryParameters::from_request_parts(parts, state).await?;
+        let list = |name: HeaderName| {
+            let values = parts
+                .headers
+                .get_all(name)
+                .iter()
+                .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+            values.reduce(|list, value| format!("{list},{value}"))
+        };
+        Ok(Self {
+            if_match: list(header::IF_MATCH),
+            if_none_match: list(header::IF_NONE_MATCH),
+            actor: parts
+                .extensions
+                .remove::<Actor>()
+                .ok_or_else(|| ApiError::forbidden("", "the request was not authorized"))?,
+            is_dry_run: dry_run == Some(true),
+        })
+    }
+}
+
+/// Reads one page of a list. `read` returns up to the given number of items. Returns the items, and the cursor of the last
+/// one if more follow.
+pub(super) fn page<T>(
+    limit: Option<usize>,
+    read: impl FnOnce(usize) -> crate::error::Result<Vec<T>>,
+    cursor: impl FnOnce(&T) -> String,
+) -> ApiResult<(Vec<T>, Option<String>)> {
+    let limit = limit.unwrap_or(DEFAULT_PAGE);
+    if !(1..=MAX_PAGE).contains(&limit) {
+        return Err(ApiError::at(
+            StatusCode::BAD_REQUEST,
+            "limit",
+            format!("the value must be from 1 to {MAX_PAGE}"),
+        ));
+    }
+    let mut items = read(limit + 1)?;
+    let next = (items.len() > limit).then(|| cursor(&items[limit - 1]));
+    items.truncate(limit);
+    Ok((items, next))
+}

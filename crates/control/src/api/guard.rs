@@ -1,0 +1,96 @@
+//! Authenticates and authorizes each request before its handler runs, and before its body is read.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{MatchedPath, RawPathParams, Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::Response;
+
+use super::PREFIX;
+use super::state::ApiState;
+use crate::access::{self, Actor};
+use crate::keys::TokenDigest;
+use crate::problem::{ApiError, ApiResult};
+
+const BAD_NAME: &str =
+    "a name in the path is not valid\nhint: use at most 63 lower-case letters, digits and hyphens";
+
+/// The address from which a request has come.
+#[derive(Clone, Copy)]
+pub(super) struct Peer(pub IpAddr);
+
+fn bearer_token(headers: &HeaderMap) -> Option<TokenDigest> {
+    let (scheme, token) = headers
+        .get(header::AUTHORIZATION)?
+        .to_str()
+        .ok()?
+        .split_once(' ')?;
+    scheme
+        .eq_ignore_ascii_case("bearer")
+        .then(|| TokenDigest::of(token.trim().as_bytes()))
+}
+
+async fn authenticate(
+    state: &Arc<ApiState>,
+    token: Option<TokenDigest>,
+    peer: IpAddr,
+) -> ApiResult<Actor> {
+    let missing = "the request has no token\nhint: send the header `Authorization: Bearer TOKEN`";
+    let token = token.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, missing))?;
+    // Failed logins must not lock out the operator.
+    if let Some(actor) = state.control.configured_actor(token) {
+        return Ok(actor);
+    }
+    state.throttles.admit_login(peer, token)?;
+    let result = state.run(move |control| control.authenticate(token)).await;
+    if !result
+        .as_ref()
+        .is_err_and(|error| error.status().is_server_error())
+    {
+        state.throttles.record_login(peer, token, result.is_ok());
+    }
+    result
+}
+
+/// Each kind of object may restrict its names further.
+fn is_name(text: &str) -> bool {
+    (1..=63).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+pub(super) async fn guard(
+    State(state): State<Arc<ApiState>>,
+    Extension(Peer(peer)): Extension<Peer>,
+    route: MatchedPath,
+    names: Result<RawPathParams, RawPathParamsRejection>,
+    mut request: Request,
+    next: Next,
+) -> ApiResult<Response> {
+    let actor = authenticate(&state, bearer_token(request.headers()), peer).await?;
+    if let Some(tenant) = &actor.tenant {
+        state
+            .throttles
+            .admit_tenant(tenant, !request.method().is_safe())?;
+    }
+    let names = names
+        .ok()
+        .filter(|names| names.iter().all(|(_, name)| is_name(name)));
+    let names = names.ok_or_else(|| ApiError::new(StatusCode::BAD_REQUEST, BAD_NAME))?;
+    let tenant = names
+        .iter()
+        .find_map(|(key, name)| (key == "tenant").then_some(name));
+    access::authorize(
+        &actor,
+        request.method(),
+        route.as_str().trim_start_matches(PREFIX),
+        tenant,
+    )?;
+    request.extensions_mut().insert(actor);
+    Ok(next.run(request).await)
+}

@@ -1,0 +1,164 @@
+//! The routes for tenants and their limits.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::extract::{DryRun, JsonBody, Preconditions, QueryParameters, page};
+use super::reply;
+use super::state::ApiState;
+use crate::model::limits::Limits;
+use crate::operations::call::{Call, Outcome};
+use crate::operations::tenants::{Tenant, TenantSettings};
+use crate::problem::{ApiResult, Finding};
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new()
+        .routes(routes!(list_tenants))
+        .routes(routes!(get_tenant, put_tenant, delete_tenant))
+        .routes(routes!(get_limits, put_limits))
+}
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct TenantQuery {
+    /// The `next` of the previous page.
+    after: Option<String>,
+    /// The maximum number of items. Default 100.
+    #[param(minimum = 1, maximum = 1000)]
+    limit: Option<usize>,
+}
+
+/// One page of tenants.
+#[derive(Serialize, ToSchema)]
+struct TenantList {
+    items: Vec<Tenant>,
+    /// The value of `after` for the next page, if there is one.
+    next: Option<String>,
+}
+
+/// The limits of a tenant.
+#[derive(Serialize, ToSchema)]
+struct TenantLimits {
+    settings: Limits,
+    /// After a change: the problems that did not prevent it.
+    warnings: Vec<Finding>,
+}
+
+fn limits(outcome: Outcome<Limits>) -> Response {
+    reply::object(outcome, |outcome| TenantLimits {
+        settings: outcome.value,
+        warnings: outcome.warnings,
+    })
+}
+
+/// Lists the tenants of the API and of the configuration file, by name.
+#[utoipa::path(get, path = "/tenants", tag = "tenants", params(TenantQuery), responses((status = OK, description = "One page", body = TenantList)))]
+async fn list_tenants(
+    State(state): State<Arc<ApiState>>,
+    QueryParameters(query): QueryParameters<TenantQuery>,
+) -> ApiResult<Response> {
+    let after = query.after.unwrap_or_default();
+    let read = state.run(move |control| {
+        page(
+            query.limit,
+            |limit| control.list_tenants(&after, limit),
+            |last| last.name.clone(),
+        )
+    });
+    let (items, next) = read.await?;
+    Ok(reply::json(StatusCode::OK, &TenantList { items, next }))
+}
+
+/// Returns a tenant. After a deletion, its state shows the progress of the job.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The tenant", body = Tenant, headers(("ETag" = String)))),
+)]
+async fn get_tenant(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+) -> ApiResult<Response> {
+    let outcome = state
+        .run(move |control| control.get_tenant(&tenant))
+        .await?;
+    Ok(reply::object(outcome, |outcome| outcome.value))
+}
+
+/// Creates, pauses, disables or resumes a tenant.
+#[utoipa::path(
+    put, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions), request_body = TenantSettings,
+    responses(
+        (status = OK, description = "The tenant existed", body = Tenant, headers(("ETag" = String))),
+        (status = CREATED, description = "The tenant is new", body = Tenant, headers(("ETag" = String))),
+    ),
+)]
+async fn put_tenant(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+    call: Call,
+    JsonBody(settings): JsonBody<TenantSettings>,
+) -> ApiResult<Response> {
+    let change = state.change(call, &tenant, move |control, call, tenant| {
+        control.put_tenant(call, tenant, &settings)
+    });
+    Ok(reply::object(change.await?, |outcome| outcome.value))
+}
+
+/// Deletes a tenant, and starts a job that removes its events.
+#[utoipa::path(
+    delete, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions),
+    responses((status = ACCEPTED, description = "The job has started", body = Tenant)),
+)]
+async fn delete_tenant(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+    call: Call,
+) -> ApiResult<Response> {
+    let outcome = state
+        .change(call, &tenant, |control, call, tenant| {
+            control.delete_tenant(call, tenant)
+        })
+        .await?;
+    Ok(reply::json(StatusCode::ACCEPTED, &outcome.value))
+}
+
+/// Returns a tenant's own limits.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/limits", tag = "tenants", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The limits", body = TenantLimits, headers(("ETag" = String)))),
+)]
+async fn get_limits(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+) -> ApiResult<Response> {
+    Ok(limits(
+        state
+            .run(move |control| control.get_limits(&tenant))
+            .await?,
+    ))
+}
+
+/// Replaces a tenant's own limits.
+#[utoipa::path(
+    put, path = "/tenants/{tenant}/limits", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions), request_body = Limits,
+    responses((status = OK, description = "The limits", body = TenantLimits, headers(("ETag" = String)))),
+)]
+async fn put_limits(
+    State(state): State<Arc<ApiState>>,
+    Path(tenant): Path<String>,
+    call: Call,
+    JsonBody(settings): JsonBody<Limits>,
+) -> ApiResult<Response> {
+    let change = state.change(call, &tenant, move |control, call, tenant| {
+        control.put_limits(call, tenant, &settings)
+    });
+    Ok(limits(change.await?))
+}

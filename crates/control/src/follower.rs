@@ -1,0 +1,164 @@
+//! Keeps this process up to date with the control store, on a thread of its own.
+//!
+//! The thread checks the store's version twice per second, and sooner when someone waits for it. Only the tenants that
+//! have changed are read and built.
+
+mod replica;
+mod snapshot;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use hookgate_process::clock::SharedClock;
+use tokio::sync::oneshot;
+
+use crate::host::Host;
+use crate::metrics::ControlMetrics;
+use replica::Replica;
+
+/// The log target of this module and its submodules.
+const LOG_TARGET: &str = "hookgate_control::follower";
+
+/// The time between checks if nobody waits for one.
+const POLL: Duration = Duration::from_millis(500);
+
+/// The minimum time between the starts of two checks, so that requests for unknown sources cannot overload the store.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long a caller waits for a check.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+
+enum FollowerRequest {
+    /// Asks whether a tenant is up to date after the next check.
+    Check(String, oneshot::Sender<bool>),
+    Rebuild,
+}
+
+/// A deleted tenant. Times are milliseconds since the Unix epoch.
+#[derive(Debug, Clone)]
+pub struct Deletion {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The time at which the tenant was deleted, or at which its job finished.
+    pub updated_at: u64,
+    /// The time until which the name cannot be used again.
+    pub reserved_until: u64,
+    /// Whether any process has finished removing the tenant's data.
+    pub is_finished: bool,
+}
+
+/// The state that the thread publishes.
+#[derive(Default)]
+struct FollowerStatus {
+    is_unreachable: AtomicBool,
+    troubles: Mutex<Vec<String>>,
+    deletions: Mutex<BTreeMap<String, Deletion>>,
+}
+
+/// A handle to the thread, which ends when the last clone has been dropped.
+#[derive(Clone)]
+pub struct Follower {
+    requests: mpsc::Sender<FollowerRequest>,
+    status: Arc<FollowerStatus>,
+}
+
+impl Follower {
+    /// Applies all tenants of the store, or else those of the snapshot, and then starts the thread. This function blocks.
+    pub fn start(
+        host: Arc<dyn Host>,
+        snapshot: PathBuf,
+        clock: SharedClock,
+        metrics: ControlMetrics,
+    ) -> std::io::Result<Self> {
+        let status = Arc::<FollowerStatus>::default();
+        let mut replica = Replica::new(host, snapshot, clock, metrics, Arc::clone(&status));
+        replica.check();
+        replica.build(usize::MAX);
+        replica.save();
+        let (requests, received) = mpsc::channel();
+        let thread = std::thread::Builder::new().name("control".into());
+        thread.spawn(move || while follow(&mut replica, &received) {})?;
+        Ok(Self { requests, status })
+    }
+
+    /// Waits for a check that starts after this call. Returns whether the tenant, or its absence, is then up to date. While
+    /// the store is known to be unreachable, returns `false` at once.
+    pub async fn refresh(&self, tenant: &str) -> bool {
+        !self.status.is_unreachable.load(SeqCst) && self.check(tenant).await
+    }
+
+    /// Like [`Self::refresh`], for a caller that has just reached the store.
+    pub(crate) async fn check(&self, tenant: &str) -> bool {
+        let (answer, answered) = oneshot::channel();
+        let _ = self
+            .requests
+            .send(FollowerRequest::Check(tenant.to_owned(), answer));
+        matches!(tokio::time::timeout(MAX_WAIT, answered).await, Ok(Ok(true)))
+    }
+
+    /// Builds all tenants again, a few at a time, because the settings or plugins have changed.
+    pub fn rebuild(&self) {
+        let _ = self.requests.send(FollowerRequest::Rebuild);
+    }
+
+    /// Describes the current problems with the store, the snapshot and single tenants.
+    pub fn troubles(&self) -> Vec<String> {
+        self.status
+            .troubles
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Returns the deleted tenants whose job has not finished, or whose names are reserved at the time `now`.
+    pub fn deletions(&self, now: u64) -> Vec<Deletion> {
+        let mut deletions = self
+            .status
+            .deletions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        deletions.retain(|_, deletion| !deletion.is_finished || deletion.reserved_until > now);
+        deletions.values().cloned().collect()
+    }
+}
+
+/// Waits until a check is due, and runs it. Returns `false` if the thread must end.
+fn follow(replica: &mut Replica, requests: &Receiver<FollowerRequest>) -> bool {
+    /// The number of tenants that are rebuilt between two checks.
+    const REBUILT_AT_ONCE: usize = 50;
+    let mut waiting = Vec::new();
+    loop {
+        let interval = if waiting.is_empty() && !replica.is_rebuilding() {
+            POLL
+        } else {
+            MIN_INTERVAL
+        };
+        let wait = (replica.checked_at + interval).saturating_duration_since(Instant::now());
+        let first = match requests.recv_timeout(wait) {
+            Ok(request) => request,
+            Err(RecvTimeoutError::Timeout) => break,
+            Err(RecvTimeoutError::Disconnected) => return false,
+        };
+        // The limit keeps a flood of requests from postponing the check.
+        for request in std::iter::once(first).chain(requests.try_iter().take(100_000)) {
+            match request {
+                FollowerRequest::Check(tenant, answer) => waiting.push((tenant, answer)),
+                FollowerRequest::Rebuild => replica.invalidate_all(),
+            }
+        }
+        if wait.is_zero() {
+            break;
+        }
+    }
+    let is_checked = replica.check();
+    for (tenant, answer) in waiting {
+        let _ = answer.send(replica.ensure_built(&tenant) && is_checked);
+    }
+    replica.build(REBUILT_AT_ONCE);
+    replica.save();
+    true
+}

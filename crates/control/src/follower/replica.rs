@@ -1,0 +1,302 @@
+//! This process's copy of the tenants. It reads changes from the store, and passes them to the host.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::path::PathBuf;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, PoisonError};
+use std::time::Instant;
+
+use hookgate_process::clock::SharedClock;
+
+use super::snapshot::Snapshot;
+use super::{Deletion, FollowerStatus, LOG_TARGET};
+use crate::error::{ControlError, Result};
+use crate::host::{ControlSettings, Host, TenantChange};
+use crate::metrics::ControlMetrics;
+use crate::model::document::TenantDocument;
+use crate::model::state::TenantState;
+use crate::store::ControlStore;
+use crate::store::tenants::{Head, TenantRow};
+
+/// The maximum number of tenants that are reported individually.
+const MAX_REPORTED: usize = 10;
+
+pub(super) struct Replica {
+    host: Arc<dyn Host>,
+    settings: Arc<ControlSettings>,
+    clock: SharedClock,
+    metrics: ControlMetrics,
+    status: Arc<FollowerStatus>,
+    store: Option<ControlStore>,
+    /// The error of the last check.
+    error: Option<ControlError>,
+    pub checked_at: Instant,
+    snapshot: Snapshot,
+    rows: HashMap<String, TenantRow>,
+    head: Head,
+    /// The tenants that the host has yet to get.
+    pending: BTreeSet<String>,
+    /// The times at which tenants must be built again, because a secret expires.
+    expiries: BTreeSet<(u64, String)>,
+    /// The tenants that cannot be decrypted, with the reason. The host keeps running their previous settings.
+    unreadable: BTreeMap<String, String>,
+    /// The tenants that are ignored, because the file defines the same name.
+    shadowed: BTreeSet<String>,
+}
+
+impl Replica {
+    pub fn new(
+        host: Arc<dyn Host>,
+        snapshot: PathBuf,
+        clock: SharedClock,
+        metrics: ControlMetrics,
+        status: Arc<FollowerStatus>,
+    ) -> Self {
+        let mut replica = Self {
+            settings: host.settings(),
+            host,
+            clock,
+            metrics,
+            status,
+            store: None,
+            error: None,
+            checked_at: Instant::now(),
+            snapshot: Snapshot::new(snapshot),
+            rows: HashMap::new(),
+            head: Head::default(),
+            pending: BTreeSet::new(),
+            expiries: BTreeSet::new(),
+            unreadable: BTreeMap::new(),
+            shadowed: BTreeSet::new(),
+        };
+        if replica.needs_snapshot() {
+            for row in replica.snapshot.load() {
+                replica.replace(&row.name.clone(), Some(row));
+            }
+        }
+        replica.snapshot.unsaved.clear();
+        replica.pending = replica.rows.keys().cloned().collect();
+        replica
+    }
+
+    /// An embedded store is on this machine's disk already.
+    fn needs_snapshot(&self) -> bool {
+        self.settings.location.directory().is_none()
+    }
+
+    pub fn is_rebuilding(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Takes the host's new settings, and marks all tenants to be built again.
+    pub fn invalidate_all(&mut self) {
+        (self.settings, self.store) = (self.host.settings(), None);
+        self.pending.extend(self.rows.keys().cloned());
+    }
+
+    /// Reads and applies the changes since the last check. Returns whether the store has answered.
+    pub fn check(&mut self) -> bool {
+        self.checked_at = Instant::now();
+        self.metrics.checks.inc();
+        let (was_connected, mut changed) = (self.store.is_some(), BTreeSet::new());
+        let mut result = self.read_changes(&mut changed);
+        if result.is_err() && was_connected {
+            // Callers need not wait for the second try, which may take as long as a connection's timeout.
+            self.status.is_unreachable.store(true, SeqCst);
+            result = self.read_changes(&mut changed);
+        }
+        self.error = result.err();
+        self.status
+            .is_unreachable
+            .store(self.error.is_some(), SeqCst);
+        let now = self.clock.wall_ms();
+        while self.expiries.first().is_some_and(|(due, _)| *due <= now) {
+            changed.extend(self.expiries.pop_first().map(|(_, name)| name));
+        }
+        for name in changed {
+            self.pending.remove(&name);
+            self.apply(&name);
+        }
+        self.error.is_none()
+    }
+
+    fn read_changes(&mut self, changed: &mut BTreeSet<String>) -> Result<()> {
+        let store = self
+            .store
+            .take()
+            .map_or_else(|| ControlStore::open(&self.settings.location), Ok)?;
+        let head = store.head()?;
+        if head.version == 0 && !self.rows.is_empty() {
+            return Err(ControlError::Emptied);
+        }
+        if head != self.head {
+            let (head, rows) = store.changes(self.head.version)?;
+            self.take_rows(rows, changed);
+            if head != self.head {
+                tracing::warn!(target: LOG_TARGET, "the control store was restored or replaced: reading all tenants again");
+                let (head, rows) = store.changes(0)?;
+                let kept: HashSet<_> = rows.iter().map(|row| row.name.as_str()).collect();
+                let removed: Vec<_> = self
+                    .rows
+                    .keys()
+                    .filter(|name| !kept.contains(name.as_str()))
+                    .cloned()
+                    .collect();
+                for name in removed {
+                    self.replace(&name, None);
+                    changed.insert(name);
+                }
+                self.take_rows(rows, changed);
+                self.head = head;
+            }
+        }
+        self.store = Some(store);
+        Ok(())
+    }
+
+    fn take_rows(&mut self, rows: Vec<TenantRow>, changed: &mut BTreeSet<String>) {
+        for row in rows {
+            if self.rows.get(&row.name) != Some(&row) {
+                let name = row.name.clone();
+                self.replace(&name, Some(row));
+                changed.insert(name);
+            }
+        }
+    }
+
+    fn replace(&mut self, name: &str, row: Option<TenantRow>) {
+        let before = self.rows.remove(name);
+        let [(was_live, old), (is_live, new)] = [&before, &row].map(|row| {
+            row.as_ref()
+                .map_or((false, 0), |row| (!row.state.is_deleted(), row.version))
+        });
+        self.head.replace(old, new);
+        self.metrics
+            .tenants
+            .inc_by(i64::from(is_live) - i64::from(was_live));
+        let is_deleting = |row: &Option<TenantRow>| {
+            i64::from(
+                row.as_ref()
+                    .is_some_and(|row| row.state == TenantState::Deleting),
+            )
+        };
+        self.metrics
+            .deleting
+            .inc_by(is_deleting(&row) - is_deleting(&before));
+        let mut deletions = self
+            .status
+            .deletions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        deletions.remove(name);
+        deletions.extend(row.iter().filter(|row| row.state.is_deleted()).map(|row| {
+            let deletion = Deletion {
+                tenant: name.to_owned(),
+                updated_at: row.updated_at,
+                reserved_until: row.reserved_until,
+                is_finished: row.state == TenantState::Deleted,
+            };
+            (name.to_owned(), deletion)
+        }));
+        if self.needs_snapshot() {
+            self.snapshot.unsaved.insert(name.to_owned());
+        }
+        self.rows.extend(row.map(|row| (name.to_owned(), row)));
+    }
+
+    /// Builds up to `limit` of the pending tenants.
+    pub fn build(&mut self, limit: usize) {
+        for _ in 0..limit {
+            let Some(name) = self.pending.pop_first() else {
+                break;
+            };
+            self.apply(&name);
+        }
+    }
+
+    /// Builds a tenant now if it is pending. Returns whether the host has its current settings.
+    pub fn ensure_built(&mut self, name: &str) -> bool {
+        if self.pending.remove(name) {
+            self.apply(name);
+        }
+        !self.unreadable.contains_key(name)
+    }
+
+    fn apply(&mut self, name: &str) {
+        self.unreadable.remove(name);
+        self.shadowed.remove(name);
+        let mut row = self.rows.get(name);
+        // A deleted tenant stays known, so that its remaining events do not follow the routes of the file's tenant.
+        if self.settings.file_tenants.contains_key(name)
+            && row.take_if(|row| !row.state.is_deleted()).is_some()
+        {
+            self.shadowed.insert(name.to_owned());
+        }
+        let mut document = match row.map(|row| row.decrypt(&self.settings.keys)) {
+            Some(Ok(document)) => document,
+            Some(Err(error)) => {
+                return drop(self.unreadable.insert(name.to_owned(), error.to_string()));
+            }
+            None => TenantDocument::default(),
+        };
+        let expiry = document.prune_secrets(self.clock.wall_ms());
+        self.expiries
+            .extend(expiry.map(|due| (due, name.to_owned())));
+        self.host.apply(TenantChange {
+            config: document.to_config(name),
+            state: row.map(|row| row.state),
+            version: row.map_or(0, |row| row.version),
+        });
+        self.metrics.builds.inc();
+    }
+
+    /// Writes the snapshot, and reports the state in the metrics, the log and [`FollowerStatus`].
+    pub fn save(&mut self) {
+        self.snapshot.save(&self.rows);
+        self.metrics.unreachable.set(self.error.is_some().into());
+        self.metrics
+            .snapshot_stale
+            .set(self.snapshot.error.is_some().into());
+        self.metrics
+            .unreadable
+            .set(self.unreadable.len().try_into().unwrap_or(i64::MAX));
+        self.metrics.version.set(self.head.version.cast_signed());
+        let troubles = self.troubles();
+        let mut reported = self
+            .status
+            .troubles
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        for trouble in troubles
+            .iter()
+            .filter(|trouble| !reported.contains(trouble))
+        {
+            tracing::error!(target: LOG_TARGET, "{trouble}");
+        }
+        if troubles.is_empty() && !reported.is_empty() {
+            tracing::info!(target: LOG_TARGET, "all problems with the control store are resolved");
+        }
+        *reported = troubles;
+    }
+
+    fn troubles(&self) -> Vec<String> {
+        let store = self.error.iter().map(|error| {
+            format!("the control store cannot be read, so changes are not applied: {error}")
+        });
+        let snapshot =
+            self.snapshot.error.iter().map(|error| {
+                format!("the snapshot of the control store cannot be written: {error}")
+            });
+        let unreadable = self
+            .unreadable
+            .iter()
+            .map(|(name, error)| format!("the tenant `{name}` cannot be read: {error}"));
+        let shadowed = self.shadowed.iter().map(|name| {
+            format!("the tenant `{name}` of the management API is ignored, because the configuration file also defines it")
+        });
+        store
+            .chain(snapshot)
+            .chain(unreadable.chain(shadowed).take(MAX_REPORTED))
+            .collect()
+    }
+}

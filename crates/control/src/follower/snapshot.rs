@@ -1,0 +1,70 @@
+//! A copy of the tenants on this machine's disk, with which a process starts while PostgreSQL is unreachable. The tenants
+//! stay encrypted.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+
+use super::LOG_TARGET;
+use crate::error::{ControlError, Result};
+use crate::store::ControlStore;
+use crate::store::tenants::TenantRow;
+
+pub(super) struct Snapshot {
+    path: PathBuf,
+    file: Option<ControlStore>,
+    /// The tenants that have changed since the last write.
+    pub unsaved: HashSet<String>,
+    /// The error of the last write.
+    pub error: Option<ControlError>,
+}
+
+impl Snapshot {
+    pub fn new(path: PathBuf) -> Self {
+        Self {
+            path,
+            file: None,
+            unsaved: HashSet::new(),
+            error: None,
+        }
+    }
+
+    fn open(&mut self) -> Result<ControlStore> {
+        self.file
+            .take()
+            .map_or_else(|| ControlStore::open_file(&self.path), Ok)
+    }
+
+    /// Returns the saved tenants. An unreadable file is removed, so that a new one can be written.
+    pub fn load(&mut self) -> Vec<TenantRow> {
+        match self.open().and_then(|file| file.changes(0)) {
+            Ok((_, rows)) => rows,
+            Err(error) => {
+                let path = self.path.display().to_string();
+                tracing::warn!(target: LOG_TARGET, %error, path, "the snapshot of the control store cannot be read");
+                for suffix in ["-wal", "-shm", ""] {
+                    let _ = std::fs::remove_file(format!("{path}{suffix}"));
+                }
+                Vec::new()
+            }
+        }
+    }
+
+    /// Writes the tenants that have changed.
+    pub fn save(&mut self, rows: &HashMap<String, TenantRow>) {
+        if self.unsaved.is_empty() {
+            return;
+        }
+        let saved = self.open().and_then(|file| {
+            file.copy_tenants(
+                self.unsaved
+                    .iter()
+                    .map(|name| (name.as_str(), rows.get(name))),
+            )?;
+            Ok(file)
+        });
+        match saved {
+            Ok(file) => (self.file, self.error, self.unsaved) = (Some(file), None, HashSet::new()),
+            Err(error) => self.error = Some(error),
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The interface to the program that validates and runs the tenants.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_config::problem::Problem;
+use hookgate_sql::Location;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::keys::{Keyring, TokenDigest};
+use crate::model::document::{TenantConfig, TenantDocument};
+use crate::model::state::TenantState;
+
+/// The settings that a reload can change.
+pub struct ControlSettings {
+    /// The control store.
+    pub location: Location,
+    /// The keys of `api.encryption_keys`.
+    pub keys: Keyring,
+    /// The token of `api.admin_token`.
+    pub admin_token: Option<TokenDigest>,
+    /// The tenants that the configuration file defines.
+    pub file_tenants: BTreeMap<String, TenantDocument>,
+    /// Whether tenants may have destinations and routes.
+    pub allows_destinations: bool,
+    /// How long audit records are kept.
+    pub audit_retention: Duration,
+}
+
+/// The result of [`Host::validate`].
+pub struct Validation {
+    /// The errors and warnings. Their paths start with `tenants.NAME`.
+    pub problems: Vec<Problem>,
+    /// The longest time for which the claim store remembers an event of the tenant.
+    pub claim_ttl: Duration,
+}
+
+/// The new state of a tenant.
+pub struct TenantChange {
+    /// The settings. They are empty if the tenant has been deleted.
+    pub config: TenantConfig,
+    /// The tenant's state, or `None` if the API no longer knows the name, or the file defines it.
+    pub state: Option<TenantState>,
+    /// The version of the store in which the tenant last changed.
+    pub version: u64,
+}
+
+/// The program that runs the tenants. Its methods may block.
+pub trait Host: Send + Sync + 'static {
+    /// Returns the current settings. A reload replaces the whole value.
+    fn settings(&self) -> Arc<ControlSettings>;
+
+    /// Returns the URL at which providers reach the gateway, without a trailing slash.
+    fn ingress_url(&self) -> String;
+
+    /// Returns the providers that a source can name, in the order of their names.
+    fn providers(&self) -> Vec<Provider>;
+
+    /// Checks a tenant as `hookgate check` would.
+    fn validate(&self, config: &TenantConfig) -> Validation;
+
+    /// Replaces a tenant in this process. Calls never overlap.
+    fn apply(&self, change: TenantChange);
+}
+
+/// A provider of webhooks, with everything that a form for its sources needs.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct Provider {
+    /// The value for a source's `plugin`.
+    pub name: String,
+    /// The plugin's version.
+    pub version: String,
+    /// The URL of the provider's documentation.
+    pub documentation: String,
+    /// Remarks for the person who sets up a source.
+    pub notes: Vec<String>,
+    /// The entries of a source's `secrets`.
+    pub secrets: Vec<ProviderSecret>,
+    /// The entries of a source's `options`.
+    pub options: Vec<ProviderOption>,
+    /// The hosts from which the plugin fetches keys. A source allows them in its `key_hosts`.
+    pub key_hosts: Vec<String>,
+    /// Whether a source must set `public_url`, because the provider signs it.
+    pub needs_public_url: bool,
+    /// Whether the provider can verify a URL with a handshake that needs `sign_challenges`.
+    pub has_signed_handshake: bool,
+}
+
+/// A secret of a provider.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct ProviderSecret {
+    /// The name in a source's `secrets`.
+    pub name: String,
+    /// `mac`, `token` or `public-key`.
+    pub kind: &'static str,
+    /// Whether every source needs it.
+    pub required: bool,
+    /// Where to find the secret at the provider.
+    pub description: String,
+}
+
+/// An option of a provider's plugin.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct ProviderOption {
+    /// The name in a source's `options`.
+    pub name: String,
+    /// Whether every source must set it.
+    pub required: bool,
+    /// The value if a source does not set it.
+    pub default: Option<String>,
+    /// The option's meaning.
+    pub description: String,
+}

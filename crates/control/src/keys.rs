@@ -1,0 +1,129 @@
+//! Encrypts tenants with AES-256-GCM, and creates and hashes tokens.
+//!
+//! A ciphertext is a random nonce, the encrypted document and the tag. The tenant's name is authenticated with it, so a
+//! document cannot be moved to another tenant.
+
+use data_encoding::HEXLOWER;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::digest::{SHA256, digest};
+use ring::hmac;
+use ring::rand::SystemRandom;
+use zeroize::Zeroizing;
+
+use crate::error::{ControlError, Result};
+
+/// The minimum length of the secret from which a key is derived.
+const MIN_LENGTH: usize = 32;
+
+/// One of `api.encryption_keys`.
+pub struct EncryptionKey {
+    /// Identifies the key without revealing it.
+    id: String,
+    key: LessSafeKey,
+}
+
+impl EncryptionKey {
+    /// Derives a key from a random secret. Surrounding whitespace and a byte order mark are ignored, so that the key
+    /// stays the same when an editor saves its file. The error is a message for the operator.
+    pub fn new(secret: &[u8]) -> std::result::Result<Self, String> {
+        let secret = secret
+            .strip_prefix("\u{feff}".as_bytes())
+            .unwrap_or(secret)
+            .trim_ascii();
+        if secret.len() < MIN_LENGTH {
+            return Err(format!(
+                "the key has {} characters, and needs at least {MIN_LENGTH}\nhint: create one with `openssl rand -hex 32`",
+                secret.len()
+            ));
+        }
+        let derive = |purpose: &str| {
+            hmac::sign(
+                &hmac::Key::new(hmac::HMAC_SHA256, secret),
+                purpose.as_bytes(),
+            )
+        };
+        let key = UnboundKey::new(&AES_256_GCM, derive("hookgate control key").as_ref());
+        Ok(Self {
+            id: HEXLOWER.encode(&derive("hookgate control key id").as_ref()[..8]),
+            key: LessSafeKey::new(key.map_err(|_| "no key can be derived from the value")?),
+        })
+    }
+}
+
+/// The keys that decrypt tenants. The first one also encrypts.
+pub struct Keyring(Vec<EncryptionKey>);
+
+impl Keyring {
+    /// Returns `None` if there is no key.
+    pub fn new(keys: Vec<EncryptionKey>) -> Option<Self> {
+        (!keys.is_empty()).then_some(Self(keys))
+    }
+
+    /// Returns the ids of the keys, in order.
+    pub fn ids(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|key| key.id.as_str())
+    }
+
+    pub(crate) fn primary_id(&self) -> &str {
+        &self.0[0].id
+    }
+
+    pub(crate) fn encrypt(&self, tenant: &str, plain: &[u8]) -> Result<Vec<u8>> {
+        let nonce = random::<NONCE_LEN>()?;
+        let mut sealed = Vec::with_capacity(NONCE_LEN + plain.len() + AES_256_GCM.tag_len());
+        sealed.extend(nonce.iter().chain(plain));
+        let tag = self.0[0].key.seal_in_place_separate_tag(
+            Nonce::assume_unique_for_key(nonce),
+            Aad::from(tenant),
+            &mut sealed[NONCE_LEN..],
+        );
+        sealed.extend(tag.map_err(|_| ControlError::Damaged)?.as_ref());
+        Ok(sealed)
+    }
+
+    pub(crate) fn decrypt(
+        &self,
+        key_id: &str,
+        tenant: &str,
+        sealed: &[u8],
+    ) -> Result<Zeroizing<Vec<u8>>> {
+        let key = self.0.iter().find(|key| key.id == key_id);
+        let key = key.ok_or_else(|| ControlError::UnknownKey(key_id.to_owned()))?;
+        let (nonce, rest) = sealed.split_first_chunk().ok_or(ControlError::Damaged)?;
+        let mut plain = Zeroizing::new(rest.to_vec());
+        let opened = key.key.open_in_place(
+            Nonce::assume_unique_for_key(*nonce),
+            Aad::from(tenant),
+            &mut plain,
+        );
+        let length = opened.map_err(|_| ControlError::Damaged)?.len();
+        plain.truncate(length);
+        Ok(plain)
+    }
+}
+
+/// The SHA-256 digest of a token. Tokens are random, so they need no salt and no slow hash.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct TokenDigest(pub(crate) [u8; 32]);
+
+impl TokenDigest {
+    /// Hashes a token.
+    pub fn of(token: &[u8]) -> Self {
+        Self(
+            digest(&SHA256, token)
+                .as_ref()
+                .try_into()
+                .unwrap_or_default(),
+        )
+    }
+}
+
+fn random<const N: usize>() -> Result<[u8; N]> {
+    let random = ring::rand::generate::<[u8; N]>(&SystemRandom::new());
+    Ok(random.map_err(|_| ControlError::NoRandomness)?.expose())
+}
+
+/// Returns `N` random bytes as hexadecimal digits.
+pub(crate) fn random_hex<const N: usize>() -> Result<String> {
+    Ok(HEXLOWER.encode(&random::<N>()?))
+}

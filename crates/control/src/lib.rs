@@ -1,0 +1,50 @@
+//! Tenants as data: the control store, the management API that changes it, and the thread that applies its changes.
+//!
+//! ```text
+//!  client ──> api ──> operations ──> store <── follower ──> Host::apply
+//!                         │                       │
+//!                   Host::validate            snapshot
+//! ```
+//!
+//! A tenant is the unit of change. Its sources, destinations, routes, limits and secrets are one encrypted document with
+//! one version, so the cost of a change does not depend on the number of tenants. This crate does not interpret the
+//! settings. It converts them to a `[tenants.NAME]` section, which the [`Host`] validates and runs like that of a file.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | `api` | The HTTP routes, authentication and the OpenAPI document |
+//! | `access` | Roles, and the rule for each route |
+//! | `operations` | Reads and changes, with their preconditions and audit records |
+//! | `follower` | Keeps this process up to date with the store |
+//! | `store` | The tables, in SQLite or PostgreSQL |
+//! | `model` | The settings of a tenant, as clients send them and as they are stored |
+//! | `host` | The interface to the program that runs the tenants |
+//! | `keys`, `time`, `metrics`, `error`, `problem` | Encryption, timestamps, metrics, and errors for operators and for clients |
+
+mod access;
+mod api;
+mod error;
+mod follower;
+mod host;
+mod keys;
+mod metrics;
+mod model;
+mod operations;
+mod problem;
+mod store;
+#[cfg(test)]
+mod tests;
+mod time;
+
+pub use api::{Api, ApiBody, openapi};
+pub use error::ControlError;
+pub use follower::{Deletion, Follower};
+pub use hookgate_sql::Location;
+pub use host::{
+    ControlSettings, Host, Provider, ProviderOption, ProviderSecret, TenantChange, Validation,
+};
+pub use keys::{EncryptionKey, Keyring, TokenDigest};
+pub use metrics::ControlMetrics;
+pub use model::document::{TenantConfig, TenantDocument};
+pub use model::state::TenantState;
+pub use store::{ControlStore, back_up};

@@ -1,0 +1,80 @@
+//! The metrics of the control store and the management API.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+/// The metrics of one process. Clones share their values.
+#[derive(Clone, Default)]
+pub struct ControlMetrics {
+    pub(crate) unreachable: Gauge,
+    pub(crate) snapshot_stale: Gauge,
+    pub(crate) tenants: Gauge,
+    pub(crate) unreadable: Gauge,
+    pub(crate) deleting: Gauge,
+    pub(crate) version: Gauge,
+    pub(crate) checks: Counter,
+    pub(crate) builds: Counter,
+    requests: Family<[(&'static str, u16); 1], Counter>,
+}
+
+impl ControlMetrics {
+    /// Counts a response of the management API.
+    pub fn count_request(&self, status: u16) {
+        self.requests.get_or_create(&[("status", status)]).inc();
+    }
+
+    /// Adds the metrics to a registry.
+    pub fn register(self, to: &mut Registry) {
+        for (name, help, gauge) in [
+            (
+                "control_unreachable",
+                "1 if the last check of the control store failed, so that changes are not applied",
+                self.unreachable,
+            ),
+            (
+                "control_snapshot_stale",
+                "1 if the snapshot of the control store cannot be written",
+                self.snapshot_stale,
+            ),
+            (
+                "control_tenants",
+                "Tenants that the management API defines",
+                self.tenants,
+            ),
+            (
+                "control_tenants_unreadable",
+                "Tenants whose settings cannot be decrypted or parsed",
+                self.unreadable,
+            ),
+            (
+                "control_tenants_deleting",
+                "Tenants whose data is being removed",
+                self.deleting,
+            ),
+            (
+                "control_version",
+                "The version of the control store that this process has applied",
+                self.version,
+            ),
+        ] {
+            to.register(name, help, gauge);
+        }
+        to.register(
+            "control_checks",
+            "Checks of the control store for changes",
+            self.checks,
+        );
+        to.register(
+            "control_tenant_builds",
+            "Tenants that were built after a start, a reload or a change",
+            self.builds,
+        );
+        to.register(
+            "api_requests",
+            "Requests to the management API, by status",
+            self.requests,
+        );
+    }
+}

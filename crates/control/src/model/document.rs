@@ -1,0 +1,191 @@
+//! All settings of one tenant, and their conversion from and to a `[tenants.NAME]` section.
+
+use std::collections::{BTreeMap, HashSet};
+
+use axum::http::Uri;
+use hookgate_config::secret::SecretRef;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::destination::DestinationSettings;
+use super::limits::Limits;
+use super::route::RouteSettings;
+use super::secret::{Secret, SecretReference, SecretValues};
+use super::source::SourceSettings;
+use super::to_json;
+
+/// The settings and secrets of one tenant. The store holds them as encrypted JSON.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct TenantDocument {
+    pub(crate) limits: Limits,
+    pub(crate) sources: BTreeMap<String, SourceSettings>,
+    pub(crate) destinations: BTreeMap<String, DestinationSettings>,
+    pub(crate) routes: BTreeMap<String, RouteSettings>,
+    pub(crate) secrets: SecretValues,
+}
+
+/// A tenant in the form of a configuration file.
+pub struct TenantConfig {
+    /// The tenant's name.
+    pub name: String,
+    /// A TOML document that has only the section `[tenants.NAME]`. Routes are in the order of their names.
+    pub text: String,
+    /// The values to which [`SecretRef::Stored`] refers.
+    pub secrets: Vec<Zeroizing<String>>,
+}
+
+impl TenantDocument {
+    /// Converts a tenant of the configuration file, so that it can be shown. Keys that the API lacks are omitted, and the
+    /// routes are numbered from 1.
+    pub fn of_file(tenant: &toml::Value) -> Self {
+        fn named<T: DeserializeOwned + Default>(
+            table: Option<&toml::Value>,
+        ) -> BTreeMap<String, T> {
+            let entries = table.and_then(toml::Value::as_table).into_iter().flatten();
+            entries
+                .map(|(name, settings)| (name.clone(), known_fields(settings)))
+                .collect()
+        }
+        let routes = tenant
+            .get("routes")
+            .and_then(toml::Value::as_array)
+            .into_iter()
+            .flatten();
+        let mut document = Self {
+            limits: tenant.get("limits").map(known_fields).unwrap_or_default(),
+            sources: named(tenant.get("sources")),
+            destinations: named(tenant.get("destinations")),
+            routes: (1..)
+                .zip(routes)
+                .map(|(n, route)| (n.to_string(), known_fields(route)))
+                .collect(),
+            secrets: SecretValues::default(),
+        };
+        for secret in document.all_secrets() {
+            if let Secret::Value(text) = secret {
+                // The file may have a proxy's URL in place of a reference, and the URL may contain a password.
+                *secret = match text.contains('@') {
+                    true => Secret::stored("hidden".into()),
+                    false => Secret::Reference(SecretReference {
+                        reference: text.clone(),
+                    }),
+                };
+            }
+        }
+        document.hide_credentials();
+        document
+    }
+
+    /// Removes the parts of URLs, and the values of headers, in which a file may have credentials.
+    fn hide_credentials(&mut self) {
+        for destination in self.destinations.values_mut() {
+            let token_url = destination
+                .oauth2
+                .as_mut()
+                .and_then(|client| client.token_url.as_mut());
+            for url in destination.url.iter_mut().chain(token_url) {
+                let parsed = url.trim().parse::<Uri>().unwrap_or_default();
+                let address = parsed
+                    .authority()
+                    .and_then(|authority| authority.as_str().rsplit('@').next());
+                *url = format!(
+                    "{}://{}/",
+                    parsed.scheme_str().unwrap_or_default(),
+                    address.unwrap_or_default()
+                );
+            }
+            for value in destination
+                .headers
+                .iter_mut()
+                .flat_map(BTreeMap::values_mut)
+            {
+                *value = "hidden".into();
+            }
+        }
+        for url in self
+            .sources
+            .values_mut()
+            .flat_map(|source| &mut source.public_url)
+        {
+            url.truncate(url.find('?').unwrap_or(url.len()));
+        }
+    }
+
+    fn all_secrets(&mut self) -> impl Iterator<Item = &mut Secret> {
+        let of_sources = self
+            .sources
+            .values_mut()
+            .flat_map(SourceSettings::secret_fields);
+        let of_destinations = self
+            .destinations
+            .values_mut()
+            .flat_map(DestinationSettings::secret_fields);
+        of_sources.chain(of_destinations).map(|(_, secret)| secret)
+    }
+
+    /// Removes the secrets that have expired or are no longer used. Returns the time at which the next one expires.
+    pub(crate) fn prune_secrets(&mut self, now: u64) -> Option<u64> {
+        self.sources
+            .values_mut()
+            .for_each(|source| source.remove_expired(now));
+        let used: HashSet<_> = self
+            .all_secrets()
+            .filter_map(|secret| secret.id().map(str::to_owned))
+            .collect();
+        self.secrets.0.retain(|id, _| used.contains(id));
+        self.all_secrets()
+            .filter_map(|secret| Some(secret.expires_at()?.0))
+            .min()
+    }
+
+    pub(crate) fn to_config(&self, name: &str) -> TenantConfig {
+        let (mut copy, mut secrets) = (self.clone(), Vec::new());
+        for secret in copy.all_secrets() {
+            let value = secret.id().and_then(|id| self.secrets.0.get(id));
+            *secret = Secret::Value(if let Secret::Reference(named) = secret {
+                named.reference.clone()
+            } else {
+                secrets.push(Zeroizing::new(value.cloned().unwrap_or_default()));
+                SecretRef::stored_text(secrets.len() - 1)
+            });
+        }
+        let routes: Vec<_> = copy.routes.values().collect();
+        let section = json!({ "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes });
+        TenantConfig {
+            name: name.to_owned(),
+            // TOML can represent all of these types.
+            text: toml::to_string(&to_json(&json!({ "tenants": { name: section } })))
+                .unwrap_or_default(),
+            secrets,
+        }
+    }
+}
+
+/// Converts the keys of a table that `T` has. Options and fractions become strings.
+fn known_fields<T: DeserializeOwned + Default>(table: &toml::Value) -> T {
+    let as_text = |value: &Value| {
+        Value::from(
+            value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned),
+        )
+    };
+    let mut fields = serde_json::Map::new();
+    for (key, value) in table.as_table().into_iter().flatten() {
+        let value = match to_json(value) {
+            Value::Object(options) if key == "options" => options
+                .iter()
+                .map(|(name, value)| (name, as_text(value)))
+                .collect(),
+            fraction if fraction.is_f64() => as_text(&fraction),
+            other => other,
+        };
+        if serde_json::from_value::<T>(json!({ key: value })).is_ok() {
+            fields.insert(key.clone(), value);
+        }
+    }
+    serde_json::from_value(fields.into()).unwrap_or_default()
+}

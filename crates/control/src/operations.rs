@@ -1,0 +1,80 @@
+//! The operations of the management API, for callers that have been authorized. They block.
+//!
+//! A change reads its tenant, edits and validates it outside any transaction, and stores it if nobody else has changed the
+//! tenant meanwhile. Otherwise it starts again.
+
+pub(crate) mod call;
+pub(crate) mod keys;
+pub(crate) mod objects;
+mod restrictions;
+pub(crate) mod secrets;
+pub(crate) mod tenants;
+pub(crate) mod tokens;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hookgate_process::clock::{SharedClock, millis};
+
+use crate::access::Actor;
+use crate::error::Result;
+use crate::host::{ControlSettings, Host};
+use crate::store::ControlStore;
+use crate::store::audit::AuditRecord;
+use crate::time::Timestamp;
+
+pub(crate) struct Control {
+    pub host: Arc<dyn Host>,
+    pub clock: SharedClock,
+    /// The idle connections, each with the settings that it was opened with.
+    idle: Mutex<Vec<(Arc<ControlSettings>, ControlStore)>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Control {
+    pub fn new(host: Arc<dyn Host>, clock: SharedClock) -> Self {
+        Self {
+            host,
+            clock,
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Runs `work` with a connection. After an error it may run a second time, because the server may have closed an idle
+    /// connection.
+    pub fn with_store<T>(&self, work: impl Fn(&ControlStore) -> Result<T>) -> Result<T> {
+        let settings = self.host.settings();
+        let idle = lock(&self.idle)
+            .pop()
+            .filter(|(opened_with, _)| Arc::ptr_eq(opened_with, &settings));
+        let run = |store: ControlStore| work(&store).map(|result| (result, store));
+        let done = idle.and_then(|(_, store)| run(store).ok());
+        let (result, store) =
+            done.map_or_else(|| run(ControlStore::open(&settings.location)?), Ok)?;
+        lock(&self.idle).push((settings, store));
+        Ok(result)
+    }
+
+    fn audit(
+        &self,
+        actor: &Actor,
+        action: &str,
+        tenant: Option<&str>,
+        object: String,
+    ) -> AuditRecord {
+        let now = self.clock.wall_ms();
+        AuditRecord {
+            id: 0,
+            at: Timestamp(now),
+            token: actor.id.clone(),
+            token_name: actor.name.clone(),
+            action: action.to_owned(),
+            tenant: tenant.map(str::to_owned),
+            object,
+            fields: Vec::new(),
+            keeps_since: now.saturating_sub(millis(self.host.settings().audit_retention)),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The caller and the preconditions of a change, and the result of an operation on one object.
+
+use axum::http::StatusCode;
+use data_encoding::HEXLOWER;
+use ring::digest::{SHA256, digest};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::access::Actor;
+use crate::model::to_json;
+use crate::problem::{ApiError, ApiResult, Finding};
+
+/// A request for a change.
+pub(crate) struct Call {
+    pub actor: Actor,
+    pub if_match: Option<String>,
+    pub if_none_match: Option<String>,
+    /// Whether the change is only validated.
+    pub is_dry_run: bool,
+}
+
+impl Call {
+    /// Checks the preconditions against an object's current value, if it exists.
+    pub(super) fn check(&self, current: Option<&impl Serialize>) -> ApiResult<()> {
+        let current = current.map(etag);
+        // Shells and clients often drop the quotes, and proxies that compress a response make its tag weak.
+        let matches = |header: &str| {
+            let mut tags = header
+                .split(',')
+                .map(|tag| tag.trim().trim_start_matches("W/").trim_matches('"'));
+            current.as_ref().is_some_and(|current| {
+                tags.any(|tag| tag == "*" || tag == current.trim_matches('"'))
+            })
+        };
+        let failed = |header, message| {
+            Err(ApiError::at(
+                StatusCode::PRECONDITION_FAILED,
+                header,
+                message,
+            ))
+        };
+        match (&self.if_match, &self.if_none_match) {
+            (Some(header), _) if !matches(header) => failed(
+                "If-Match",
+                "the object has changed or does not exist\nhint: read it again, and repeat the change with its ETag",
+            ),
+            (_, Some(header)) if matches(header) => {
+                failed("If-None-Match", "the object already exists")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the entity tag of a value, with its quotes.
+pub(super) fn etag(value: &impl Serialize) -> String {
+    let digest = digest(&SHA256, to_json(value).to_string().as_bytes());
+    format!("\"{}\"", HEXLOWER.encode(&digest.as_ref()[..12]))
+}
+
+/// Where a tenant is defined. The API cannot change a tenant of the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ManagedBy {
+    Api,
+    File,
+}
+
+/// An object as it is after an operation.
+pub(crate) struct Outcome<T> {
+    pub value: T,
+    pub managed_by: ManagedBy,
+    pub etag: String,
+    pub is_new: bool,
+    pub warnings: Vec<Finding>,
+}
+
+impl<T: Serialize> Outcome<T> {
+    pub(super) fn of(value: T, managed_by: ManagedBy) -> Self {
+        Self {
+            etag: etag(&value),
+            value,
+            managed_by,
+            is_new: false,
+            warnings: Vec::new(),
+        }
+    }
+}

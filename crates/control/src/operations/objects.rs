@@ -1,0 +1,213 @@
+//! Reads, replaces and deletes the sources, destinations and routes of a tenant.
+
+use hookgate_config::problem::KeyPath;
+use serde_json::Value;
+
+use super::Control;
+use super::call::{Call, ManagedBy, Outcome};
+pub(crate) use super::restrictions::TenantObject;
+use super::restrictions::{check_for_tenant, for_tenant};
+use super::secrets::{self, Rotation};
+use super::tenants::Edit;
+use crate::access::{Actor, Role};
+use crate::model::document::TenantDocument;
+use crate::model::source::SourceSettings;
+use crate::model::{changed_fields, to_json};
+use crate::problem::{ApiError, ApiResult};
+use crate::store::audit::AuditRecord;
+
+/// The maximum number of a tenant's objects of one kind.
+const MAX_OBJECTS: usize = 100;
+
+fn shown<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Outcome<T> {
+    let mut outcome = Outcome::of(object, managed_by);
+    if actor.role == Role::Tenant {
+        outcome.value = for_tenant(&outcome.value);
+    }
+    outcome
+}
+
+/// Returns the object that a change replaces or deletes, if it exists and the call may change it.
+fn existing<T: TenantObject>(
+    call: &Call,
+    document: &mut TenantDocument,
+    name: &str,
+) -> ApiResult<Option<T>> {
+    let object = T::all(document).get(name).cloned();
+    if call.actor.role == Role::Tenant
+        && object
+            .as_ref()
+            .is_some_and(|object| check_for_tenant(object, document).is_err())
+    {
+        return Err(ApiError::forbidden(
+            "",
+            format!(
+                "this {} has settings that only an admin token may change",
+                T::NOUN
+            ),
+        ));
+    }
+    call.check(object.as_ref())?;
+    Ok(object)
+}
+
+impl Control {
+    pub fn list_objects<T: TenantObject>(
+        &self,
+        actor: &Actor,
+        tenant: &str,
+    ) -> ApiResult<Vec<(String, Outcome<T>)>> {
+        let (mut document, managed_by) = self.document(tenant)?;
+        let all = std::mem::take(T::all(&mut document)).into_iter();
+        Ok(all
+            .map(|(name, object)| (name, shown(actor, object, managed_by)))
+            .collect())
+    }
+
+    pub fn get_object<T: TenantObject>(
+        &self,
+        actor: &Actor,
+        tenant: &str,
+        name: &str,
+    ) -> ApiResult<Outcome<T>> {
+        let (mut document, managed_by) = self.document(tenant)?;
+        let object = T::all(&mut document)
+            .remove(name)
+            .ok_or_else(|| ApiError::not_found(T::NOUN))?;
+        Ok(shown(actor, object, managed_by))
+    }
+
+    fn audit_object<T: TenantObject>(
+        &self,
+        call: &Call,
+        action: &str,
+        tenant: &str,
+        name: &str,
+    ) -> AuditRecord {
+        self.audit(
+            &call.actor,
+            action,
+            Some(tenant),
+            format!("tenants/{tenant}/{}s/{name}", T::NOUN),
+        )
+    }
+
+    pub fn put_object<T: TenantObject>(
+        &self,
+        call: &Call,
+        tenant: &str,
+        name: &str,
+        object: &T,
+    ) -> ApiResult<Outcome<T>> {
+        self.edit(call, tenant, |document| {
+            if T::DELIVERS && !self.host.settings().allows_destinations {
+                return Err(ApiError::conflict(
+                    "this gateway leaves the delivery of events to other consumers\nhint: remove `destinations = false` from [api]",
+                ));
+            }
+            let before = existing::<T>(call, document, name)?;
+            if before.is_none() && T::all(document).len() >= MAX_OBJECTS {
+                return Err(ApiError::conflict(format!("a tenant can have at most {MAX_OBJECTS} {}s", T::NOUN)));
+            }
+            if let Some(route) = T::dependent_route(document, tenant, name).filter(|_| before.is_none()) {
+                return Err(ApiError::conflict(format!("the route `{route}` uses this name for a global destination\nhint: choose another name")));
+            }
+            let audit = self.audit_object::<T>(call, if before.is_some() { "update" } else { "create" }, tenant, name);
+            replace(call, document, name, (before, object.clone()), audit)
+        })
+    }
+
+    pub fn rotate_secret(
+        &self,
+        call: &Call,
+        [tenant, name, secret]: [&str; 3],
+        rotation: &Rotation,
+    ) -> ApiResult<Outcome<SourceSettings>> {
+        self.edit(call, tenant, |document| {
+            let before: SourceSettings =
+                existing(call, document, name)?.ok_or_else(|| ApiError::not_found("source"))?;
+            let (mut source, audit) = (
+                before.clone(),
+                self.audit_object::<SourceSettings>(call, "rotate", tenant, name),
+            );
+            rotation.apply(&mut source, secret, &document.secrets, audit.at.0)?;
+            replace(call, document, name, (Some(before), source), audit)
+        })
+    }
+
+    pub fn delete_object<T: TenantObject>(
+        &self,
+        call: &Call,
+        tenant: &str,
+        name: &str,
+    ) -> ApiResult<()> {
+        let deleted = self.edit(call, tenant, |document| {
+            existing::<T>(call, document, name)?.ok_or_else(|| ApiError::not_found(T::NOUN))?;
+            if let Some(route) = T::dependent_route(document, tenant, name) {
+                return Err(ApiError::conflict(format!("the route `{route}` uses this destination\nhint: change or delete the route first")));
+            }
+            T::all(document).remove(name);
+            Ok(Edit {
+                outcome: Outcome::of((), ManagedBy::Api),
+                audit: self.audit_object::<T>(call, "delete", tenant, name),
+                checked: None,
+            })
+        });
+        deleted.map(drop)
+    }
+}
+
+/// Limits the fields of an object, because every process validates them at each change to the tenant.
+fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
+    const MAX_ENTRIES: usize = 32;
+    const MAX_KEY: usize = 64;
+    const MAX_TEXT: usize = 4096;
+    let message = match value {
+        Value::String(text) if text.len() > MAX_TEXT => {
+            format!("the value must have at most {MAX_TEXT} bytes")
+        }
+        Value::Array(items) if items.len() <= MAX_ENTRIES => {
+            return items.iter().try_for_each(|item| check_size(item, path));
+        }
+        Value::Object(fields) if fields.keys().any(|key| key.len() > MAX_KEY) => {
+            format!("a name must have at most {MAX_KEY} bytes")
+        }
+        Value::Object(fields) if fields.len() <= MAX_ENTRIES => {
+            return fields
+                .iter()
+                .try_for_each(|(key, field)| check_size(field, &path.then(key)));
+        }
+        Value::Array(_) | Value::Object(_) => {
+            format!("the value must have at most {MAX_ENTRIES} entries")
+        }
+        _ => return Ok(()),
+    };
+    Err(ApiError::invalid(&path.to_string(), message))
+}
+
+fn replace<T: TenantObject>(
+    call: &Call,
+    document: &mut TenantDocument,
+    name: &str,
+    (before, mut object): (Option<T>, T),
+    audit: AuditRecord,
+) -> ApiResult<Edit<T>> {
+    if call.actor.role == Role::Tenant {
+        check_for_tenant(&object, document)?;
+    }
+    object.settle_expiry(audit.at.0)?;
+    secrets::store(&mut object, before.as_ref(), &mut document.secrets)?;
+    check_size(&to_json(&object), &KeyPath::default())?;
+    T::all(document).insert(name.to_owned(), object.clone());
+    Ok(Edit {
+        audit: AuditRecord {
+            fields: changed_fields(&before, &object),
+            ..audit
+        },
+        outcome: Outcome {
+            is_new: before.is_none(),
+            ..shown(&call.actor, object, ManagedBy::Api)
+        },
+        checked: Some(T::key_path(document, name)),
+    })
+}

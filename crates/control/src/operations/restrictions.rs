@@ -1,0 +1,228 @@
+//! The differences between sources, destinations and routes, and the restrictions on tenant tokens.
+
+use std::collections::BTreeMap;
+
+use axum::http::Uri;
+use hookgate_config::problem::KeyPath;
+use hookgate_net::address::{ip_literal, is_local_host, is_public};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::model::destination::DestinationSettings;
+use crate::model::document::TenantDocument;
+use crate::model::route::RouteSettings;
+use crate::model::secret::{Secret, SecretFields};
+use crate::model::source::SourceSettings;
+use crate::model::{changed_fields, with_fields};
+use crate::problem::{ApiError, ApiResult};
+
+/// The settings of a named object that belongs to a tenant.
+pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
+    /// The name of one object. The collection's name has an `s` appended.
+    const NOUN: &str;
+    /// The fields that a tenant token may set and see.
+    const ALLOWED: &[&str];
+    /// Whether the object needs a worker.
+    const DELIVERS: bool = true;
+
+    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self>;
+
+    /// Returns the object's place under `[tenants.NAME]`.
+    fn key_path(_document: &TenantDocument, name: &str) -> KeyPath {
+        KeyPath::new(&[&format!("{}s", Self::NOUN), name])
+    }
+
+    fn secrets(&mut self) -> SecretFields<'_> {
+        Vec::new()
+    }
+
+    /// Removes the secrets that have expired. Fails if a secret has an expiry time that it may not have.
+    fn settle_expiry(&mut self, _now: u64) -> ApiResult<()> {
+        match self
+            .secrets()
+            .into_iter()
+            .find(|(_, secret)| secret.expires_at().is_some())
+        {
+            Some((field, _)) => Err(ApiError::invalid(
+                &field,
+                "only the secrets of a source can have `expires_at`",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the URLs to which the object's secrets are sent, each with the path of its field.
+    fn urls(&self) -> Vec<(&'static str, Option<&str>)> {
+        Vec::new()
+    }
+
+    /// Returns the destinations that the object names.
+    fn destinations(&self) -> &[String] {
+        &[]
+    }
+
+    /// Returns the name of a route whose meaning would change if an object of this name were created or deleted.
+    fn dependent_route<'a>(
+        _document: &'a TenantDocument,
+        _tenant: &str,
+        _name: &str,
+    ) -> Option<&'a str> {
+        None
+    }
+}
+
+impl TenantObject for SourceSettings {
+    const NOUN: &str = "source";
+    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
+    const DELIVERS: bool = false;
+
+    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+        &mut document.sources
+    }
+
+    fn secrets(&mut self) -> SecretFields<'_> {
+        self.secret_fields()
+    }
+
+    fn settle_expiry(&mut self, now: u64) -> ApiResult<()> {
+        let will_be_empty = |values: &[Secret]| {
+            !values.is_empty() && values.iter().all(|value| value.expires_at().is_some())
+        };
+        if let Some((name, _)) = self
+            .secrets
+            .iter()
+            .flatten()
+            .find(|(_, values)| will_be_empty(values))
+        {
+            return Err(ApiError::invalid(
+                &format!("secrets.{name}"),
+                "one of the values must have no `expires_at`",
+            ));
+        }
+        self.remove_expired(now);
+        Ok(())
+    }
+}
+
+impl TenantObject for DestinationSettings {
+    const NOUN: &str = "destination";
+    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
+
+    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+        &mut document.destinations
+    }
+
+    fn secrets(&mut self) -> SecretFields<'_> {
+        self.secret_fields()
+    }
+
+    fn urls(&self) -> Vec<(&'static str, Option<&str>)> {
+        self.urls().into()
+    }
+
+    fn dependent_route<'a>(
+        document: &'a TenantDocument,
+        tenant: &str,
+        name: &str,
+    ) -> Option<&'a str> {
+        let names = [name.to_owned(), format!("{tenant}/{name}")];
+        let mut routes = document.routes.iter();
+        let found =
+            routes.find(|(_, route)| route.destinations().iter().any(|to| names.contains(to)));
+        found.map(|(name, _)| name.as_str())
+    }
+}
+
+impl TenantObject for RouteSettings {
+    const NOUN: &str = "route";
+    const ALLOWED: &[&str] = Self::TENANT_FIELDS;
+
+    fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
+        &mut document.routes
+    }
+
+    fn key_path(document: &TenantDocument, name: &str) -> KeyPath {
+        KeyPath::new(&["routes"]).element(
+            document
+                .routes
+                .keys()
+                .take_while(|other| *other != name)
+                .count(),
+        )
+    }
+
+    fn destinations(&self) -> &[String] {
+        self.destinations()
+    }
+}
+
+/// Returns whether a URL names this machine or a private address. The worker also checks each address that a name resolves to.
+fn is_private(url: &str) -> bool {
+    let url = url.trim().parse::<Uri>().unwrap_or_default();
+    let host = url
+        .host()
+        .unwrap_or_default()
+        .trim_end_matches('.')
+        .to_ascii_lowercase();
+    ip_literal(&host).map_or_else(|| is_local_host(&host), |address| !is_public(address))
+}
+
+/// Fails unless a tenant token could have set all of an object's fields.
+pub(super) fn check_for_tenant<T: TenantObject>(
+    object: &T,
+    document: &TenantDocument,
+) -> ApiResult<()> {
+    let allowed = with_fields(object, |field| T::ALLOWED.contains(&field));
+    if let Some(field) = changed_fields(object, &allowed).first() {
+        return Err(ApiError::forbidden(
+            field,
+            "only an admin token may set this field",
+        ));
+    }
+    if let Some((field, _)) = allowed
+        .clone()
+        .secrets()
+        .into_iter()
+        .find(|(_, secret)| matches!(secret, Secret::Reference(_)))
+    {
+        return Err(ApiError::forbidden(
+            &field,
+            "only an admin token may set a reference\nhint: send the secret's value as a string",
+        ));
+    }
+    if let Some((field, _)) = object
+        .urls()
+        .into_iter()
+        .find(|(_, url)| url.is_some_and(is_private))
+    {
+        return Err(ApiError::forbidden(
+            field,
+            "only an admin token may name a loopback or private address",
+        ));
+    }
+    match object
+        .destinations()
+        .iter()
+        .find(|name| !document.destinations.contains_key(*name))
+    {
+        Some(name) => Err(ApiError::invalid(
+            "to",
+            format!(
+                "the tenant has no destination `{}`\nhint: create it first",
+                name.escape_debug()
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns an object as a tenant token sees it: without the fields and references that only an admin may set.
+pub(super) fn for_tenant<T: TenantObject>(object: &T) -> T {
+    let mut visible = with_fields(object, |field| T::ALLOWED.contains(&field));
+    for (_, secret) in visible.secrets() {
+        if matches!(secret, Secret::Reference(_)) {
+            *secret = Secret::stored("hidden".into());
+        }
+    }
+    visible
+}

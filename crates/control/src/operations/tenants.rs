@@ -1,0 +1,341 @@
+//! Reads, changes and deletes tenants and their limits. All changes to a tenant's objects go through [`Control::edit`].
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use hookgate_config::problem::{KeyPath, Problem, Severity};
+use hookgate_process::clock::millis;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Control;
+use super::call::{Call, ManagedBy, Outcome, etag};
+use crate::access::{Actor, Role};
+use crate::error::Result;
+use crate::model::changed_fields;
+use crate::model::document::TenantDocument;
+use crate::model::limits::Limits;
+use crate::model::state::TenantState;
+use crate::problem::{ApiError, ApiResult, Finding};
+use crate::store::audit::AuditRecord;
+use crate::store::tenants::TenantRow;
+use crate::time::Timestamp;
+
+/// The maximum size of a tenant's settings and secrets.
+const MAX_DOCUMENT: usize = 1 << 20;
+
+/// How often a change starts again because another process has changed the same tenant.
+const MAX_TRIES: usize = 20;
+
+/// No name is reserved for longer, whatever the claim TTL is.
+const MAX_RESERVATION: Duration = Duration::from_hours(24 * 3650);
+
+/// A tenant.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Tenant {
+    pub name: String,
+    pub state: TenantState,
+    pub managed_by: ManagedBy,
+    /// The time of the last change to the tenant or to one of its objects.
+    pub updated_at: Option<Timestamp>,
+    /// For a deleted tenant: the time until which its name cannot be used again.
+    pub reserved_until: Option<Timestamp>,
+}
+
+/// The settings of a tenant.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TenantSettings {
+    /// Without this field, a new tenant is active and an existing one keeps its state.
+    pub state: Option<RequestedState>,
+}
+
+/// `active` accepts and delivers events, `paused` only accepts them, and `disabled` does neither.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum RequestedState {
+    Active,
+    Paused,
+    Disabled,
+}
+
+impl Tenant {
+    fn of_file(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            state: TenantState::Active,
+            managed_by: ManagedBy::File,
+            updated_at: None,
+            reserved_until: None,
+        }
+    }
+
+    fn of(row: &TenantRow) -> Self {
+        Self {
+            name: row.name.clone(),
+            state: row.state,
+            managed_by: ManagedBy::Api,
+            updated_at: Some(Timestamp(row.updated_at)),
+            reserved_until: Timestamp::optional(row.reserved_until),
+        }
+    }
+
+    fn into_outcome(self) -> Outcome<Self> {
+        Outcome {
+            etag: etag(&self.state),
+            managed_by: self.managed_by,
+            value: self,
+            is_new: false,
+            warnings: Vec::new(),
+        }
+    }
+}
+
+/// The result of editing a tenant's document.
+pub(super) struct Edit<T> {
+    pub outcome: Outcome<T>,
+    pub audit: AuditRecord,
+    /// The keys under `[tenants.NAME]` whose problems concern this change. Errors elsewhere do not block it.
+    pub checked: Option<KeyPath>,
+}
+
+impl Control {
+    pub fn list_tenants(&self, after: &str, limit: usize) -> Result<Vec<Tenant>> {
+        let settings = self.host.settings();
+        let in_file = settings
+            .file_tenants
+            .range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
+        let mut all: Vec<_> = in_file
+            .take(limit)
+            .map(|(name, _)| Tenant::of_file(name))
+            .collect();
+        all.extend(
+            self.with_store(|store| store.tenants(after, limit as u64))?
+                .iter()
+                .map(Tenant::of),
+        );
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all.dedup_by(|a, b| a.name == b.name);
+        all.truncate(limit);
+        Ok(all)
+    }
+
+    /// Returns whether a tenant exists, or has been deleted and still holds its name.
+    fn holds_name(&self, row: &TenantRow) -> bool {
+        row.state != TenantState::Deleted || row.reserved_until > self.clock.wall_ms()
+    }
+
+    pub fn get_tenant(&self, name: &str) -> ApiResult<Outcome<Tenant>> {
+        if self.host.settings().file_tenants.contains_key(name) {
+            return Ok(Tenant::of_file(name).into_outcome());
+        }
+        let row =
+            Some(self.with_store(|store| store.tenant(name))?).filter(|row| self.holds_name(row));
+        Ok(Tenant::of(&row.ok_or_else(|| ApiError::not_found("tenant"))?).into_outcome())
+    }
+
+    pub(super) fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
+        match self.host.settings().file_tenants.get(name) {
+            Some(document) => Ok((document.clone(), ManagedBy::File)),
+            None => Ok((
+                self.decrypt(&self.with_store(|store| store.tenant(name))?)?,
+                ManagedBy::Api,
+            )),
+        }
+    }
+
+    fn decrypt(&self, row: &TenantRow) -> ApiResult<TenantDocument> {
+        if row.state.is_deleted() {
+            return Err(ApiError::not_found("tenant"));
+        }
+        let mut document = row.decrypt(&self.host.settings().keys)?;
+        document.prune_secrets(self.clock.wall_ms());
+        Ok(document)
+    }
+
+    /// Stores the changes that `change` makes to a tenant's row, unless it returns no audit record.
+    fn update<T>(
+        &self,
+        call: &Call,
+        name: &str,
+        change: impl Fn(&mut TenantRow) -> ApiResult<(T, Option<AuditRecord>)>,
+    ) -> ApiResult<T> {
+        if self.host.settings().file_tenants.contains_key(name) {
+            return Err(ApiError::conflict(
+                "the configuration file defines this tenant, so it is read-only here\nhint: change the file instead",
+            ));
+        }
+        for _ in 0..MAX_TRIES {
+            let mut row = self.with_store(|store| store.tenant(name))?;
+            let (result, audit) = change(&mut row)?;
+            let Some(audit) = audit.filter(|_| !call.is_dry_run) else {
+                return Ok(result);
+            };
+            if self.with_store(|store| store.put_tenants(std::slice::from_ref(&row), &audit))? == 1
+            {
+                return Ok(result);
+            }
+        }
+        Err(ApiError::conflict(
+            "other requests keep changing this tenant\nhint: try again",
+        ))
+    }
+
+    /// Applies `change` to a tenant's document, and validates and stores the result.
+    pub(super) fn edit<T>(
+        &self,
+        call: &Call,
+        name: &str,
+        change: impl Fn(&mut TenantDocument) -> ApiResult<Edit<T>>,
+    ) -> ApiResult<Outcome<T>> {
+        self.update(call, name, |row| {
+            let before = self.decrypt(row)?;
+            let (mut document, size) = (before.clone(), row.document.len());
+            let Edit { mut outcome, audit, checked } = change(&mut document)?;
+            document.prune_secrets(audit.at.0);
+            row.updated_at = audit.at.0;
+            row.encrypt(&self.host.settings().keys, &document)?;
+            if row.document.len() > MAX_DOCUMENT.max(size) {
+                return Err(ApiError::conflict("the tenant's settings and secrets would exceed 1 MiB\nhint: delete an object first"));
+            }
+            if let Some(checked) = checked {
+                outcome.warnings = self.validate(name, &document, &checked)?;
+            }
+            Ok((outcome, (document != before).then_some(audit)))
+        })
+    }
+
+    /// Returns the warnings about the keys under `checked`, or fails with their errors.
+    fn validate(
+        &self,
+        name: &str,
+        document: &TenantDocument,
+        checked: &KeyPath,
+    ) -> ApiResult<Vec<Finding>> {
+        let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
+        let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+        for problem in self.host.validate(&document.to_config(name)).problems {
+            let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {
+                continue;
+            };
+            let path = field.iter().cloned().collect();
+            match problem.severity {
+                Severity::Error => errors.push(Problem { path, ..problem }.into()),
+                Severity::Warning => warnings.push(Problem { path, ..problem }.into()),
+                Severity::Note => {}
+            }
+        }
+        match errors.is_empty() {
+            true => Ok(warnings),
+            false => Err(ApiError::Rejected(StatusCode::UNPROCESSABLE_ENTITY, errors)),
+        }
+    }
+
+    pub fn put_tenant(
+        &self,
+        call: &Call,
+        name: &str,
+        settings: &TenantSettings,
+    ) -> ApiResult<Outcome<Tenant>> {
+        self.update(call, name, |row| {
+            let (before, is_new) = (row.state, row.state.is_deleted());
+            if is_new && self.holds_name(row) {
+                let what = "a deleted tenant had this name, which stays reserved while its events may be remembered";
+                return Err(ApiError::conflict(format!("{what}\nhint: choose another name, or wait until its `reserved_until`")));
+            }
+            call.check((!is_new).then_some(&before))?;
+            row.state = match settings.state {
+                Some(RequestedState::Paused) => TenantState::Paused,
+                Some(RequestedState::Disabled) => TenantState::Disabled,
+                None if !is_new => before,
+                Some(RequestedState::Active) | None => TenantState::Active,
+            };
+            if is_new {
+                self.validate(name, &TenantDocument::default(), &KeyPath::default())?;
+                row.encrypt(&self.host.settings().keys, &TenantDocument::default())?;
+            }
+            let audit = (row.state != before).then(|| AuditRecord {
+                fields: vec!["state".into()],
+                ..self.audit(&call.actor, if is_new { "create" } else { "update" }, Some(name), format!("tenants/{name}"))
+            });
+            (row.updated_at, row.reserved_until) = (audit.as_ref().map_or(row.updated_at, |audit| audit.at.0), 0);
+            Ok((Outcome { is_new, ..Tenant::of(row).into_outcome() }, audit))
+        })
+    }
+
+    /// Removes a tenant's settings, secrets and tokens. A job then removes its events.
+    pub fn delete_tenant(&self, call: &Call, name: &str) -> ApiResult<Outcome<Tenant>> {
+        self.update(call, name, |row| {
+            if !self.holds_name(row) {
+                return Err(ApiError::not_found("tenant"));
+            }
+            call.check(Some(&row.state))?;
+            if row.state.is_deleted() {
+                return Ok((Tenant::of(row).into_outcome(), None));
+            }
+            // A tenant whose key is lost can still be deleted.
+            let config = self.decrypt(row).unwrap_or_default().to_config(name);
+            let audit = self.audit(&call.actor, "delete", Some(name), format!("tenants/{name}"));
+            *row = TenantRow {
+                version: row.version,
+                state: TenantState::Deleting,
+                updated_at: audit.at.0,
+                reserved_until: audit.at.0
+                    + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
+                ..TenantRow::unused(name)
+            };
+            Ok((Tenant::of(row).into_outcome(), Some(audit)))
+        })
+    }
+
+    /// Records that the data of a deleted tenant has been removed.
+    pub fn finish_deletion(&self, name: &str) -> Result<()> {
+        let job = Actor {
+            id: "job".into(),
+            name: "Hookgate".into(),
+            role: Role::Admin,
+            tenant: None,
+        };
+        let audit = self.audit(&job, "purge", Some(name), format!("tenants/{name}"));
+        self.with_store(|store| {
+            let row = store.tenant(name)?;
+            let finished = (row.state == TenantState::Deleting).then_some(TenantRow {
+                state: TenantState::Deleted,
+                updated_at: audit.at.0,
+                ..row
+            });
+            store.put_tenants(finished.as_slice(), &audit).map(drop)
+        })
+    }
+
+    pub fn get_limits(&self, tenant: &str) -> ApiResult<Outcome<Limits>> {
+        let (document, managed_by) = self.document(tenant)?;
+        Ok(Outcome::of(document.limits, managed_by))
+    }
+
+    pub fn put_limits(
+        &self,
+        call: &Call,
+        tenant: &str,
+        limits: &Limits,
+    ) -> ApiResult<Outcome<Limits>> {
+        self.edit(call, tenant, |document| {
+            call.check(Some(&document.limits))?;
+            let before = std::mem::replace(&mut document.limits, limits.clone());
+            Ok(Edit {
+                outcome: Outcome::of(limits.clone(), ManagedBy::Api),
+                audit: AuditRecord {
+                    fields: changed_fields(&before, limits),
+                    ..self.audit(
+                        &call.actor,
+                        "update",
+                        Some(tenant),
+                        format!("tenants/{tenant}/limits"),
+                    )
+                },
+                checked: Some(KeyPath::new(&["limits"])),
+            })
+        })
+    }
+}

@@ -1,0 +1,161 @@
+//! Creates, verifies and revokes tokens.
+
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Control;
+use super::call::Call;
+use crate::access::{Actor, Role};
+use crate::keys::{TokenDigest, random_hex};
+use crate::model::state::TenantState;
+use crate::problem::{ApiError, ApiResult};
+use crate::store::tokens::Token;
+use crate::time::{self, Timestamp};
+
+/// The start of every token, by which secret scanners can recognize it.
+const PREFIX: &str = "hgt_";
+
+const MAX_NAME: usize = 100;
+
+const MAX_DAYS: u64 = 3650;
+
+/// The settings of a new token.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TokenSettings {
+    /// A label for people, of at most 100 characters.
+    pub name: String,
+    pub role: Role,
+    /// The token's tenant. Required with the role `tenant`, and not allowed with the others.
+    pub tenant: Option<String>,
+    /// The time after which the token expires, such as `90days`. Without it, the token is valid until it is revoked.
+    pub expires_in: Option<String>,
+}
+
+/// A new token.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct NewToken {
+    /// The value for `Authorization: Bearer`. It is not stored, and is never shown again. A dry run has none.
+    pub secret: Option<String>,
+    pub token: Token,
+}
+
+impl Control {
+    /// Returns the actor of `api.admin_token`, if this is its digest.
+    pub fn configured_actor(&self, digest: TokenDigest) -> Option<Actor> {
+        (self.host.settings().admin_token == Some(digest)).then(|| Actor {
+            id: "configuration".into(),
+            name: "api.admin_token".into(),
+            role: Role::Admin,
+            tenant: None,
+        })
+    }
+
+    /// Returns the actor of a stored token.
+    pub fn authenticate(&self, digest: TokenDigest) -> ApiResult<Actor> {
+        let unauthorized = |message| ApiError::new(StatusCode::UNAUTHORIZED, message);
+        let found = self.with_store(|store| store.token_with(digest))?;
+        let (token, state) =
+            found.ok_or_else(|| unauthorized("the token is unknown or has been revoked"))?;
+        if token
+            .expires_at
+            .is_some_and(|end| end.0 <= self.clock.wall_ms())
+        {
+            return Err(unauthorized("the token has expired"));
+        }
+        let is_usable = |tenant: &String| {
+            self.host.settings().file_tenants.contains_key(tenant)
+                || state.is_some_and(TenantState::is_enabled)
+        };
+        if !token.tenant.as_ref().is_none_or(is_usable) {
+            return Err(ApiError::forbidden(
+                "",
+                "the token's tenant is disabled or no longer exists",
+            ));
+        }
+        Ok(Actor {
+            id: token.id,
+            name: token.name,
+            role: token.role,
+            tenant: token.tenant,
+        })
+    }
+
+    pub fn create_token(&self, call: &Call, settings: TokenSettings) -> ApiResult<NewToken> {
+        let TokenSettings {
+            name,
+            role,
+            tenant,
+            expires_in,
+        } = settings;
+        if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
+            return Err(ApiError::invalid(
+                "name",
+                format!("the name must have 1 to {MAX_NAME} characters, and no control characters"),
+            ));
+        }
+        if tenant.is_some() != (role == Role::Tenant) {
+            return Err(ApiError::invalid(
+                "tenant",
+                "this field is required with the role `tenant`, and not allowed with the others",
+            ));
+        }
+        if let Some(tenant) = &tenant {
+            match self.get_tenant(tenant) {
+                Ok(found) if !found.value.state.is_deleted() => {}
+                Err(error @ ApiError::Store(_)) => return Err(error),
+                _ => return Err(ApiError::invalid("tenant", "there is no such tenant")),
+            }
+        }
+        let (id, now) = (random_hex::<8>()?, self.clock.wall_ms());
+        let expires_at = expires_in
+            .map(|text| time::after(now, &text, MAX_DAYS))
+            .transpose();
+        let expires_at = expires_at.map_err(|message| ApiError::invalid("expires_in", message))?;
+        let audit = self.audit(
+            &call.actor,
+            "create",
+            tenant.as_deref(),
+            format!("tokens/{id}"),
+        );
+        let token = Token {
+            id,
+            name,
+            role,
+            tenant,
+            created_at: Timestamp(now),
+            expires_at,
+        };
+        if call.is_dry_run {
+            return Ok(NewToken {
+                secret: None,
+                token,
+            });
+        }
+        let secret = format!("{PREFIX}{}", random_hex::<32>()?);
+        self.with_store(|store| {
+            store.add_token(&token, TokenDigest::of(secret.as_bytes()), &audit)
+        })?;
+        Ok(NewToken {
+            secret: Some(secret),
+            token,
+        })
+    }
+
+    pub fn revoke_token(&self, call: &Call, id: &str) -> ApiResult<()> {
+        let token = self
+            .with_store(|store| store.token(id))?
+            .ok_or_else(|| ApiError::not_found("token"))?;
+        let audit = self.audit(
+            &call.actor,
+            "delete",
+            token.tenant.as_deref(),
+            format!("tokens/{id}"),
+        );
+        if !call.is_dry_run {
+            self.with_store(|store| store.remove_token(id, &audit))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! The errors that clients get, as problem details (RFC 9457).
+
+use axum::http::StatusCode;
+use hookgate_config::problem::{KeyPath, Problem};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::error::ControlError;
+
+/// An error or a warning about one field, in the words of `hookgate check`.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub(crate) struct Finding {
+    /// The path of the field, such as `secrets.secret`. Empty if the finding concerns the whole object.
+    pub field: String,
+    /// The description of the problem.
+    pub message: String,
+    /// Advice on how to fix it.
+    pub hint: Option<String>,
+}
+
+impl From<Problem> for Finding {
+    fn from(problem: Problem) -> Self {
+        Self {
+            field: problem.path.to_string(),
+            message: problem.what,
+            hint: problem.hint,
+        }
+    }
+}
+
+/// The body of an error response (RFC 9457).
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ProblemDetails {
+    /// The name of the status.
+    pub title: &'static str,
+    /// The HTTP status.
+    pub status: u16,
+    /// The description of the first problem.
+    pub detail: String,
+    /// Advice on how to fix it.
+    pub hint: Option<String>,
+    /// All problems that concern fields or headers of the request.
+    pub errors: Vec<Finding>,
+}
+
+/// The reason why a request failed.
+#[derive(Debug)]
+pub(crate) enum ApiError {
+    Rejected(StatusCode, Vec<Finding>),
+    /// The request may be repeated after this many seconds.
+    Throttled(&'static str, u64),
+    /// The details are for the operator's log, and not for the client.
+    Store(ControlError),
+}
+
+impl From<ControlError> for ApiError {
+    fn from(error: ControlError) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl ApiError {
+    /// Creates an error about a field. A last line that starts with `hint: ` becomes the hint.
+    pub fn at(status: StatusCode, field: &str, message: impl Into<String>) -> Self {
+        let finding = Finding {
+            field: field.to_owned(),
+            ..Problem::error(KeyPath::default(), message).into()
+        };
+        Self::Rejected(status, vec![finding])
+    }
+
+    pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self::at(status, "", message)
+    }
+
+    pub fn invalid(field: &str, message: impl Into<String>) -> Self {
+        Self::at(StatusCode::UNPROCESSABLE_ENTITY, field, message)
+    }
+
+    pub fn forbidden(field: &str, message: impl Into<String>) -> Self {
+        Self::at(StatusCode::FORBIDDEN, field, message)
+    }
+
+    pub fn conflict(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, message)
+    }
+
+    pub fn not_found(noun: &str) -> Self {
+        Self::new(StatusCode::NOT_FOUND, format!("there is no such {noun}"))
+    }
+
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Self::Rejected(status, _) => *status,
+            Self::Throttled(..) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Store(_) => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+
+    pub fn into_details(self) -> ProblemDetails {
+        let status = self.status();
+        let (detail, hint, mut errors) = match self {
+            Self::Rejected(_, findings) => {
+                let detail = findings.first().map(|first| match first.field.as_str() {
+                    "" => first.message.clone(),
+                    field => format!("{field}: {}", first.message),
+                });
+                let hint = findings.first().and_then(|first| first.hint.clone());
+                (detail.unwrap_or_default(), hint, findings)
+            }
+            Self::Throttled(reason, _) => (reason.into(), None, Vec::new()),
+            Self::Store(_) => (
+                "the control store cannot be used now".into(),
+                Some("try again later; the gateway's log has the cause".into()),
+                Vec::new(),
+            ),
+        };
+        errors.retain(|finding| !finding.field.is_empty());
+        ProblemDetails {
+            title: status.canonical_reason().unwrap_or_default(),
+            status: status.as_u16(),
+            detail,
+            hint,
+            errors,
+        }
+    }
+}
+
+pub(crate) type ApiResult<T> = Result<T, ApiError>;

@@ -1,0 +1,101 @@
+//! Opens a control store. Each table has a submodule. SQLite and PostgreSQL run the same statements.
+
+pub(crate) mod audit;
+mod database;
+pub(crate) mod tenants;
+pub(crate) mod tokens;
+
+use std::path::Path;
+
+use hookgate_process::directory::create_private_directory;
+use hookgate_sql::{Location, sqlite};
+
+use crate::error::{ControlError, Result};
+use database::Database;
+
+/// The schema version of this release.
+const VERSION: i64 = 1;
+
+/// The name of an embedded store's file.
+const FILE: &str = "control.sqlite";
+
+/// A connection to the control store. Its methods block. After an error, open the store again.
+pub struct ControlStore {
+    database: Database,
+}
+
+impl ControlStore {
+    /// Opens a store, and creates it if necessary.
+    pub(crate) fn open(location: &Location) -> Result<Self> {
+        match location {
+            Location::Directory(directory) => Self::open_file(&directory.join(FILE)),
+            Location::Postgres { schema, connect } => {
+                Self::prepare(Database::connect(connect, schema)?)
+            }
+        }
+    }
+
+    pub(crate) fn open_file(path: &Path) -> Result<Self> {
+        Self::prepare(Database::create_file(path)?)
+    }
+
+    /// Opens a store without creating it. Returns `None` if it does not exist yet, and fails if it could not be created.
+    pub fn open_existing(location: &Location) -> Result<Option<Self>> {
+        let database = match location {
+            Location::Directory(directory) => {
+                let path = directory.join(FILE);
+                if !path.try_exists().map_err(ControlError::at(directory))? {
+                    return Ok(None);
+                }
+                Database::open_file(&path)?
+            }
+            Location::Postgres { schema, connect } => Database::connect(connect, schema)?,
+        };
+        match database.has_tables()? {
+            true => Self::prepare(database).map(Some),
+            false => database.check_privileges().map(|()| None),
+        }
+    }
+
+    fn prepare(database: Database) -> Result<Self> {
+        if !database.has_tables()? {
+            database.write(|| match database.has_tables()? {
+                true => Ok(()),
+                false => database.create_tables(),
+            })?;
+        }
+        for row in database.query("SELECT works_from FROM {schema_versions}", &[])? {
+            if row.int(0)? > VERSION {
+                return Err(ControlError::Version(row.int(0)?));
+            }
+        }
+        Ok(Self { database })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn execute(&self, sql: &str) -> Vec<hookgate_sql::Row> {
+        self.database.query(sql, &[]).unwrap()
+    }
+}
+
+/// Copies the store in `directory` to the new directory `target` while it is in use. Returns the number of tenants in the
+/// copy, or `None` if there is no store.
+pub fn back_up(directory: &Path, target: &Path) -> Result<Option<u64>> {
+    let Some(original) = ControlStore::open_existing(&Location::Directory(directory.to_owned()))?
+    else {
+        return Ok(None);
+    };
+    let path = Path::new(".").join(target).join(FILE);
+    create_private_directory(target).map_err(ControlError::at(target))?;
+    sqlite::create_private_file(&path).map_err(ControlError::at(&path))?;
+    let name = path.as_os_str().as_encoded_bytes().to_vec();
+    original
+        .database
+        .query("VACUUM INTO CAST($1 AS TEXT)", &[name.into()])?;
+    Ok(Some(
+        ControlStore::open_file(&path)?
+            .tenants_by_key()?
+            .values()
+            .sum(),
+    ))
+}

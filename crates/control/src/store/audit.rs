@@ -1,0 +1,99 @@
+//! The audit log. A record is written in the transaction of its change, and names fields but never their values.
+
+use hookgate_sql::{Row, row};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::ControlStore;
+use crate::error::{ControlError, Result};
+use crate::time::Timestamp;
+
+/// The maximum number of expired records that one change removes.
+const PRUNED_AT_ONCE: u64 = 100;
+
+/// One change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub(crate) struct AuditRecord {
+    /// Later changes have higher ids.
+    pub id: u64,
+    pub at: Timestamp,
+    /// The id of the token that made the change.
+    pub token: String,
+    /// That token's name.
+    pub token_name: String,
+    /// `create`, `update`, `delete`, `rotate`, `purge` or `reencrypt`.
+    pub action: String,
+    /// The tenant that the change concerns.
+    pub tenant: Option<String>,
+    /// The object's path after `/api/v1/`.
+    pub object: String,
+    /// The names of the fields that changed.
+    pub fields: Vec<String>,
+    /// Writing this record removes records from before this time.
+    #[serde(skip)]
+    pub keeps_since: u64,
+}
+
+fn record(row: &Row) -> Result<AuditRecord> {
+    Ok(AuditRecord {
+        id: row.unsigned(0)?,
+        at: Timestamp(row.unsigned(1)?),
+        token: row.text(2)?.to_owned(),
+        token_name: row.text(3)?.to_owned(),
+        action: row.text(4)?.to_owned(),
+        tenant: Some(row.text(5)?.to_owned()).filter(|tenant| !tenant.is_empty()),
+        object: row.text(6)?.to_owned(),
+        fields: row.text(7)?.split_whitespace().map(str::to_owned).collect(),
+        keeps_since: 0,
+    })
+}
+
+impl ControlStore {
+    /// Adds a record with a new id, within the caller's transaction.
+    pub(super) fn add_audit(&self, record: &AuditRecord) -> Result<()> {
+        let last = self
+            .database
+            .query("SELECT coalesce(max(id), 0) FROM {audit}", &[])?;
+        let last: u64 = last.first().ok_or(ControlError::Damaged)?.unsigned(0)?;
+        let values = row![
+            record.at.0.max(last + 1),
+            record.at.0,
+            &*record.token,
+            &*record.token_name,
+            &*record.action,
+            record.tenant.as_deref().unwrap_or_default(),
+            &*record.object,
+            &*record.fields.join(" "),
+        ];
+        self.database.query(
+            "INSERT INTO {audit} VALUES ($1, $2, $3, $4, $5, $6, $7, $8)",
+            &values.0,
+        )?;
+        let prune = "DELETE FROM {audit} WHERE id IN (SELECT id FROM {audit} WHERE id < $1 ORDER BY id LIMIT $2)";
+        self.database
+            .query(prune, &row![record.keeps_since, PRUNED_AT_ONCE].0)
+            .map(drop)
+    }
+
+    /// Lists all records, or those of one tenant, whose ids are below `before`. The newest is first.
+    pub(crate) fn audit(
+        &self,
+        tenant: Option<&str>,
+        before: u64,
+        limit: u64,
+    ) -> Result<Vec<AuditRecord>> {
+        let matches = if tenant.is_some() {
+            "tenant = $1"
+        } else {
+            "$1 = ''"
+        };
+        let sql = format!(
+            "SELECT id, happened_at, token, token_name, action, tenant, object, fields FROM {{audit}}
+             WHERE {matches} AND id < $2 ORDER BY id DESC LIMIT $3"
+        );
+        let rows = self
+            .database
+            .query(&sql, &row![tenant.unwrap_or_default(), before, limit].0)?;
+        rows.iter().map(record).collect()
+    }
+}

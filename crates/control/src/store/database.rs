@@ -1,0 +1,121 @@
+//! A connection to either database. In a statement, `{tenants}` stands for that table and `{text}` for the type of text.
+
+use std::path::Path;
+use std::time::Duration;
+
+use hookgate_process::directory::create_private_directory;
+use hookgate_sql::postgres::PostgresConnection;
+use hookgate_sql::{Connect, Row, Value, expand, sqlite};
+use rusqlite::Connection;
+
+use crate::error::{ControlError, Result};
+
+/// The first key of the advisory lock that serializes writes. The value is `ctrl` in ASCII.
+const LOCK: i32 = 0x6374_726c;
+
+/// The time that one statement may take.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Commits survive a power failure, and deleted rows are overwritten.
+const SQLITE_SETTINGS: &str =
+    "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON";
+
+/// A blocking connection. Dropping it rolls back its transaction.
+pub(super) enum Database {
+    Sqlite(Connection),
+    /// The connection, and the name of the schema.
+    Postgres(Box<PostgresConnection>, String),
+}
+
+impl Database {
+    /// Opens a file, and creates it and its directory if necessary.
+    pub fn create_file(path: &Path) -> Result<Self> {
+        let directory = path.parent().unwrap_or(Path::new(""));
+        create_private_directory(directory).map_err(ControlError::at(directory))?;
+        sqlite::create_private_file(path).map_err(ControlError::at(path))?;
+        let database = Self::open_file(path)?;
+        database.batch(SQLITE_SETTINGS)?;
+        Ok(database)
+    }
+
+    pub fn open_file(path: &Path) -> Result<Self> {
+        Ok(Self::Sqlite(sqlite::open(path, TIMEOUT)?))
+    }
+
+    pub fn connect(connect: &Connect, schema: &str) -> Result<Self> {
+        Ok(Self::Postgres(
+            Box::new(PostgresConnection::open(connect, TIMEOUT)?),
+            schema.to_owned(),
+        ))
+    }
+
+    fn translate(&self, sql: &str) -> String {
+        match self {
+            Self::Sqlite(_) => expand(sql, str::to_owned).replace('$', "?"),
+            Self::Postgres(_, schema) => expand(sql, |name| match name {
+                "text" => "TEXT COLLATE \"C\"".into(),
+                table => format!("\"{schema}\".{table}"),
+            }),
+        }
+    }
+
+    pub fn batch(&self, sql: &str) -> Result<()> {
+        match self {
+            Self::Sqlite(connection) => Ok(connection.execute_batch(&self.translate(sql))?),
+            Self::Postgres(connection, _) => Ok(connection.batch(&self.translate(sql))?),
+        }
+    }
+
+    pub fn query(&self, sql: &str, parameters: &[Value]) -> Result<Vec<Row>> {
+        Ok(match self {
+            Self::Sqlite(connection) => {
+                sqlite::query(connection, &self.translate(sql), parameters)?
+            }
+            Self::Postgres(connection, _) => connection.query(self.translate(sql), parameters)?,
+        })
+    }
+
+    /// Runs a transaction during which no other one writes.
+    pub fn write<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        match self {
+            Self::Sqlite(connection) => connection.execute_batch("BEGIN IMMEDIATE")?,
+            Self::Postgres(connection, schema) => {
+                connection.begin(&format!(
+                    "SELECT pg_advisory_xact_lock({LOCK}, hashtext('{schema}'))"
+                ))?;
+            }
+        }
+        let result = work()?;
+        self.batch("COMMIT").map(|()| result)
+    }
+
+    pub fn has_tables(&self) -> Result<bool> {
+        match self {
+            Self::Sqlite(_) => Ok(!self
+                .query(
+                    "SELECT 1 FROM sqlite_schema WHERE name = 'schema_versions'",
+                    &[],
+                )?
+                .is_empty()),
+            Self::Postgres(connection, schema) => {
+                Ok(connection.has_table(schema, "schema_versions")?)
+            }
+        }
+    }
+
+    /// Fails if this process could not create the tables.
+    pub fn check_privileges(&self) -> Result<()> {
+        match self {
+            Self::Sqlite(_) => Ok(()),
+            Self::Postgres(connection, schema) => Ok(connection.check_privileges(schema)?),
+        }
+    }
+
+    pub fn create_tables(&self) -> Result<()> {
+        self.check_privileges()?;
+        if let Self::Postgres(connection, schema) = self {
+            connection.create_schema(schema)?;
+        }
+        self.batch(include_str!("schema.sql"))
+    }
+}

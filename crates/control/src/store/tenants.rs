@@ -1,0 +1,255 @@
+//! The tenants, and the versions by which other processes find their changes.
+//!
+//! Writes are serialized, so versions become visible in order. A version is the time of the change, or the next free
+//! number. A store that is restored from a backup therefore does not reuse versions, and its checksum gives it away.
+
+use std::collections::BTreeMap;
+
+use hookgate_sql::{Row, row};
+use zeroize::Zeroizing;
+
+use super::ControlStore;
+use super::audit::AuditRecord;
+use crate::error::{ControlError, Result};
+use crate::keys::Keyring;
+use crate::model::document::TenantDocument;
+use crate::model::state::TenantState;
+use crate::model::to_json;
+
+const COLUMNS: &str = "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id";
+
+const UPSERT: &str = "
+    INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (name) DO UPDATE
+    SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7";
+
+/// A summary of all tenants, which changes with each of them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Head {
+    pub version: u64,
+    checksum: i64,
+}
+
+impl Head {
+    /// Records that a tenant's version has changed. 0 stands for a tenant that does not exist.
+    pub fn replace(&mut self, before: u64, after: u64) {
+        let mix = |version: u64| version.wrapping_mul(0x9e37_79b9_7f4a_7c15).cast_signed();
+        self.checksum ^= mix(before) ^ mix(after);
+        self.version = self.version.max(after);
+    }
+
+    fn of(row: &Row, column: usize) -> Result<Self> {
+        Ok(Self {
+            version: row.unsigned(column)?,
+            checksum: row.int(column + 1)?,
+        })
+    }
+}
+
+/// A tenant as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TenantRow {
+    pub name: String,
+    /// 0 if the tenant has never been stored.
+    pub version: u64,
+    pub state: TenantState,
+    pub updated_at: u64,
+    /// The time until which the name of a deleted tenant cannot be used.
+    pub reserved_until: u64,
+    pub key_id: String,
+    pub document: Vec<u8>,
+}
+
+impl TenantRow {
+    /// Returns the row of a name that no tenant has had.
+    pub fn unused(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            version: 0,
+            state: TenantState::Deleted,
+            updated_at: 0,
+            reserved_until: 0,
+            key_id: String::new(),
+            document: Vec::new(),
+        }
+    }
+
+    fn of(row: &Row) -> Result<Self> {
+        Ok(Self {
+            name: row.text(0)?.to_owned(),
+            version: row.unsigned(1)?,
+            state: TenantState::named(row.text(2)?).ok_or(ControlError::Damaged)?,
+            updated_at: row.unsigned(3)?,
+            reserved_until: row.unsigned(4)?,
+            key_id: row.text(5)?.to_owned(),
+            document: row.bytes(6).unwrap_or_default().to_vec(),
+        })
+    }
+
+    pub fn decrypt(&self, keys: &Keyring) -> Result<TenantDocument> {
+        if self.state.is_deleted() {
+            return Ok(TenantDocument::default());
+        }
+        let plain = keys.decrypt(&self.key_id, &self.name, &self.document)?;
+        serde_json::from_slice(&plain).map_err(|_| ControlError::Damaged)
+    }
+
+    pub fn encrypt(&mut self, keys: &Keyring, document: &TenantDocument) -> Result<()> {
+        self.encrypt_bytes(
+            keys,
+            Zeroizing::new(to_json(document).to_string()).as_bytes(),
+        )
+    }
+
+    /// Encrypts the document with the first key, without parsing it.
+    pub fn reencrypt(&mut self, keys: &Keyring) -> Result<()> {
+        let plain = keys.decrypt(&self.key_id, &self.name, &self.document)?;
+        self.encrypt_bytes(keys, &plain)
+    }
+
+    fn encrypt_bytes(&mut self, keys: &Keyring, plain: &[u8]) -> Result<()> {
+        self.document = keys.encrypt(&self.name, plain)?;
+        keys.primary_id().clone_into(&mut self.key_id);
+        Ok(())
+    }
+}
+
+impl ControlStore {
+    pub(crate) fn head(&self) -> Result<Head> {
+        let rows = self
+            .database
+            .query("SELECT version, checksum FROM {head}", &[])?;
+        Head::of(rows.first().ok_or(ControlError::Damaged)?, 0)
+    }
+
+    /// Returns the tenants that have changed after a version, and the head at the same instant. Without such a tenant, the
+    /// head is that of an empty store.
+    pub(crate) fn changes(&self, after: u64) -> Result<(Head, Vec<TenantRow>)> {
+        let sql = format!(
+            "SELECT {COLUMNS}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1"
+        );
+        let rows = self.database.query(&sql, &[after.into()])?;
+        let head = rows.first().map(|row| Head::of(row, 7)).transpose()?;
+        Ok((
+            head.unwrap_or_default(),
+            rows.iter().map(TenantRow::of).collect::<Result<_>>()?,
+        ))
+    }
+
+    fn select_tenants(&self, rest: &str, parameters: &Row) -> Result<Vec<TenantRow>> {
+        let rows = self
+            .database
+            .query(&format!("SELECT {COLUMNS}{rest}"), &parameters.0)?;
+        rows.iter().map(TenantRow::of).collect()
+    }
+
+    pub(crate) fn tenant(&self, name: &str) -> Result<TenantRow> {
+        let found = self
+            .select_tenants(", t.document FROM {tenants} t WHERE name = $1", &row![name])?
+            .pop();
+        Ok(found.unwrap_or_else(|| TenantRow::unused(name)))
+    }
+
+    /// Lists tenants by name, without their documents and without those that have been deleted completely.
+    pub(crate) fn tenants(&self, after: &str, limit: u64) -> Result<Vec<TenantRow>> {
+        let rest =
+            " FROM {tenants} t WHERE name > $1 AND state <> 'deleted' ORDER BY name LIMIT $2";
+        self.select_tenants(rest, &row![after, limit])
+    }
+
+    /// Lists the tenants that are encrypted with another key than this one, by name.
+    pub(crate) fn tenants_with_other_keys(
+        &self,
+        key_id: &str,
+        after: &str,
+        limit: u64,
+    ) -> Result<Vec<TenantRow>> {
+        let rest = ", t.document FROM {tenants} t WHERE name > $1 AND key_id NOT IN ('', $2) ORDER BY name LIMIT $3";
+        self.select_tenants(rest, &row![after, key_id, limit])
+    }
+
+    /// Returns the number of tenants that each key encrypts, by the key's id.
+    pub fn tenants_by_key(&self) -> Result<BTreeMap<String, u64>> {
+        let rows = self.database.query(
+            "SELECT key_id, count(*) FROM {tenants} WHERE key_id <> '' GROUP BY key_id",
+            &[],
+        )?;
+        rows.iter()
+            .map(|row| Ok((row.text(0)?.to_owned(), row.unsigned(1)?)))
+            .collect()
+    }
+
+    /// Returns the names of the tenants that have not been deleted.
+    pub fn tenant_names(&self) -> Result<Vec<String>> {
+        let rows = self.tenants("", u64::MAX)?.into_iter();
+        Ok(rows
+            .filter(|row| !row.state.is_deleted())
+            .map(|row| row.name)
+            .collect())
+    }
+
+    /// Stores each tenant whose stored version is still that of its row, and the audit record if there is any such tenant.
+    /// Returns their number. Creating or deleting a tenant revokes all tokens for its name.
+    pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
+        self.database.write(|| {
+            let (mut head, mut written) = (self.head()?, 0);
+            for row in rows {
+                let before = self
+                    .select_tenants(" FROM {tenants} t WHERE name = $1", &row![&*row.name])?
+                    .pop();
+                let before = before.unwrap_or_else(|| TenantRow::unused(&row.name));
+                if before.version != row.version {
+                    continue;
+                }
+                if before.state.is_deleted() != row.state.is_deleted() {
+                    self.database.query(
+                        "DELETE FROM {tokens} WHERE tenant = $1",
+                        &row![&*row.name].0,
+                    )?;
+                }
+                head.replace(before.version, audit.at.0.max(head.version + 1));
+                self.upsert(row, head.version)?;
+                written += 1;
+            }
+            if written > 0 {
+                self.database.query(
+                    "UPDATE {head} SET version = $1, checksum = $2",
+                    &row![head.version, head.checksum].0,
+                )?;
+                self.add_audit(audit)?;
+            }
+            Ok(written)
+        })
+    }
+
+    fn upsert(&self, row: &TenantRow, version: u64) -> Result<()> {
+        let values = row![
+            &*row.name,
+            version,
+            row.state.name(),
+            row.updated_at,
+            row.reserved_until,
+            &*row.key_id,
+            row.document.clone()
+        ];
+        self.database.query(UPSERT, &values.0).map(drop)
+    }
+
+    /// Writes tenants to a snapshot with their versions, and removes those that have no row.
+    pub(crate) fn copy_tenants<'a>(
+        &self,
+        tenants: impl Iterator<Item = (&'a str, Option<&'a TenantRow>)>,
+    ) -> Result<()> {
+        self.database.write(|| {
+            for (name, row) in tenants {
+                match row {
+                    Some(row) => self.upsert(row, row.version)?,
+                    None => drop(
+                        self.database
+                            .query("DELETE FROM {tenants} WHERE name = $1", &[name.into()])?,
+                    ),
+                }
+            }
+            Ok(())
+        })
+    }
+}

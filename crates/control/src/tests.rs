@@ -1,0 +1,369 @@
+//! The contract that both stores pass, through the HTTP interface. This file contains the setup.
+//!
+//! The host here accepts any settings. The end-to-end tests cover validation and delivery with the real one.
+
+mod access;
+mod follower;
+mod input;
+mod objects;
+mod secrets;
+mod tokens;
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, Request};
+use hookgate_backends::postgres::Postgres;
+use hookgate_process::clock::ManualClock;
+use hookgate_sql::Connecting;
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use crate::*;
+
+const ADMIN: &str = "the-admin-token-of-the-tests";
+const KEY: &str = "the first encryption key of the tests";
+const NEW_KEY: &str = "the second encryption key of the tests";
+const HOUR: Duration = Duration::from_hours(1);
+
+const FILE_TENANT: &str = "
+    sources.github = { plugin = 'github', secrets.secret = ['env:GITHUB'], options.probe = true }
+    destinations.app = { url = 'https://user:hush@example.com/hush?hush', headers.a = 'hush', proxy = 'http://user:password@proxy', merge.table = 't' }
+    routes = [{ to = ['app'] }]
+    limits.rate = 0.5";
+
+/// A place for a store, which does not exist yet.
+struct Site {
+    location: Location,
+    directory: TempDir,
+    clock: Arc<ManualClock>,
+    /// Makes new connections to PostgreSQL fail.
+    is_down: Arc<AtomicBool>,
+}
+
+/// A tenant as a host has applied it.
+#[derive(Debug, Clone)]
+struct Applied {
+    state: TenantState,
+    section: toml::Value,
+    secrets: Vec<String>,
+}
+
+struct TestHost {
+    settings: Mutex<Arc<ControlSettings>>,
+    tenants: Mutex<BTreeMap<String, Applied>>,
+}
+
+impl Host for TestHost {
+    fn settings(&self) -> Arc<ControlSettings> {
+        Arc::clone(&self.settings.lock().unwrap())
+    }
+
+    fn ingress_url(&self) -> String {
+        "https://hooks.example.com".into()
+    }
+
+    fn providers(&self) -> Vec<Provider> {
+        vec![Provider {
+            name: "x".into(),
+            ..Provider::default()
+        }]
+    }
+
+    fn validate(&self, _: &TenantConfig) -> Validation {
+        Validation {
+            problems: Vec::new(),
+            claim_ttl: HOUR,
+        }
+    }
+
+    fn apply(&self, TenantChange { config, state, .. }: TenantChange) {
+        let mut tenants = self.tenants.lock().unwrap();
+        let Some(state) = state else {
+            return drop(tenants.remove(&config.name));
+        };
+        let section = config.text.parse::<toml::Table>().unwrap()["tenants"][&config.name].clone();
+        let secrets = config
+            .secrets
+            .iter()
+            .map(|secret| secret.to_string())
+            .collect();
+        tenants.insert(
+            config.name,
+            Applied {
+                state,
+                section,
+                secrets,
+            },
+        );
+    }
+}
+
+/// One gateway's API and follower.
+struct Process {
+    api: Api,
+    follower: Follower,
+    host: Arc<TestHost>,
+    metrics: ControlMetrics,
+    runtime: Runtime,
+}
+
+struct Reply {
+    status: u16,
+    headers: HeaderMap,
+    body: Value,
+}
+
+impl Site {
+    fn sqlite() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        Self {
+            location: Location::Directory(directory.path().join("control")),
+            directory,
+            clock: ManualClock::at(1_800_000_000_000),
+            is_down: Arc::default(),
+        }
+    }
+
+    fn postgres() -> Self {
+        Self::at(Postgres::shared().url("postgres"))
+    }
+
+    fn at(url: String) -> Self {
+        let site = Self::sqlite();
+        let is_down = Arc::clone(&site.is_down);
+        let connect = move || -> Connecting {
+            let (url, is_down) = (url.clone(), is_down.load(SeqCst));
+            Box::pin(async move {
+                let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
+                let (client, socket) =
+                    connected.ok().filter(|_| !is_down).ok_or("no connection")?;
+                tokio::spawn(socket);
+                Ok(client)
+            })
+        };
+        let schema = format!("control_{}", fastrand::u64(..));
+        Self {
+            location: Location::Postgres {
+                schema,
+                connect: Arc::new(connect),
+            },
+            ..site
+        }
+    }
+
+    fn settings(&self, keys: &[&str]) -> Arc<ControlSettings> {
+        let keys = keys
+            .iter()
+            .map(|key| EncryptionKey::new(key.as_bytes()).unwrap());
+        let tenant = TenantDocument::of_file(&FILE_TENANT.parse::<toml::Table>().unwrap().into());
+        Arc::new(ControlSettings {
+            location: self.location.clone(),
+            keys: Keyring::new(keys.collect()).unwrap(),
+            admin_token: Some(TokenDigest::of(ADMIN.as_bytes())),
+            file_tenants: [("in-file".into(), tenant)].into(),
+            allows_destinations: true,
+            audit_retention: 24 * HOUR,
+        })
+    }
+
+    fn start(&self) -> Process {
+        self.start_with("snapshot", &[KEY])
+    }
+
+    fn start_with(&self, snapshot: &str, keys: &[&str]) -> Process {
+        let host = Arc::new(TestHost {
+            settings: self.settings(keys).into(),
+            tenants: Mutex::default(),
+        });
+        let (metrics, snapshot) = (
+            ControlMetrics::default(),
+            self.directory.path().join(snapshot),
+        );
+        let follower =
+            Follower::start(host.clone(), snapshot, self.clock.clone(), metrics.clone()).unwrap();
+        Process {
+            api: Api::new(
+                host.clone(),
+                follower.clone(),
+                self.clock.clone(),
+                metrics.clone(),
+            ),
+            follower,
+            host,
+            metrics,
+            runtime: tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .unwrap(),
+        }
+    }
+
+    fn store(&self) -> ControlStore {
+        ControlStore::open(&self.location).unwrap()
+    }
+}
+
+impl Process {
+    /// Sends a request such as `GET tenants`.
+    fn send(
+        &self,
+        token: &str,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> Reply {
+        let (method, path) = line.split_once(' ').unwrap();
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("/api/v1/{path}"));
+        for (name, value) in headers
+            .iter()
+            .chain(&[("authorization", &*format!("Bearer {token}"))])
+        {
+            request = request.header(*name, *value);
+        }
+        self.runtime.block_on(async {
+            let response = self.api.respond(
+                request.body(body.into()).unwrap(),
+                Ipv4Addr::LOCALHOST.into(),
+            );
+            let (head, body) = response.await.into_parts();
+            let body = serde_json::from_slice(&body.collect().await.unwrap().to_bytes());
+            Reply {
+                status: head.status.as_u16(),
+                headers: head.headers,
+                body: body.unwrap_or_default(),
+            }
+        })
+    }
+
+    /// Sends a request, expects a status, and returns the body.
+    #[track_caller]
+    fn expect(&self, token: &str, line: &str, body: &Value, status: u16) -> Value {
+        let reply = self.send(token, line, &[], body.to_string());
+        assert_eq!(reply.status, status, "{line} {body}: {}", reply.body);
+        reply.body
+    }
+
+    #[track_caller]
+    fn admin(&self, line: &str, body: &Value, status: u16) -> Value {
+        self.expect(ADMIN, line, body, status)
+    }
+
+    #[track_caller]
+    fn get(&self, path: &str) -> Value {
+        self.admin(&format!("GET {path}"), &json!({}), 200)
+    }
+
+    /// Creates a tenant, and returns a token for it.
+    fn tenant(&self, name: &str) -> String {
+        self.admin(&format!("PUT tenants/{name}"), &json!({}), 201);
+        self.token(&json!({ "name": name, "role": "tenant", "tenant": name }))
+    }
+
+    fn token(&self, settings: &Value) -> String {
+        self.admin("POST tokens", settings, 201)["secret"]
+            .as_str()
+            .unwrap()
+            .into()
+    }
+
+    fn refresh(&self, tenant: &str) -> bool {
+        self.runtime.block_on(self.follower.check(tenant))
+    }
+
+    fn applied(&self, tenant: &str) -> Option<Applied> {
+        self.refresh(tenant);
+        self.host.tenants.lock().unwrap().get(tenant).cloned()
+    }
+
+    fn reload(&self, settings: Arc<ControlSettings>) {
+        *self.host.settings.lock().unwrap() = settings;
+        self.follower.rebuild();
+    }
+}
+
+fn source(secret: &str) -> Value {
+    json!({ "plugin": "github", "secrets": { "secret": [secret] } })
+}
+
+/// Returns one field of each item of a list.
+fn column<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    list["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item[field].as_str().unwrap())
+        .collect()
+}
+
+/// Defines a module with one test for each store.
+macro_rules! contract {
+    ($(fn $name:ident($site:ident) $body:block)*) => {$(
+        mod $name {
+            use super::*;
+
+            fn run($site: &Site) $body
+
+            #[test]
+            fn sqlite() {
+                run(&Site::sqlite());
+            }
+
+            #[test]
+            fn postgres() {
+                run(&Site::postgres());
+            }
+        }
+    )*};
+}
+use contract;
+
+contract! {
+    fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
+        assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
+        site.store().execute("INSERT INTO {schema_versions} VALUES (2, 1)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (3, 3)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(3))));
+    }
+}
+
+#[test]
+fn a_transaction_pooler_works() {
+    let pooler = Postgres::shared().pooler().unwrap();
+    let process = Site::at(pooler.url("postgres")).start();
+    let token = process.tenant("acme");
+    process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
+    assert_eq!(process.applied("acme").unwrap().secrets, ["a"]);
+}
+
+#[test]
+fn a_backup_of_a_store_in_use_has_its_tenants_and_tokens() {
+    let (site, restored) = (Site::sqlite(), Site::sqlite());
+    let [from, to] = [&site, &restored].map(|site| site.location.directory().unwrap());
+    assert_eq!(back_up(from, to).unwrap(), None);
+    let process = site.start();
+    let token = process.tenant("acme");
+    assert_eq!(back_up(from, to).unwrap(), Some(1));
+    restored
+        .start()
+        .expect(&token, "GET tenants/acme", &json!({}), 200);
+}
+
+#[test]
+fn the_stored_openapi_document_is_current() {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/openapi.json"
+    );
+    let mut document = openapi();
+    document.sort_all_objects();
+    hookgate_config::reference::assert_current(path.as_ref(), &format!("{document:#}\n"));
+}

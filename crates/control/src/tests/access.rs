@@ -1,0 +1,305 @@
+//! Tests who may use each route, and the restrictions on tenant tokens.
+
+use super::*;
+
+/// Each route, with the tokens that may use it besides admin tokens: `v` is a viewer, `o` the token of the tenant in the
+/// path, and `t` the token of another tenant.
+const RULES: &str = "
+    get whoami vot
+    get providers vot
+    get providers/{name} vot
+    get tenants v
+    get tenants/{tenant} vo
+    put tenants/{tenant}
+    delete tenants/{tenant}
+    get tenants/{tenant}/limits vo
+    put tenants/{tenant}/limits
+    get tenants/{tenant}/sources vo
+    get tenants/{tenant}/sources/{name} vo
+    put tenants/{tenant}/sources/{name} o
+    delete tenants/{tenant}/sources/{name} o
+    put tenants/{tenant}/sources/{name}/secrets/{secret} o
+    get tenants/{tenant}/destinations vo
+    get tenants/{tenant}/destinations/{name} vo
+    put tenants/{tenant}/destinations/{name} o
+    delete tenants/{tenant}/destinations/{name} o
+    get tenants/{tenant}/routes vo
+    get tenants/{tenant}/routes/{name} vo
+    put tenants/{tenant}/routes/{name} o
+    delete tenants/{tenant}/routes/{name} o
+    get tokens v
+    post tokens
+    delete tokens/{id}
+    get audit v
+    get encryption-keys v
+    post encryption-keys/reencrypt";
+
+#[test]
+fn every_route_admits_exactly_the_tokens_of_its_rule() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let (owner, other) = (process.tenant("acme"), process.tenant("other"));
+    let viewer = process.token(&json!({ "name": "v", "role": "viewer" }));
+    let admin = process.token(&json!({ "name": "a", "role": "admin" }));
+    for kind in ["sources", "destinations", "routes"] {
+        process.admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
+    }
+    let id = column(&process.get("tokens"), "id")[0].to_owned();
+    let mut rules: BTreeMap<_, _> = (RULES.trim().lines())
+        .map(|line| line.split_whitespace().collect::<Vec<_>>())
+        .map(|words| {
+            (
+                format!("{} {}", words[0], words[1]),
+                words.get(2).copied().unwrap_or_default(),
+            )
+        })
+        .collect();
+    for (path, operations) in openapi()["paths"].as_object().unwrap() {
+        for method in operations.as_object().unwrap().keys() {
+            let route = format!("{method} {}", path.strip_prefix("/api/v1/").unwrap());
+            let allowed = rules
+                .remove(&route)
+                .unwrap_or_else(|| panic!("`{route}` has no rule"));
+            let (method, mut target) = (
+                method.to_uppercase(),
+                route.split_once(' ').unwrap().1.to_owned(),
+            );
+            for (name, value) in [
+                ("{tenant}", "acme"),
+                ("{name}", "x"),
+                ("{secret}", "x"),
+                ("{id}", &id),
+            ] {
+                target = target.replace(name, value);
+            }
+            let line = format!(
+                "{method} {target}{}",
+                if method == "GET" { "" } else { "?dry_run=true" }
+            );
+            let body = match route.as_str() {
+                "post tokens" => json!({ "name": "n", "role": "viewer" }),
+                _ if route.ends_with("{secret}") => json!({ "value": "v", "overlap": "0s" }),
+                _ => json!({}),
+            };
+            for (letter, token) in [('a', &admin), ('v', &viewer), ('o', &owner), ('t', &other)] {
+                let expected = match letter {
+                    _ if letter == 'a' || allowed.contains(letter) => 200..=204,
+                    't' if route.contains("{tenant}") => 404..=404,
+                    _ => 403..=403,
+                };
+                let status = process.send(token, &line, &[], body.to_string()).status;
+                assert!(expected.contains(&status), "{line} as {letter}: {status}");
+            }
+            process.expect("", &line, &body, 401);
+            process.expect("wrong", &line, &body, 401);
+            site.clock.advance(Duration::from_mins(1));
+        }
+    }
+    assert!(rules.is_empty(), "no such routes: {rules:?}");
+}
+
+#[test]
+fn another_tenant_looks_like_one_that_does_not_exist() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let (token, _) = (process.tenant("acme"), process.tenant("other"));
+    let missing = process.admin("GET tenants/nobody/sources", &json!({}), 404);
+    for tenant in ["other", "in-file", "nobody"] {
+        assert_eq!(
+            process.expect(
+                &token,
+                &format!("GET tenants/{tenant}/sources"),
+                &json!({}),
+                404
+            ),
+            missing
+        );
+    }
+}
+
+/// Returns requests that only an admin may make, each as the kind of object, the restricted field and the body.
+fn only_for_admins() -> Vec<(&'static str, &'static str, Value)> {
+    let reference = json!({ "reference": "env:HOME" });
+    let mut cases = vec![
+        (
+            "sources",
+            "secrets.secret",
+            json!({ "secrets": { "secret": [reference] } }),
+        ),
+        (
+            "destinations",
+            "secrets",
+            json!({ "secrets": [{ "reference": "file:app.key" }] }),
+        ),
+        (
+            "destinations",
+            "secret_headers.a",
+            json!({ "secret_headers": { "a": reference } }),
+        ),
+        (
+            "destinations",
+            "basic_auth.password",
+            json!({ "basic_auth": { "password": reference } }),
+        ),
+        (
+            "destinations",
+            "oauth2.client_secret",
+            json!({ "oauth2": { "client_secret": reference } }),
+        ),
+        (
+            "destinations",
+            "oauth2.token_url",
+            json!({ "oauth2": { "token_url": "https://10.0.0.1/" } }),
+        ),
+    ];
+    for (kind, fields) in [
+        (
+            "sources",
+            json!({ "in_flight": "wait", "claim_outage": "forward", "claim_ttl": "1h", "content_ttl": "1h", "allow_weak_key": true }),
+        ),
+        (
+            "destinations",
+            json!({
+                "proxy": "environment", "allow_private": true, "timeout": "1h", "connect_timeout": "1h", "max_concurrent": 99,
+                "breaker_failures": 1, "breaker_rest": "1s", "certificate_authorities": reference, "client_certificate": reference, "client_key": reference,
+            }),
+        ),
+    ] {
+        cases.extend(
+            fields
+                .as_object()
+                .unwrap()
+                .iter()
+                .map(|(field, value)| (kind, &*field.clone().leak(), json!({ field: value }))),
+        );
+    }
+    for host in [
+        "localhost",
+        "LOCALHOST.",
+        "127.0.0.1",
+        "192.168.0.1",
+        "169.254.0.1",
+        "[::1]",
+        "[::ffff:10.0.0.1]",
+    ] {
+        cases.push((
+            "destinations",
+            "url",
+            json!({ "url": format!(" http://{host}:8080/") }),
+        ));
+    }
+    cases
+}
+
+#[test]
+fn a_tenant_token_sets_no_field_reference_or_address_that_is_for_admins() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    for (kind, field, body) in only_for_admins() {
+        let line = format!("PUT tenants/acme/{kind}/x?dry_run=true");
+        assert_eq!(
+            process.expect(&token, &line, &body, 403)["errors"][0]["field"],
+            field
+        );
+        process.admin(&line, &body, 201);
+    }
+    for field in ["database", "queue", "merge", "function"] {
+        let error = process.expect(
+            &token,
+            "PUT tenants/acme/destinations/x",
+            &json!({ field: "main" }),
+            422,
+        );
+        assert_eq!(error["errors"][0]["field"], field);
+    }
+    for to in ["global", "other/app"] {
+        let error = process.expect(
+            &token,
+            "PUT tenants/acme/routes/x",
+            &json!({ "to": [to] }),
+            422,
+        );
+        assert_eq!(error["errors"][0]["field"], "to");
+    }
+}
+
+#[test]
+fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    let destination = json!({ "url": "https://example.com/", "allow_private": true, "secrets": [{ "reference": "env:KEY" }] });
+    process.admin("PUT tenants/acme/destinations/app", &destination, 201);
+    process.admin(
+        "PUT tenants/acme/routes/archive",
+        &json!({ "to": ["warehouse"] }),
+        201,
+    );
+
+    let seen = process.expect(&token, "GET tenants/acme/destinations/app", &json!({}), 200);
+    assert_eq!(
+        seen["settings"],
+        json!({ "url": "https://example.com/", "secrets": [{ "stored": "hidden" }] })
+    );
+    for path in ["destinations/app", "routes/archive"] {
+        for method in ["PUT", "DELETE"] {
+            process.expect(
+                &token,
+                &format!("{method} tenants/acme/{path}"),
+                &json!({}),
+                403,
+            );
+        }
+    }
+    // A destination of this name would take the events of the global one.
+    process.expect(
+        &token,
+        "PUT tenants/acme/destinations/warehouse",
+        &json!({}),
+        409,
+    );
+}
+
+#[test]
+fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let (token, other) = (process.tenant("acme"), process.tenant("other"));
+    for n in 0..100 {
+        process.expect(
+            &token,
+            &format!("PUT tenants/acme/routes/r{n}"),
+            &json!({}),
+            201,
+        );
+    }
+    let error = process.expect(&token, "PUT tenants/acme/routes/more", &json!({}), 409);
+    assert_eq!(error["detail"], "a tenant can have at most 100 routes");
+    let large = source(&"x".repeat(60_000));
+    for n in 0..17 {
+        process.expect(
+            &token,
+            &format!("PUT tenants/acme/sources/s{n}"),
+            &large,
+            201,
+        );
+    }
+    assert!(
+        process.expect(&token, "PUT tenants/acme/sources/more", &large, 409)["detail"]
+            .as_str()
+            .unwrap()
+            .contains("1 MiB")
+    );
+    process.expect(&token, "DELETE tenants/acme/sources/s0", &json!({}), 204);
+
+    let throttled = process.send(&token, "DELETE tenants/acme/sources/s1", &[], "");
+    assert_eq!(
+        (throttled.status, &throttled.headers["retry-after"]),
+        (429, &60.into())
+    );
+    process.expect(&token, "GET tenants/acme", &json!({}), 200);
+    process.expect(&other, "PUT tenants/other/routes/r", &json!({}), 201);
+    site.clock.advance(Duration::from_mins(1));
+    process.expect(&token, "DELETE tenants/acme/sources/s1", &json!({}), 204);
+}

@@ -1,0 +1,163 @@
+//! Tests the life of tenants and their objects: idempotence, preconditions, deletion and the audit log.
+
+use super::*;
+
+contract! {
+    fn repeating_a_put_changes_nothing(site) {
+        let process = site.start();
+        process.tenant("acme");
+        let put = || process.send(ADMIN, "PUT tenants/acme/sources/gh", &[], source("a").to_string());
+        let first = put();
+        let version = site.store().head().unwrap();
+        let second = put();
+        assert_eq!((first.status, second.status), (201, 200));
+        assert_eq!((&first.body, &first.headers["etag"]), (&second.body, &second.headers["etag"]));
+        assert_eq!(first.body["url"], "https://hooks.example.com/in/acme/gh");
+        process.admin("PUT tenants/acme/sources/gh", &first.body["settings"], 200);
+        process.admin("PUT tenants/acme", &json!({}), 200);
+        assert_eq!(site.store().head().unwrap(), version);
+        assert_eq!(column(&process.get("audit"), "action"), ["create"; 3]);
+    }
+
+    fn a_stale_etag_and_a_dry_run_change_nothing(site) {
+        let process = site.start();
+        process.tenant("acme");
+        let line = "PUT tenants/acme/sources/gh";
+        let put = |header, value: &str, secret| process.send(ADMIN, line, &[(header, value)], source(secret).to_string());
+        assert_eq!(put("if-match", "*", "a").status, 412);
+        let first = put("if-none-match", "*", "a").headers["etag"].to_str().unwrap().to_owned();
+        assert_eq!(put("if-none-match", "*", "b").status, 412);
+        assert_eq!(put("if-match", &format!("\"other\", W/{first}"), "b").status, 200);
+
+        assert_eq!(put("if-match", &first, "c").body["errors"][0]["field"], "If-Match");
+        for line in ["DELETE tenants/acme/sources/gh", "DELETE tenants/acme", "PUT tenants/acme", "PUT tenants/acme/limits"] {
+            assert_eq!(process.send(ADMIN, line, &[("if-match", &first)], "").status, 412, "{line}");
+        }
+        process.admin(&format!("{line}?dry_run=true"), &source("d"), 200);
+        process.admin(&format!("{line}?dryrun=true"), &source("d"), 400);
+        process.admin("DELETE tenants/acme?dry_run=true", &json!({}), 202);
+        assert_eq!(process.applied("acme").unwrap().secrets, ["b"]);
+    }
+
+    fn concurrent_changes_to_one_tenant_at_several_gateways_are_all_kept(site) {
+        site.start().tenant("acme");
+        std::thread::scope(|scope| {
+            for gateway in 0..3 {
+                scope.spawn(move || {
+                    let process = site.start_with(&gateway.to_string(), &[KEY]);
+                    for n in 0..8 {
+                        process.admin(&format!("PUT tenants/acme/sources/s{gateway}-{n}"), &source("a"), 201);
+                    }
+                });
+            }
+        });
+        assert_eq!(column(&site.start().get("tenants/acme/sources"), "name").len(), 24);
+    }
+
+    fn a_destination_cannot_be_deleted_while_a_route_names_it(site) {
+        let process = site.start();
+        process.tenant("acme");
+        process.admin("PUT tenants/acme/destinations/app", &json!({ "url": "https://example.com/" }), 201);
+        for to in ["app", "acme/app"] {
+            process.admin("PUT tenants/acme/routes/all", &json!({ "to": [to], "type": "a.*" }), 201);
+            assert_eq!(process.applied("acme").unwrap().section["routes"][0]["type"].as_str(), Some("a.*"));
+            process.admin("DELETE tenants/acme/destinations/app", &json!({}), 409);
+            process.admin("DELETE tenants/acme/routes/all", &json!({}), 204);
+        }
+        process.admin("DELETE tenants/acme/destinations/app", &json!({}), 204);
+        process.admin("DELETE tenants/acme/destinations/app", &json!({}), 404);
+    }
+
+    fn a_deleted_tenant_loses_everything_and_its_name_stays_reserved(site) {
+        let process = site.start();
+        let token = process.tenant("acme");
+        process.admin("PUT tenants/acme/sources/gh", &source("a"), 201);
+        for _ in 0..2 {
+            let deleted = process.admin("DELETE tenants/acme", &json!({}), 202);
+            assert_eq!((&deleted["state"], &deleted["reserved_until"]), (&json!("deleting"), &json!("2027-01-15T09:00:00.000Z")));
+        }
+        let applied = process.applied("acme").unwrap();
+        assert_eq!((applied.state, applied.secrets.len()), (TenantState::Deleting, 0));
+        assert!(site.store().tenant("acme").unwrap().document.is_empty());
+        process.expect(&token, "GET whoami", &json!({}), 401);
+        process.admin("PUT tenants/acme/sources/gh", &source("a"), 404);
+
+        assert_eq!(process.follower.deletions(u64::MAX)[0].tenant, "acme");
+        process.api.finish_deletion("acme").unwrap();
+        assert_eq!(process.get("tenants/acme")["state"], "deleted");
+        assert_eq!(column(&process.get("tenants"), "name"), ["in-file"]);
+        process.admin("PUT tenants/acme", &json!({}), 409);
+        site.clock.advance(HOUR);
+        process.admin("GET tenants/acme", &json!({}), 404);
+        process.admin("PUT tenants/acme", &json!({}), 201);
+        assert!(column(&process.get("tenants/acme/sources"), "name").is_empty());
+        assert!(process.follower.deletions(0).is_empty());
+    }
+
+    fn pages_list_the_tenants_of_the_file_and_of_the_api_once_each(site) {
+        let process = site.start();
+        for name in ["z", "a-b", "a0", "m"] {
+            process.admin(&format!("PUT tenants/{name}"), &json!({ "state": "paused" }), 201);
+        }
+        let (mut names, mut after) = (Vec::new(), Some(String::new()));
+        while let Some(name) = after {
+            let page = process.get(&format!("tenants?limit=2&after={name}"));
+            names.extend(column(&page, "name").into_iter().map(str::to_owned));
+            after = page["next"].as_str().map(str::to_owned);
+        }
+        assert_eq!(names, ["a-b", "a0", "in-file", "m", "z"]);
+        assert_eq!(process.admin("PUT tenants/z", &json!({}), 200)["state"], "paused");
+    }
+
+    fn the_audit_log_names_each_change_until_it_expires(site) {
+        let process = site.start();
+        let token = process.tenant("acme");
+        process.tenant("other");
+        process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
+        process.expect(&token, "PUT tenants/acme/sources/gh", &source("b"), 200);
+        let page = process.get("audit?tenant=acme&limit=1");
+        let latest = &page["items"][0];
+        assert_eq!(
+            json!([latest["token_name"], latest["action"], latest["object"], latest["fields"]]),
+            json!(["acme", "update", "tenants/acme/sources/gh", ["secrets"]])
+        );
+        let rest = process.get(&format!("audit?tenant=acme&after={}", page["next"].as_str().unwrap()));
+        assert_eq!(column(&rest, "token_name"), ["acme", "api.admin_token", "api.admin_token"]);
+
+        site.clock.advance(25 * HOUR);
+        process.admin("PUT tenants/acme/limits", &json!({ "rate": 5 }), 200);
+        assert_eq!(column(&process.get("audit"), "object"), ["tenants/acme/limits"]);
+    }
+}
+
+#[test]
+fn a_tenant_of_the_file_is_shown_and_cannot_be_changed() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let source = process.get("tenants/in-file/sources/github");
+    assert_eq!(source["managed_by"], "file");
+    assert_eq!(
+        source["settings"],
+        json!({ "plugin": "github", "secrets": { "secret": [{ "reference": "env:GITHUB" }] }, "options": { "probe": "true" } })
+    );
+    assert_eq!(
+        process.get("tenants/in-file/destinations/app")["settings"],
+        json!({ "url": "https://example.com/", "headers": { "a": "hidden" }, "proxy": { "stored": "hidden" } })
+    );
+    assert_eq!(
+        column(&process.get("tenants/in-file/routes"), "name"),
+        ["1"]
+    );
+    assert_eq!(
+        process.get("tenants/in-file/limits")["settings"],
+        json!({ "rate": "0.5" })
+    );
+    for line in [
+        "PUT tenants/in-file",
+        "DELETE tenants/in-file",
+        "PUT tenants/in-file/limits",
+        "DELETE tenants/in-file/sources/github",
+    ] {
+        process.admin(line, &json!({}), 409);
+    }
+}

@@ -1,0 +1,89 @@
+//! Tests the life of tokens, and the limit on failed logins.
+
+use super::*;
+
+contract! {
+    fn a_token_works_at_every_gateway_until_it_is_revoked_or_expires(site) {
+        let (first, second) = (site.start(), site.start_with("second", &[KEY]));
+        let lasting = first.admin("POST tokens", &json!({ "name": "ci", "role": "admin" }), 201);
+        let expiring = first.token(&json!({ "name": "short", "role": "viewer", "expires_in": "1h" }));
+        let secret = lasting["secret"].as_str().unwrap();
+        assert_eq!(second.expect(secret, "GET whoami", &json!({}), 200)["name"], "ci");
+        second.expect(&expiring, "GET whoami", &json!({}), 200);
+        assert_eq!(column(&second.get("tokens"), "name").len(), 2);
+
+        first.admin(&format!("DELETE tokens/{}", lasting["token"]["id"].as_str().unwrap()), &json!({}), 204);
+        second.expect(secret, "GET whoami", &json!({}), 401);
+        site.clock.advance(HOUR);
+        assert_eq!(second.expect(&expiring, "GET whoami", &json!({}), 401)["detail"], "the token has expired");
+    }
+
+    fn the_token_of_a_disabled_tenant_is_rejected(site) {
+        let process = site.start();
+        let token = process.tenant("acme");
+        for (state, status) in [("paused", 200), ("disabled", 403), ("active", 200)] {
+            process.admin("PUT tenants/acme", &json!({ "state": state }), 200);
+            process.expect(&token, "GET tenants/acme", &json!({}), status);
+        }
+    }
+
+    fn a_new_tenant_does_not_inherit_the_tokens_of_a_tenant_of_the_file(site) {
+        let process = site.start();
+        let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        process.expect(&token, "GET tenants/in-file/sources", &json!({}), 200);
+        let mut settings = Arc::into_inner(site.settings(&[KEY])).unwrap();
+        settings.file_tenants.clear();
+        process.reload(settings.into());
+        process.expect(&token, "GET whoami", &json!({}), 403);
+        process.admin("PUT tenants/in-file", &json!({}), 201);
+        process.expect(&token, "GET whoami", &json!({}), 401);
+    }
+}
+
+#[test]
+fn an_invalid_token_request_names_its_field() {
+    let site = Site::sqlite();
+    let process = site.start();
+    for (field, body) in [
+        ("role", json!({ "name": "n" })),
+        ("role", json!({ "name": "n", "role": "root" })),
+        ("name", json!({ "name": "a\nb", "role": "admin" })),
+        ("tenant", json!({ "name": "n", "role": "tenant" })),
+        (
+            "tenant",
+            json!({ "name": "n", "role": "tenant", "tenant": "nobody" }),
+        ),
+        (
+            "tenant",
+            json!({ "name": "n", "role": "admin", "tenant": "in-file" }),
+        ),
+        (
+            "expires_in",
+            json!({ "name": "n", "role": "admin", "expires_in": "9999years" }),
+        ),
+    ] {
+        assert_eq!(
+            process.admin("POST tokens", &body, 422)["errors"][0]["field"],
+            field,
+            "{body}"
+        );
+    }
+}
+
+#[test]
+fn failed_logins_are_limited_without_locking_out_tokens_in_use() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let (used, unused) = (process.tenant("acme"), process.tenant("other"));
+    let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
+    assert_eq!(status(&used), 200);
+    for n in 0..20 {
+        assert_eq!(status(&format!("guess-{n}")), 401);
+    }
+    assert_eq!(
+        ["guess", &unused, &used, ADMIN].map(status),
+        [429, 429, 200, 200]
+    );
+    site.clock.advance(Duration::from_mins(1));
+    assert_eq!(["guess", &unused].map(status), [401, 200]);
+}

@@ -1,0 +1,68 @@
+//! Converts `[api]` to settings, and checks it against the other sections.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::{address, tls};
+use crate::config::Config;
+use crate::config::api::ApiSettings;
+use crate::config::problem::{KeyPath, Problem, Problems};
+use crate::config::settings::{Settings, WorkerSettings};
+
+pub(super) fn settings(
+    config: &Config,
+    worker: &WorkerSettings,
+    directory: &Path,
+    problems: &mut Problems,
+) -> Option<ApiSettings> {
+    let api = config.api.as_ref()?;
+    Some(ApiSettings {
+        ingress_url: api.validate(problems),
+        listen: address(&api.listen, "api", problems),
+        tls: tls(
+            "api",
+            [&api.tls_certificate, &api.tls_key].map(Option::as_ref),
+            directory,
+            problems,
+        ),
+        directory: directory.join(&api.path),
+        is_shared: api.database.is_some(),
+        admin_token: api.admin_token.as_ref().map(|token| token.below(directory)),
+        encryption_keys: api
+            .encryption_keys
+            .0
+            .iter()
+            .map(|key| key.below(directory))
+            .collect(),
+        database_secrets: worker.sections.control_references(),
+        allows_destinations: api.destinations,
+        audit_retention: api.audit_retention.0,
+        default_limits: config.limits.clone(),
+        base: directory.to_owned(),
+        file_tenants: Arc::default(),
+    })
+}
+
+pub(super) fn relations(settings: &Settings, problems: &mut Problems) {
+    let (Some(api), at) = (&settings.api, |key| KeyPath::new(&["api", key])) else {
+        return;
+    };
+    if api.listen.port() != 0 && [settings.listen, settings.admin_listen].contains(&api.listen) {
+        let problem = Problem::error(at("listen"), "another listener has the same address");
+        problems.add_new(problem.hint("give the management API a different port"));
+    }
+    if api.tls.is_none() && !api.listen.ip().is_loopback() {
+        let problem = Problem::warning(
+            at("listen"),
+            "tokens and secrets reach this listener without encryption",
+        );
+        problems.add_new(problem.hint("set `tls_certificate` and `tls_key`, unless a proxy on a trusted network terminates TLS"));
+    }
+    if !api.is_shared && settings.backend.queue.is_remote() {
+        let problem = Problem::warning(
+            at("database"),
+            "the control store is on this machine, so other gateways and workers do not get its tenants",
+        );
+        problems.add_new(problem.hint("for several machines, name a PostgreSQL database here"));
+    }
+}

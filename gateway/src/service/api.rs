@@ -1,0 +1,132 @@
+//! Runs the management API in this process: follows the control store, and finishes the deletion of tenants.
+
+pub(super) mod check;
+mod deletion;
+mod host;
+mod providers;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_control::{Api, ControlSettings, Follower, Host as _};
+use hookgate_plugin_host::Sandbox;
+use tokio::time::sleep;
+
+use super::backends::Backends;
+use super::worker::WorkerHost;
+use super::{ActiveConfig, ServiceError};
+use crate::config::{Role, Severity};
+use crate::pipeline::Gateway;
+use crate::readiness::Readiness;
+use host::TenantHost;
+
+/// The interval at which problems are reported and deletions are continued.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The management API, and the tenants that it defines.
+pub(super) struct ApiService {
+    pub handler: Arc<Api>,
+    pub follower: Follower,
+    host: Arc<TenantHost>,
+}
+
+impl ApiService {
+    /// Applies all tenants of the control store or of its snapshot, if the API is on. This function blocks.
+    pub fn start(
+        active: &Arc<ActiveConfig>,
+        control: Option<ControlSettings>,
+        sandbox: &Arc<Sandbox>,
+        gateway: &Arc<Gateway<Backends>>,
+        worker: &WorkerHost,
+    ) -> Result<Option<Arc<Self>>, ServiceError> {
+        let settings = &active.loaded.settings;
+        let Some((api, control)) = settings.api.as_ref().zip(control) else {
+            return Ok(None);
+        };
+        // Both roles may run in one directory.
+        let snapshot = api.directory.join(match settings.role {
+            Role::Worker => "worker-snapshot.sqlite",
+            Role::All | Role::Gateway => "snapshot.sqlite",
+        });
+        let host = Arc::new(TenantHost::new(
+            Arc::clone(active),
+            control,
+            Arc::clone(sandbox),
+            gateway,
+            &worker.slot,
+        ));
+        let (clock, metrics) = (
+            Arc::clone(&gateway.clock),
+            gateway.telemetry.control_metrics(),
+        );
+        let follower = Follower::start(
+            Arc::clone(&host) as _,
+            snapshot,
+            Arc::clone(&clock),
+            metrics.clone(),
+        );
+        let follower = follower.map_err(|error| ServiceError::because(&error))?;
+        worker.follow(follower.clone());
+        let handler = Arc::new(Api::new(
+            Arc::clone(&host) as _,
+            follower.clone(),
+            clock,
+            metrics,
+        ));
+        Ok(Some(Arc::new(Self {
+            handler,
+            follower,
+            host,
+        })))
+    }
+
+    /// Rejects a reload that would move the store, take over a tenant of the API, or drop a key that tenants need. If the store is
+    /// unreachable, the reload is accepted. This method blocks.
+    pub fn judge(&self, control: &ControlSettings) -> Result<(), String> {
+        let before = self.host.settings();
+        if control.location.to_string() != before.location.to_string() {
+            return Err(format!(
+                "the control store cannot move from {} to {} without a restart",
+                before.location, control.location
+            ));
+        }
+        let has_new_tenant = control
+            .file_tenants
+            .keys()
+            .any(|name| !before.file_tenants.contains_key(name));
+        if !has_new_tenant && before.keys.ids().eq(control.keys.ids()) {
+            return Ok(());
+        }
+        let mut errors = check::problems(control);
+        errors.retain(|problem| problem.severity == Severity::Error);
+        if !errors.is_empty() {
+            let known = check::problems(&before);
+            errors.retain(|error| !known.contains(error));
+        }
+        errors
+            .first()
+            .map_or(Ok(()), |error| Err(error.to_string()))
+    }
+
+    /// Applies a reload. The tenants are built again in the background.
+    pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
+        self.host.configure(active, control);
+        self.follower.rebuild();
+    }
+
+    /// Sets the URL that sources have unless `api.ingress_url` is set.
+    pub fn listens_at(&self, url: String) {
+        self.host.listener_url.get_or_init(|| url);
+    }
+
+    /// Reports problems at `/readyz`, and finishes deletions. Never returns.
+    pub async fn watch(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
+        let report = async {
+            loop {
+                readiness.control_trouble(self.follower.troubles());
+                sleep(TICK).await;
+            }
+        };
+        tokio::join!(report, deletion::run(self, gateway));
+    }
+}

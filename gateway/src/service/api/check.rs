@@ -1,0 +1,48 @@
+//! The part of `hookgate check` that inspects the control store. It changes nothing.
+
+use hookgate_control::{ControlError, ControlSettings, ControlStore};
+
+use crate::config::Problem;
+use crate::config::problem::KeyPath;
+
+/// Returns the problems with the store, and with its tenants' names and keys. This function blocks.
+pub(in crate::service) fn problems(control: &ControlSettings) -> Vec<Problem> {
+    inspect(control).unwrap_or_else(|error| {
+        // This is only a warning, because a gateway starts without its store.
+        vec![Problem::warning(
+            KeyPath::new(&["api"]),
+            format!("the control store cannot be used: {error}"),
+        )]
+    })
+}
+
+fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
+    let Some(store) = ControlStore::open_existing(&control.location)? else {
+        return Ok(Vec::new());
+    };
+    let (mut problems, at) = (Vec::new(), || KeyPath::new(&["api", "encryption_keys"]));
+    for (id, tenants) in store.tenants_by_key()? {
+        match control.keys.ids().position(|known| known == id) {
+            Some(0) => {}
+            Some(_) => problems.push(
+                Problem::note(at(), format!("the key {id} is not the first, and still encrypts tenants: {tenants}"))
+                    .hint("once all processes have the new key, call POST /api/v1/encryption-keys/reencrypt"),
+            ),
+            None => problems.push(
+                Problem::error(at(), format!("the key {id} is missing, but encrypts tenants: {tenants}")).hint("add that key again"),
+            ),
+        }
+    }
+    for name in store
+        .tenant_names()?
+        .iter()
+        .filter(|name| control.file_tenants.contains_key(*name))
+    {
+        let problem = Problem::error(
+            KeyPath::new(&["tenants", name]),
+            "the management API also defines this tenant",
+        );
+        problems.push(problem.hint("choose another name"));
+    }
+    Ok(problems)
+}

@@ -1,0 +1,304 @@
+//! Validates and runs the tenants of the management API, with this process's plugins, gateway and worker.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hookgate_consumer::hosted::{TenantMode, WorkerInstance};
+use hookgate_control::{
+    ControlSettings, Host, Provider, TenantChange, TenantConfig, TenantState, Validation,
+};
+use hookgate_plugin_host::{Plugin, Sandbox};
+
+use super::providers;
+use crate::config::api_tenant::{ApiTenant, TenantEnvironment};
+use crate::config::problem::KeyPath;
+use crate::config::sources::{PluginCatalog, SourceContext};
+use crate::config::{Problem, Role, Severity};
+use crate::delivery::Name;
+use crate::http::admin::WorkerSlot;
+use crate::pipeline::Gateway;
+use crate::providers::registry::Registry;
+use crate::providers::shipped;
+use crate::service::ActiveConfig;
+use crate::service::backends::Backends;
+use crate::service::compilers::compile;
+use crate::telemetry::{Telemetry, target};
+use crate::tenants::{Source, TenantQuota, Tenants};
+
+/// One version of the configuration, with the built-in plugins that tenants have needed since.
+pub(super) struct TenantContext {
+    pub active: Arc<ActiveConfig>,
+    control: Arc<ControlSettings>,
+    sandbox: Arc<Sandbox>,
+    plugins: Mutex<Registry>,
+    providers: OnceLock<Vec<Provider>>,
+}
+
+pub(super) struct TenantHost {
+    pub context: ArcSwap<TenantContext>,
+    /// The follower's thread holds this host, and must not keep the databases of the gateway and the worker open.
+    gateway: Weak<Gateway<Backends>>,
+    pub worker: Weak<OnceLock<WorkerInstance>>,
+    pub listener_url: OnceLock<String>,
+    /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
+    quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
+}
+
+impl TenantContext {
+    fn new(
+        active: Arc<ActiveConfig>,
+        control: ControlSettings,
+        sandbox: Arc<Sandbox>,
+        compiled: &Registry,
+    ) -> Self {
+        Self {
+            plugins: Mutex::new(active.registry.fork(compiled)),
+            active,
+            control: Arc::new(control),
+            sandbox,
+            providers: OnceLock::new(),
+        }
+    }
+
+    fn plugins(&self) -> std::sync::MutexGuard<'_, Registry> {
+        self.plugins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Builds a tenant's sources, and adds their problems to its own.
+    fn sources(
+        &self,
+        config: &TenantConfig,
+        tenant: &mut ApiTenant,
+        telemetry: &Telemetry,
+    ) -> Vec<Source> {
+        let shared = SourceContext {
+            keys: self.active.keys.as_ref(),
+            telemetry,
+        };
+        let (sources, found) = self.active.loaded.build_sources(
+            &tenant.sources,
+            self,
+            &TenantEnvironment(config),
+            &shared,
+        );
+        tenant.problems.extend_new(found);
+        sources
+    }
+}
+
+impl PluginCatalog for TenantContext {
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
+        let plugins = &mut *self.plugins();
+        if plugins.get(name).is_none() && shipped::find(name).is_some() {
+            compile(|| {
+                plugins.load_shipped(&self.sandbox, &self.active.loaded.settings.pins, name);
+            });
+        }
+        plugins.plugin(name)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        PluginCatalog::names(&self.active.registry)
+    }
+
+    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+        let plugins = self.plugins();
+        let informed = if plugins.withheld(name).is_some() {
+            &*plugins
+        } else {
+            &self.active.registry
+        };
+        informed.lacks(name, path)
+    }
+}
+
+impl TenantHost {
+    pub fn new(
+        active: Arc<ActiveConfig>,
+        control: ControlSettings,
+        sandbox: Arc<Sandbox>,
+        gateway: &Arc<Gateway<Backends>>,
+        worker: &WorkerSlot,
+    ) -> Self {
+        Self {
+            context: ArcSwap::from_pointee(TenantContext::new(
+                active,
+                control,
+                sandbox,
+                &Registry::default(),
+            )),
+            gateway: Arc::downgrade(gateway),
+            worker: Arc::downgrade(worker),
+            listener_url: OnceLock::new(),
+            quotas: Mutex::default(),
+        }
+    }
+
+    pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
+        let before = self.context.load_full();
+        let context = TenantContext::new(
+            active,
+            control,
+            Arc::clone(&before.sandbox),
+            &before.plugins(),
+        );
+        self.context.store(Arc::new(context));
+    }
+
+    fn keep_quota(&self, tenant: &Name, sources: &[Source], exists: bool) {
+        let mut quotas = self.quotas.lock().unwrap_or_else(PoisonError::into_inner);
+        match sources.first() {
+            Some(source) => drop(
+                quotas
+                    .insert(tenant.clone(), Arc::clone(&source.quota))
+                    .inspect(|before| source.quota.follow(before)),
+            ),
+            None if !exists => drop(quotas.remove(tenant)),
+            None => {}
+        }
+    }
+}
+
+/// Replaces a tenant's sources.
+fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: Vec<Source>, version: u64) {
+    let sources = sources.into_iter().map(|source| {
+        Arc::new(Source {
+            tenant_version: Some(version),
+            ..source
+        })
+    });
+    let sources: Vec<_> = sources.collect();
+    sources
+        .iter()
+        .cloned()
+        .collect::<Tenants>()
+        .follow(&gateway.tenants.load());
+    let before = gateway
+        .tenants
+        .rcu(|tenants| tenants.with_managed(tenant, &sources));
+    let now = gateway.tenants.load();
+    for removed in before
+        .managed(tenant)
+        .filter(|old| now.find(tenant.as_str(), old.name.as_str()).is_none())
+    {
+        gateway.telemetry.remove_source(&removed.metrics);
+    }
+}
+
+impl Host for TenantHost {
+    fn settings(&self) -> Arc<ControlSettings> {
+        Arc::clone(&self.context.load().control)
+    }
+
+    fn ingress_url(&self) -> String {
+        let context = self.context.load();
+        let configured = context
+            .active
+            .loaded
+            .settings
+            .api
+            .as_ref()
+            .and_then(|api| api.ingress_url.as_ref());
+        configured
+            .or(self.listener_url.get())
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    fn providers(&self) -> Vec<Provider> {
+        let context = self.context.load_full();
+        context
+            .providers
+            .get_or_init(|| providers::all(&context.active.registry))
+            .clone()
+    }
+
+    fn validate(&self, config: &TenantConfig) -> Validation {
+        let context = self.context.load_full();
+        let queue = self
+            .gateway
+            .upgrade()
+            .map(|gateway| gateway.queue_limits.load_full())
+            .unwrap_or_default();
+        let loaded = &context.active.loaded;
+        let mut tenant = loaded.api_tenant(config);
+        let sources = context.sources(config, &mut tenant, &Telemetry::default());
+        loaded.tenant_plan(config, &mut tenant);
+        if let Some(retention) = queue.retention {
+            tenant
+                .problems
+                .extend(loaded.outlives_for(&tenant.sources, retention).0);
+        }
+        let own = sources
+            .iter()
+            .flat_map(|source| [source.policy.claim_ttl, source.policy.content_ttl]);
+        Validation {
+            problems: tenant.problems.iter().cloned().collect(),
+            claim_ttl: own
+                .chain(loaded.settings.claim_ttl)
+                .fold(queue.claims_live, Duration::max),
+        }
+    }
+
+    fn apply(
+        &self,
+        TenantChange {
+            config,
+            state,
+            version,
+        }: TenantChange,
+    ) {
+        let context = self.context.load_full();
+        let loaded = &context.active.loaded;
+        let mut tenant = loaded.api_tenant(&config);
+        let settings = std::mem::take(&mut tenant.sources);
+        // The worker is first, so that a new source's events find their routes.
+        if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            let mode = state.map(|state| match state {
+                TenantState::Active => TenantMode::Deliver,
+                TenantState::Paused | TenantState::Disabled => TenantMode::Hold,
+                TenantState::Deleting | TenantState::Deleted => TenantMode::Discard,
+            });
+            match mode {
+                Some(mode) => worker.set_tenant(
+                    &config.name,
+                    loaded.tenant_plan(&config, &mut tenant),
+                    mode,
+                    version,
+                ),
+                None => worker.remove_tenant(&config.name),
+            }
+        }
+        let gateway = self
+            .gateway
+            .upgrade()
+            .filter(|_| loaded.settings.role != Role::Worker);
+        if let Some((gateway, name)) = gateway.zip(Name::new(&config.name)) {
+            if state.is_some_and(TenantState::is_enabled) {
+                tenant.sources = settings;
+            }
+            let sources = context.sources(&config, &mut tenant, &gateway.telemetry);
+            self.keep_quota(
+                &name,
+                &sources,
+                state.is_some_and(|state| !state.is_deleted()),
+            );
+            serve(&gateway, &name, sources, version);
+        }
+        let errors = tenant
+            .problems
+            .iter()
+            .filter(|problem| problem.severity == Severity::Error);
+        for problem in errors.filter(|problem| {
+            problem
+                .path
+                .keys()
+                .first()
+                .is_some_and(|table| table == "tenants")
+        }) {
+            tracing::error!(target: target::RELOAD, "a tenant of the management API has a problem: {problem}");
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Compiles plugins while the gateway serves.
+
+/// Runs `work`, and with it any compilation, on threads that give way to deliveries.
+pub(super) fn compile<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    match compilers() {
+        Some(compilers) => compilers.install(work),
+        None => work(),
+    }
+}
+
+/// Creates the thread pool that compiles plugins. Returns `None` if the threads cannot be started.
+///
+/// Compilation must not delay deliveries, so the pool uses all cores but one and runs at a low priority. A plugin of
+/// 100 KB takes about 0.1 s of CPU time, and a plugin that includes a language runtime takes tens of seconds.
+fn compilers() -> Option<rayon::ThreadPool> {
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let built = rayon::ThreadPoolBuilder::new()
+        .num_threads(of_cores(cores))
+        .thread_name(|n| format!("compile-{n}"))
+        // On Linux, `nice` affects only the calling thread.
+        .start_handler(|_| {
+            let _ = rustix::process::nice(GIVES_WAY);
+        })
+        .build();
+    built.ok()
+}
+
+/// The niceness of compiler threads. At this value, a thread gets about a tenth of a contended core.
+const GIVES_WAY: i32 = 10;
+
+fn of_cores(cores: usize) -> usize {
+    cores.saturating_sub(1).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compiling_leaves_a_core_to_deliveries_and_gives_way_on_the_others() {
+        assert_eq!([1, 2, 3, 8].map(of_cores), [1, 1, 2, 7]);
+        let own = rustix::process::getpriority_process(None).unwrap();
+        let compilers = compilers().unwrap();
+        let (threads, niceness) = compilers.install(|| {
+            let niceness = rustix::process::getpriority_process(None).unwrap();
+            (rayon::current_num_threads(), niceness)
+        });
+        let cores = std::thread::available_parallelism().unwrap().get();
+        assert_eq!(threads, of_cores(cores));
+        assert_eq!(niceness, (own + GIVES_WAY).min(19));
+        assert_eq!(rustix::process::getpriority_process(None).unwrap(), own);
+    }
+}

@@ -1,0 +1,296 @@
+//! Tests tenants that the management API defines, in the real program. This file contains the shared setup.
+
+mod configuration;
+mod fleet;
+mod states;
+
+use std::net::SocketAddr;
+
+use hookgate_tests::provider::Signed;
+use serde_json::json;
+
+use super::history::status_of;
+use super::*;
+
+const ADMIN: &str = "the-admin-token-of-the-tests";
+
+/// The keys of `[api]`. More may be appended.
+const API: &str = "[api]\nlisten = '127.0.0.1:0'\nadmin_token = 'file:admin.key'\nencryption_keys = ['file:encryption.key']\n";
+
+/// Creates a site whose file starts with [`API`].
+fn site_with(sections: &str) -> Site {
+    let site = Site::new(&format!("{API}{sections}"));
+    site.write("admin.key", ADMIN);
+    site.write("encryption.key", "the first encryption key of the tests");
+    site
+}
+
+/// A client with the admin token.
+#[derive(Clone, Copy)]
+struct Client(SocketAddr);
+
+impl Client {
+    fn of(gateway: &Gateway) -> Self {
+        Self(gateway.api.unwrap())
+    }
+
+    /// Sends a request such as `GET tenants`, expects a status, and returns the body.
+    async fn expect(self, line: &str, body: Value, status: u16) -> Value {
+        let (method, path) = line.split_once(' ').unwrap();
+        let request = Signed {
+            method: method.into(),
+            target: format!("/api/v1/{path}"),
+            headers: vec![("authorization".into(), format!("Bearer {ADMIN}"))],
+            body: body.to_string().into(),
+        };
+        let answer = Connection::to(self.0).deliver(&request).await.unwrap();
+        let body = serde_json::from_slice(&answer.body).unwrap_or_default();
+        assert_eq!(answer.status, status, "{line}: {body}");
+        body
+    }
+
+    async fn create(self, path: &str, body: Value) -> Value {
+        self.expect(&format!("PUT tenants/{path}"), body, 201).await
+    }
+
+    async fn set_state(self, tenant: &str, state: &str) {
+        self.expect(
+            &format!("PUT tenants/{tenant}"),
+            json!({ "state": state }),
+            200,
+        )
+        .await;
+    }
+
+    /// Creates a tenant whose source `orders` is routed to its destination `app`.
+    async fn onboard(self, tenant: &str, application: &Application) {
+        self.create(tenant, json!({})).await;
+        self.create(
+            &format!("{tenant}/destinations/app"),
+            destination(application),
+        )
+        .await;
+        self.create(&format!("{tenant}/routes/all"), json!({ "to": ["app"] }))
+            .await;
+        self.create(&format!("{tenant}/sources/orders"), orders())
+            .await;
+    }
+}
+
+fn orders() -> Value {
+    json!({
+        "plugin": "hmac",
+        "secrets": { "secret": [SECRET] },
+        "options": { "header": "X-Orders-Signature", "id": "json:/id", "ordering_key": "json:/customer" },
+    })
+}
+
+fn destination(application: &Application) -> Value {
+    json!({ "url": application.url, "allow_private": true })
+}
+
+/// Sends an order, and returns the status.
+async fn status(gateway: &Gateway, source: &str, secret: &str, id: &str) -> u16 {
+    status_of(gateway, &world::order(source, secret, id, &id[..1], "")).await
+}
+
+#[tokio::test]
+async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
+    let (first, second) = (Application::start().await, Application::start().await);
+    let site = site_with("[worker]\nvisibility = '3s'\n");
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 404);
+    client.onboard("acme", &first).await;
+    let source = client
+        .expect("GET tenants/acme/sources/orders", json!({}), 200)
+        .await;
+    assert_eq!(
+        source["url"],
+        format!("http://{}/in/acme/orders", gateway.ingress)
+    );
+    send(&gateway, "acme", "a1").await;
+    first.receives(&["acme a1"]).await;
+
+    let mut moved = destination(&second);
+    moved["secret_headers"] = json!({ "x-key": "the key of the application" });
+    client
+        .expect("PUT tenants/acme/destinations/app", moved, 200)
+        .await;
+    let rotation = json!({ "value": "the next secret of the provider", "overlap": "1h" });
+    client
+        .expect(
+            "PUT tenants/acme/sources/orders/secrets/secret",
+            rotation,
+            200,
+        )
+        .await;
+    emptied(&gateway).await;
+    gateway.kill().await.unwrap();
+
+    let gateway = site.serve().await;
+    for (secret, id, expected) in [
+        (SECRET, "a2", 202),
+        ("the next secret of the provider", "a3", 202),
+        ("another", "a4", 401),
+    ] {
+        assert_eq!(status(&gateway, "acme/orders", secret, id).await, expected);
+    }
+    second.receives(&["acme a2", "acme a3"]).await;
+    assert_eq!(
+        second.mock.latest().unwrap().0["x-key"],
+        "the key of the application"
+    );
+    assert_contains(&site.run("status", 0).await, "acme/orders");
+    assert_contains(
+        &site.run("backup copy", 0).await,
+        "control: 1 tenant, without the encryption keys",
+    );
+
+    Client::of(&gateway)
+        .expect("DELETE tenants/acme/sources/orders", json!({}), 204)
+        .await;
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "a5").await, 404);
+    assert!(
+        !page(&gateway, "/metrics")
+            .await
+            .contains("hookgate_deliveries_total{tenant=\"acme\"")
+    );
+    for secret in [SECRET, ADMIN, "the key of the application"] {
+        assert!(!site.log().contains(secret));
+    }
+}
+
+#[tokio::test]
+async fn errors_have_the_words_of_check() {
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.create("acme", json!({})).await;
+    for (path, body, section) in [
+        (
+            "sources/x",
+            json!({ "plugin": "githb" }),
+            "sources.x.plugin = 'githb'",
+        ),
+        (
+            "sources/x",
+            json!({ "plugin": "github" }),
+            "sources.x.plugin = 'github'",
+        ),
+        (
+            "sources/x",
+            json!({ "plugin": "github", "max_age": "5" }),
+            "sources.x = { plugin = 'github', max_age = '5' }",
+        ),
+        (
+            "sources/x",
+            json!({ "plugin": "github", "ordering": "keys" }),
+            "sources.x = { plugin = 'github', ordering = 'keys' }",
+        ),
+        (
+            "sources/X",
+            json!({ "plugin": "github" }),
+            "sources.X.plugin = 'github'",
+        ),
+        (
+            "destinations/x",
+            json!({ "url": "ftp://a" }),
+            "destinations.x.url = 'ftp://a'",
+        ),
+        (
+            "routes/x",
+            json!({ "to": ["nowhere"] }),
+            "routes = [{ to = ['nowhere'] }]",
+        ),
+        ("limits", json!({ "burst": 0 }), "limits.burst = 0"),
+    ] {
+        let error = client
+            .expect(&format!("PUT tenants/acme/{path}"), body, 422)
+            .await;
+        site.configure(&format!("[tenants.acme]\n{section}\n"));
+        let report: Value =
+            serde_json::from_str(&site.run("check --offline --json", 78).await).unwrap();
+        let is_same = |problem: &Value| {
+            error["detail"]
+                .as_str()
+                .unwrap()
+                .ends_with(problem["what"].as_str().unwrap())
+                && error["hint"] == problem["hint"]
+        };
+        assert!(
+            report["problems"].as_array().unwrap().iter().any(is_same),
+            "{error}\n{report}"
+        );
+    }
+    client.expect("PUT tenants/Acme", json!({}), 422).await;
+    let weak = client
+        .expect(
+            "PUT tenants/acme/sources/x",
+            json!({ "plugin": "github", "secrets": { "secret": ["hush"] } }),
+            422,
+        )
+        .await;
+    assert!(
+        weak["detail"]
+            .as_str()
+            .unwrap()
+            .starts_with("secrets.secret: the secret cannot be a key"),
+        "{weak}"
+    );
+    let unrouted = client.create("acme/sources/orders", orders()).await;
+    assert_contains(
+        &unrouted["warnings"].to_string(),
+        "no route matches this source",
+    );
+}
+
+#[tokio::test]
+async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
+    let site = site_with(
+        "destinations = false\ningress_url = 'https://hooks.example.com/'\n[limits]\nmax_body = '1KiB'\n",
+    );
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    assert!(
+        client.expect("GET providers", json!({}), 200).await["items"]
+            .as_array()
+            .unwrap()
+            .len()
+            > 200
+    );
+    let provider = client.expect("GET providers/linear", json!({}), 200).await;
+    let name = provider["secrets"][0]["name"].as_str().unwrap();
+    client.create("acme", json!({})).await;
+    let source = client
+        .create(
+            "acme/sources/linear",
+            json!({ "plugin": "linear", "secrets": { name: [SECRET] } }),
+        )
+        .await;
+    assert_eq!(source["url"], "https://hooks.example.com/in/acme/linear");
+    assert_eq!(status(&gateway, "acme/linear", SECRET, "a").await, 401);
+    client
+        .expect("PUT tenants/acme/routes/all", json!({ "to": [] }), 409)
+        .await;
+
+    client.create("acme/sources/orders", orders()).await;
+    client
+        .expect("PUT tenants/acme/limits", json!({ "rate": "1/h" }), 200)
+        .await;
+    assert_eq!(
+        status(&gateway, "acme/orders", SECRET, &"a".repeat(2000)).await,
+        413
+    );
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "a1").await, 202);
+    // Changes must not refill the quota, even if they leave no source.
+    client
+        .expect("DELETE tenants/acme/sources/orders", json!({}), 204)
+        .await;
+    client
+        .expect("DELETE tenants/acme/sources/linear", json!({}), 204)
+        .await;
+    client.create("acme/sources/orders", orders()).await;
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "a2").await, 429);
+    assert_eq!(gateway.events().await.unwrap().len(), 1);
+}

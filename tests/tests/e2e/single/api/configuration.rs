@@ -1,0 +1,201 @@
+//! Tests `[api]` together with the rest of the file: reloads and `check`.
+
+use super::*;
+
+#[tokio::test]
+async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_keys() {
+    let application = Application::start().await;
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &application).await;
+    assert!(
+        site.reload(
+            &gateway,
+            &format!("{API}{}", application.tenant("filed", ""))
+        )
+        .await
+    );
+    send(&gateway, "filed", "a1").await;
+    emptied(&gateway).await;
+    send(&gateway, "acme", "a1").await;
+    application.receives(&["filed a1", "acme a1"]).await;
+    client.expect("PUT tenants/filed", json!({}), 409).await;
+
+    assert!(
+        !site
+            .reload(
+                &gateway,
+                &format!("{API}{}", application.tenant("acme", ""))
+            )
+            .await
+    );
+    assert_contains(
+        &site.run("check", 78).await,
+        "tenants.acme: the management API also defines this tenant",
+    );
+    let moved = format!(
+        "{API}database = 'main'\n[databases.main]\nurl = 'postgres://nobody@127.0.0.1:{}/none'\n",
+        world::port()
+    );
+    assert!(!site.reload(&gateway, &moved).await);
+    site.logs("the control store cannot move").await;
+    site.write("new.key", "the second encryption key of the tests");
+    let with_keys = |keys| API.replace("'file:encryption.key'", keys);
+    assert!(!site.reload(&gateway, &with_keys("'file:new.key'")).await);
+    assert_contains(
+        &site.run("check", 78).await,
+        "is missing, but encrypts tenants: 1",
+    );
+
+    assert!(
+        site.reload(
+            &gateway,
+            &with_keys("'file:new.key', 'file:encryption.key'")
+        )
+        .await
+    );
+    assert_contains(&site.run("check", 0).await, "still encrypts tenants: 1");
+    client
+        .expect("POST encryption-keys/reencrypt", json!({}), 200)
+        .await;
+    assert!(site.reload(&gateway, &with_keys("'file:new.key'")).await);
+    send(&gateway, "acme", "a2").await;
+    application
+        .receives(&["filed a1", "acme a1", "acme a2"])
+        .await;
+}
+
+#[tokio::test]
+async fn events_are_parked_if_the_file_loses_a_destination_that_a_route_of_the_api_names() {
+    let archive = Application::start().await;
+    let site = site_with(&format!(
+        "[destinations.archive]\nurl = '{}'\nallow_private = true\n",
+        archive.url
+    ));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.create("acme", json!({})).await;
+    client
+        .create("acme/routes/all", json!({ "to": ["archive"] }))
+        .await;
+    client.create("acme/sources/orders", orders()).await;
+    send(&gateway, "acme", "a1").await;
+    archive.receives(&["acme a1"]).await;
+
+    assert!(site.reload(&gateway, API).await);
+    site.logs("there is no destination `archive`").await;
+    send(&gateway, "acme", "b1").await;
+    until("the event is parked", async || {
+        site.run("parked list", 0).await.contains("acme.orders.b")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
+    let application = Application::start().await;
+    let site = site_with("destinations = false\n");
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    for (tenant, state) in [("held", "paused"), ("acme", "active")] {
+        client.create(tenant, json!({ "state": state })).await;
+        client
+            .create(&format!("{tenant}/sources/orders"), orders())
+            .await;
+        send(&gateway, tenant, "a1").await;
+    }
+    let all = format!(
+        "[destinations.all]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['all']\n",
+        application.url
+    );
+    assert!(site.reload(&gateway, &format!("{API}{all}")).await);
+    dequeued(&gateway).await;
+    application.receives(&["acme a1"]).await;
+}
+
+#[tokio::test]
+async fn check_names_the_mistakes_in_the_section() {
+    let site = site_with("");
+    site.write("short.key", "short");
+    assert_contains(&site.run("check", 0).await, "no problems");
+    assert!(!site.path().join("control").exists());
+    for (keys, code, expected) in [
+        ("", 78, "api.encryption_keys: this key is required"),
+        (
+            "encryption_keys = ['file:short.key']",
+            78,
+            "the key has 5 characters, and needs at least 32",
+        ),
+        (
+            "encryption_keys = ['file:encryption.key']\nadmin_token = 'file:short.key'",
+            78,
+            "api.admin_token",
+        ),
+        (
+            "encryption_keys = ['file:encryption.key']\ndatabase = 'main'",
+            78,
+            "api.database: there is no such database",
+        ),
+        (
+            "encryption_keys = ['file:encryption.key']\ntls_key = 'key.pem'",
+            78,
+            "`api.tls_certificate` must also be set",
+        ),
+        (
+            "encryption_keys = ['file:encryption.key']\ningress_url = 'example.com'",
+            78,
+            "api.ingress_url",
+        ),
+        (
+            "encryption_keys = ['file:encryption.key']\nlisten = '0.0.0.0:8082'",
+            0,
+            "without encryption",
+        ),
+    ] {
+        site.configure(&format!("[api]\n{keys}\n"));
+        assert_contains(&site.run("check --offline", code).await, expected);
+    }
+}
+
+/// A key that the file gains must be added to the API, or to the keys that only the file has.
+#[tokio::test]
+async fn the_api_has_the_keys_of_the_file() {
+    const ONLY_IN_FILE: [&str; 7] = [
+        "database",
+        "queue",
+        "function",
+        "inbox",
+        "first_sequence",
+        "merge",
+        "tenant",
+    ];
+    let schemas = &hookgate_control::openapi()["components"]["schemas"];
+    let pages = [
+        include_str!("../../../../../docs/reference/configuration.md"),
+        include_str!("../../../../../docs/reference/worker.md"),
+    ];
+    for (schema, heading) in [
+        ("SourceSettings", "`[tenants.TENANT.sources.SOURCE]`"),
+        ("Limits", "`[limits]`"),
+        ("DestinationSettings", "`[destinations.NAME]`"),
+        ("RouteSettings", "`[[routes]]`"),
+    ] {
+        let section = pages
+            .iter()
+            .find_map(|page| page.split_once(&format!("# {heading}\n")))
+            .unwrap()
+            .1;
+        let rows = section.split("\n#").next().unwrap().lines();
+        let keys = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+        let mut keys: Vec<_> = keys.filter(|key| !ONLY_IN_FILE.contains(key)).collect();
+        let mut fields: Vec<_> = schemas[schema]["properties"]
+            .as_object()
+            .unwrap()
+            .keys()
+            .collect();
+        keys.sort_unstable();
+        fields.sort_unstable();
+        assert_eq!(fields, keys, "{schema}");
+    }
+}

@@ -1,0 +1,170 @@
+//! Tests several processes that share a control store in PostgreSQL.
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_tests::worker::Worker;
+
+use super::*;
+
+fn shared(url: &str) -> String {
+    format!("database = 'main'\n[databases.main]\nurl = '{url}'\n")
+}
+
+/// Creates tenants at one of two gateways, and sends an event to both as soon as the last `PUT` has returned.
+async fn events_follow_their_sources_at_once(rounds: usize) {
+    let (application, database) = (
+        Application::start().await,
+        Postgres::shared().database().await.unwrap(),
+    );
+    // The file's tenant makes the gateways compile the plugin before they start.
+    let sites =
+        [(); 2].map(|()| site_with(&(shared(&database.url) + &application.tenant("filed", ""))));
+    let gateways = [sites[0].serve().await, sites[1].serve().await];
+    for round in 0..rounds {
+        let tenant = format!("t{round}");
+        Client::of(&gateways[round % 2])
+            .onboard(&tenant, &application)
+            .await;
+        tokio::join!(
+            send(&gateways[0], &tenant, "a"),
+            send(&gateways[1], &tenant, "b")
+        );
+    }
+    world::until_zero("the events arrive", async || {
+        2 * rounds - application.mock.effects().len()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_new_source_works_at_both_gateways_at_once() {
+    events_follow_their_sources_at_once(50).await;
+}
+
+#[tokio::test]
+#[ignore = "takes several minutes: `make chaos`"]
+async fn a_thousand_new_sources_work_at_both_gateways_at_once() {
+    events_follow_their_sources_at_once(1000).await;
+}
+
+#[tokio::test]
+async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_stopped() {
+    let (application, server) = (
+        Application::start().await,
+        Postgres::start("", &[]).unwrap(),
+    );
+    let [site, new] = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
+    let gateway = site.serve().await;
+    Client::of(&gateway).onboard("acme", &application).await;
+    assert_eq!(status(&gateway, "acme/unknown", SECRET, "a").await, 404);
+    server.crash().unwrap();
+
+    until("the outage is noticed", async || {
+        gateway
+            .metric("hookgate_control_unreachable")
+            .await
+            .unwrap()
+            == 1
+    })
+    .await;
+    send(&gateway, "acme", "a1").await;
+    application.receives(&["acme a1"]).await;
+    Client::of(&gateway)
+        .expect("GET tenants", json!({}), 503)
+        .await;
+    emptied(&gateway).await;
+    gateway.kill().await.unwrap();
+
+    let (gateway, without_snapshot) = (site.serve().await, new.serve().await);
+    send(&gateway, "acme", "a2").await;
+    application.receives(&["acme a1", "acme a2"]).await;
+    assert_eq!(status(&gateway, "acme/unknown", SECRET, "a").await, 503);
+    assert_eq!(
+        status(&without_snapshot, "acme/orders", SECRET, "a").await,
+        503
+    );
+    assert_eq!(status(&gateway, "Not/a-name", SECRET, "a").await, 404);
+    let readiness = page(&gateway, "/readyz").await;
+    assert_contains(&readiness, "\"ready\":true");
+    assert_contains(&readiness, "the control store cannot be read");
+    assert_contains(
+        &site.run("check", 0).await,
+        "the control store cannot be used",
+    );
+}
+
+#[tokio::test]
+async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_delivers_the_others() {
+    let (old, new, other) = (
+        Application::start().await,
+        Application::start().await,
+        Application::start().await,
+    );
+    let database = Postgres::shared().database().await.unwrap();
+    let role = &database.name;
+    database
+        .ask(&format!("CREATE ROLE {role} LOGIN SUPERUSER"))
+        .await;
+    let sections = format!(
+        "{}[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n[worker]\nmax_in_flight = 10\nadmin_listen = '127.0.0.1:0'\n",
+        shared("env:DATABASE"),
+        world::port()
+    );
+    let site = site_with(&sections);
+    let serve = |name, url: &str| {
+        let mut command = gateway::command(site.path());
+        command.args(["serve", "--role", name]).env("DATABASE", url);
+        command
+    };
+    let gateway = Gateway::spawn(serve("gateway", &database.url), site.path())
+        .await
+        .unwrap();
+    let client = Client::of(&gateway);
+    client.onboard("acme", &old).await;
+    client.onboard("other", &other).await;
+    let url = format!(
+        "postgres://{role}@{}",
+        database.url.split_once('@').unwrap().1
+    );
+    let _worker = Worker::spawn(serve("worker", &url), site.path())
+        .await
+        .unwrap();
+
+    database.ask(&format!("ALTER ROLE {role} NOLOGIN")).await;
+    database
+        .ask(&format!(
+            "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = '{role}'"
+        ))
+        .await;
+    client
+        .create("acme/destinations/new", destination(&new))
+        .await;
+    client
+        .expect("PUT tenants/acme/routes/all", json!({ "to": ["new"] }), 200)
+        .await;
+    // These are more events than the worker can hold in memory.
+    let ids: Vec<_> = (0..30)
+        .map(|n| format!("{}{n:02}", ["a", "b", "c"][n % 3]))
+        .collect();
+    for id in &ids[..27] {
+        send(&gateway, "acme", id).await;
+    }
+    send(&gateway, "other", "x1").await;
+    other.receives(&["other x1"]).await;
+    dequeued(&gateway).await;
+    assert_eq!((old.mock.calls(), new.mock.calls()), (0, 0));
+
+    database.ask(&format!("ALTER ROLE {role} LOGIN")).await;
+    for id in &ids[27..] {
+        send(&gateway, "acme", id).await;
+    }
+    world::until_zero("the events arrive", async || {
+        ids.len() - new.mock.effects().len()
+    })
+    .await;
+    for key in [" a", " b", " c"] {
+        let mut called = new.mock.called();
+        called.retain(|event| event.contains(key));
+        assert!(called.is_sorted() && called.len() == 10, "{called:?}");
+    }
+    assert_eq!(old.mock.calls(), 0);
+}

@@ -1,0 +1,112 @@
+//! Tests pausing, disabling and deleting a tenant.
+
+use super::*;
+
+fn global(application: &Application) -> String {
+    format!(
+        "[destinations.archive]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['archive']\n",
+        application.url
+    )
+}
+
+#[tokio::test]
+async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() {
+    let (own, other, archive) = (
+        Application::start().await,
+        Application::start().await,
+        Application::start().await,
+    );
+    let site = site_with(&global(&archive));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &own).await;
+    client.onboard("other", &other).await;
+    client.set_state("acme", "paused").await;
+    for id in ["a1", "a2"] {
+        send(&gateway, "acme", id).await;
+    }
+    dequeued(&gateway).await;
+    client.set_state("acme", "disabled").await;
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "a3").await, 404);
+    gateway.kill().await.unwrap();
+
+    let gateway = site.serve().await;
+    send(&gateway, "other", "b1").await;
+    other.receives(&["other b1"]).await;
+    archive.receives(&["other b1"]).await;
+    assert_eq!(own.mock.calls(), 0);
+    Client::of(&gateway).set_state("acme", "active").await;
+    send(&gateway, "acme", "a4").await;
+    own.receives(&["acme a1", "acme a2", "acme a4"]).await;
+    archive
+        .receives(&["other b1", "acme a1", "acme a2", "acme a4"])
+        .await;
+}
+
+#[tokio::test]
+async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_nothing_else() {
+    let (application, archive) = (Application::start().await, Application::start().await);
+    let site = site_with(&format!("[history]\n{}", global(&archive)));
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    for tenant in ["acme", "acme-2"] {
+        application
+            .mock
+            .refuse(&format!("/{tenant}/orders p1"), 422);
+        client.onboard(tenant, &application).await;
+        send(&gateway, tenant, "p1").await;
+        emptied(&gateway).await;
+    }
+    client.set_state("acme", "paused").await;
+    send(&gateway, "acme", "w1").await;
+    dequeued(&gateway).await;
+    site.run("destinations pause acme/app", 0).await;
+    assert_contains(&site.run("parked list", 0).await, "acme.orders.p");
+    site.finds("--tenant acme", &["p1", "w1"]).await;
+
+    assert_eq!(
+        client.expect("DELETE tenants/acme", json!({}), 202).await["state"],
+        "deleting"
+    );
+    assert_eq!(status(&gateway, "acme/orders", SECRET, "w2").await, 404);
+    until("the job ends", async || {
+        client.expect("GET tenants/acme", json!({}), 200).await["state"] == "deleted"
+    })
+    .await;
+    until("only the other tenant has a parked key", async || {
+        let parked = site.run("parked list", 0).await;
+        parked.contains("acme-2.orders.p") && !parked.contains("acme.orders")
+    })
+    .await;
+    site.finds("--tenant acme-2", &["p1"]).await;
+    site.finds("--tenant acme", &[]).await;
+    assert_eq!(
+        page(&gateway, "/destinations").await,
+        "acme-2/app  active\narchive  active\n"
+    );
+    archive.receives(&["acme p1", "acme-2 p1"]).await;
+    client.expect("PUT tenants/acme", json!({}), 409).await;
+}
+
+#[tokio::test]
+async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
+    let (application, archive) = (Application::start().await, Application::start().await);
+    let site = site_with(&global(&archive));
+    let mut command = gateway::command(site.path());
+    command.args(["serve", "--role", "gateway"]);
+    let gateway = Gateway::spawn(command, site.path()).await.unwrap();
+    for tenant in ["acme", "other"] {
+        Client::of(&gateway).onboard(tenant, &application).await;
+        send(&gateway, tenant, "a1").await;
+    }
+    Client::of(&gateway)
+        .expect("DELETE tenants/acme", json!({}), 202)
+        .await;
+    gateway.kill().await.unwrap();
+
+    let gateway = site.serve().await;
+    emptied(&gateway).await;
+    application.receives(&["other a1"]).await;
+    archive.receives(&["other a1"]).await;
+    assert!(!site.run("parked list", 0).await.contains("acme"));
+}
