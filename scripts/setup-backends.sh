@@ -17,3 +17,4 @@ pip_install tests/requirements.txt "$target/venv" "the AWS emulator, DuckDB and 
 npm_install docs/guides/consumers "$target/node" "the TypeScript example consumer's dependencies"
 pip_install tests/applications/requirements.txt "$target/applications/venv" "the Python test application's libraries"
 npm_install tests/applications "$target/applications" "the JavaScript test application's libraries"
+pip_install tests/management/requirements.txt "$target/management/venv" "the OpenAPI tools that test the management API"

@@ -2,6 +2,7 @@
 
 mod configuration;
 mod fleet;
+mod schema;
 mod states;
 
 use std::net::SocketAddr;
