@@ -16,12 +16,14 @@
 //! | `builds` | compares builds of the single program on that path |
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
+//! | `control` | measures a change to one tenant among many (see [`control`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
 //! | `postgres` | measures delivery into a database (see [`postgres`]) |
 //! | `hot-row` | measures concurrent writers of one row (see [`hot_row`]) |
 //!
 //! The remaining commands are used by `neighbour.sh` (see [`crowd`]) and `refusals.sh`.
 
+mod control;
 mod crowd;
 mod decision;
 mod history;
@@ -101,6 +103,9 @@ fn main() {
         ["single", gateway, worker] => single::compare(gateway, worker).expect("a measurement"),
         ["builds", ref gateways @ ..] => single::compare_builds(gateways).expect("a measurement"),
         ["isolation", gateway] => isolation::outages(gateway).expect("a measurement"),
+        ["control", gateway, tenants] => {
+            control::measure(gateway, number(tenants)).expect("a measurement");
+        }
         ["history-ingest", gateway] => history::ingest(gateway).expect("a measurement"),
         ["history-search", gateway, events] => {
             history::search::measure(gateway, number(events)).expect("a measurement");
@@ -134,7 +139,8 @@ fn main() {
              ladder worker HOOKGATE WORKER.., ladder backlog HOOKGATE WORKER DEPTH, \
              ladder poison HOOKGATE WORKER SVG, ladder parked HOOKGATE WORKER.., ladder postgres HOOKGATE WORKER, \
              ladder hot-row HOOKGATE WORKER, ladder single HOOKGATE WORKER, ladder builds HOOKGATE.., \
-             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS"
+             ladder isolation HOOKGATE, ladder drain HOOKGATE EVENTS, ladder history-ingest HOOKGATE, ladder history-search HOOKGATE EVENTS, \
+             ladder control HOOKGATE TENANTS"
         ),
     }
 }
