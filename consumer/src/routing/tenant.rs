@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::ActiveDestination;
 use crate::route::RouteIndex;
 
-/// What a worker does with a tenant's events.
+/// The worker's handling of a tenant's events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TenantMode {
     /// The events are delivered.

@@ -41,7 +41,7 @@ pub(crate) fn is_held<D>(tenant: Option<&TenantRouting<D>>) -> bool {
 }
 
 impl<D: Deliver, P: Parking> Processor<D, P> {
-    /// Returns what to do with an event, or `None` if its tenant's current settings are unknown. `backlog` is the
+    /// Returns the mode of an event's tenant, or `None` if the tenant's current settings are unknown. `backlog` is the
     /// destination in whose backlog the event is.
     pub(crate) async fn tenant_mode(
         &self,
