@@ -10,3 +10,5 @@ resources:
   - service.yaml
   - scaling.yaml
   - network.yaml
+# Uncomment this line to turn on the management API.
+# components: [api]

@@ -134,6 +134,54 @@ for section, port in {"server": ports["deliveries"], "admin": ports["admin"]}.it
     if f'[{section}]\nlisten = "0.0.0.0:{port}"' not in config:
         problems.append(f"config.yaml: [{section}] does not listen at {port}, which the deployment names")
 
+# The management API. Kustomize applies the component's patches, which only append to lists.
+api = read(top / "api")
+component = yaml.safe_load((top / "api/kustomization.yaml").read_text())
+if "# components: [api]\n" not in (top / "kustomization.yaml").read_text() or "../worker-dynamodb" not in component["resources"]:
+    problems.append("api: the component must be off by default, and bring the workers that share a parking table")
+[replacement] = component["replacements"]
+if (replacement["source"]["name"], replacement["targets"][0]["select"]["name"]) != (api["ConfigMap"]["metadata"]["name"], base["ConfigMap"]["metadata"]["name"]):
+    problems.append("api: the component does not append its sections to the ConfigMap in config.yaml")
+with_api = tomllib.loads(with_table + api["ConfigMap"]["data"]["api.toml"])
+section = with_api["api"]
+of_both = [*section["encryption_keys"], with_api["databases"][section["database"]]["url"], section["path"]]
+for role, deployment, paths, secrets in [
+    ("worker", api["Deployment"], of_both, {"hookgate-worker-secrets", "hookgate-api"}),
+    (
+        "gateway",
+        base["Deployment"],
+        [*of_both, section["admin_token"], section["tls_certificate"], section["tls_key"]],
+        {"hookgate-secrets", "hookgate-tls", "hookgate-api", "hookgate-api-tls"},
+    ),
+]:
+    for patch in component["patches"]:
+        if re.fullmatch(patch["target"]["name"], deployment["metadata"]["name"]):
+            for operation in yaml.safe_load(patch["patch"]):
+                items = deployment
+                for key in operation["path"].removesuffix("/-").split("/")[1:]:
+                    items = items[int(key) if key.isdigit() else key]
+                items.append(operation["value"])
+    kubernetes_validate.validate(deployment, "1.31", strict=True)
+    check_role(f"api: {role}", deployment["spec"]["template"], role, secrets)
+    mounts = {mount["mountPath"]: mount for mount in deployment["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]}
+    for path in paths:
+        mount = mounts.get(str(Path(path.removeprefix("file:")).parent))
+        if not mount or mount.get("readOnly", False) == (path == section["path"]):
+            problems.append(f"api: the {role} must mount {path}, and only the snapshot's volume may be writable")
+
+check_selectors(api, pod["metadata"]["labels"], [])
+ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+service = api["Service"]["spec"]
+if section["listen"] != f"0.0.0.0:{ports['api']}" or (service["type"], [port["targetPort"] for port in service["ports"]]) != ("ClusterIP", ["api"]):
+    problems.append("api: the Service must be a ClusterIP for only the port of api.listen")
+labelled = {"matchLabels": {"hookgate/api-client": "true"}}
+if api["NetworkPolicy"]["spec"]["ingress"] != [{"ports": [{"port": "api", "protocol": "TCP"}], "from": [{"namespaceSelector": labelled, "podSelector": labelled}]}]:
+    problems.append("api: the NetworkPolicy must admit only labelled pods in labelled namespaces")
+others = [port["targetPort"] for port in base["Service"]["spec"]["ports"]]
+others += [port["port"] for rule in base["NetworkPolicy"]["spec"]["ingress"] for port in rule["ports"]]
+if {"api", ports["api"]} & set(others):
+    problems.append("api: the providers' Service or the gateways' NetworkPolicy exposes the API's port")
+
 for problem in problems:
     print(problem, file=sys.stderr)
 sys.exit(1 if problems else 0)
