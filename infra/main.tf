@@ -1,5 +1,5 @@
-# Hookgate on AWS: claim store, queue, secrets, gateways, alarms, and an optional worker and history. Each part is a
-# module that can also be used separately.
+# Hookgate on AWS: claim store, queue, secrets, gateways, alarms, and an optional worker, history and management API.
+# Each part is a module that can also be used separately.
 
 data "aws_partition" "this" {}
 data "aws_region" "this" {}
@@ -26,7 +26,7 @@ locals {
 
   # For each image hosted in ECR, derives the ARN of the repository that Fargate needs permission to pull from.
   repository_arns = {
-    for container, image in { gateway = var.image, collector = var.collector_image, worker = try(var.worker.image, "") } : container => [
+    for container, image in { gateway = var.image, collector = var.collector_image, worker = try(coalesce(var.worker.image), "") } : container => [
       for of in regexall("^(?P<account>[0-9]{12})\\.dkr\\.ecr\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com(?:\\.cn)?/(?P<name>[^:@]+)", image) :
       "arn:${data.aws_partition.this.partition}:ecr:${of.region}:${of.account}:repository/${of.name}"
     ]
@@ -163,7 +163,7 @@ module "configuration" {
   tenant_limits                 = var.tenant_limits
   table                         = local.uses_redis ? null : module.claims[0].table
   queue_url                     = module.queue.url
-  separate_queues               = { for name, queue in var.separate_queues : name => { url = module.separate_queue[name].url, tenants = queue.tenants } }
+  separate_queues               = { for name, queue in var.separate_queues : name => { url = module.separate_queue[name].url, dead_letter_url = module.separate_queue[name].dead_letter_url, tenants = queue.tenants } }
   max_message_bytes             = module.queue.max_message_bytes
   retention_seconds             = module.queue.retention_seconds
   dead_letter_retention_seconds = module.queue.dead_letter_retention_seconds
@@ -179,6 +179,7 @@ module "configuration" {
   secret_refresh_seconds        = var.secret_refresh_seconds
   in_s3                         = local.in_s3
   history                       = local.history
+  api                           = local.api_configuration
 
   redis = local.uses_redis ? {
     nodes         = [module.cache[0].node]
@@ -214,7 +215,7 @@ module "service" {
   internal                   = var.internal
   provider_cidrs             = var.provider_cidrs
   egress_cidrs               = var.egress_cidrs
-  egress_prefix_lists        = setsubtract(var.egress_prefix_lists, local.uses_redis ? ["dynamodb"] : [])
+  egress_prefix_lists        = setsubtract(var.egress_prefix_lists, local.uses_redis && !local.api_has_worker ? ["dynamodb"] : [])
   certificate_arn            = var.certificate_arn
   gateway_tls                = var.tls != null
   access_log_bucket          = var.access_log_bucket
@@ -234,8 +235,9 @@ module "service" {
   configuration_object       = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
   secret_arns                = merge({ for name in local.needed : name => local.secret_arns[name] if contains(keys(local.secret_arns), name) }, local.history_secret_arns)
   secret_key_arns            = var.secret_key_arns
-  task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements)
+  task_statements            = concat(flatten(module.claims[*].gateway_statements), local.queue_statements.gateway_statements, module.fetched.gateway_statements, local.api_gateway_statements)
   history                    = local.history
+  api                        = local.api_service
   drain_delay_seconds        = var.drain_delay_seconds
   stop_timeout_seconds       = var.stop_timeout_seconds
   drop_invalid_headers       = coalesce(var.drop_invalid_headers, !local.reads_invalid_headers)
@@ -255,8 +257,9 @@ module "observability" {
   dead_letter_name     = module.queue.dead_letter_name
   separate_queues      = module.separate_queue
   high_water           = var.pressure.high_water
-  has_rate_limit       = module.configuration.has_rate_limit
+  has_rate_limit       = module.configuration.has_rate_limit || local.has_api
   has_history          = var.history != null
+  has_api              = local.has_api
   table                = local.uses_redis ? null : module.claims[0].table
   cache_member_ids     = local.uses_redis ? module.cache[0].member_ids : []
   load_balancer        = var.load_balancer
@@ -281,9 +284,9 @@ module "worker" {
   egress_prefix_lists  = var.egress_prefix_lists
   cluster_arn          = module.service.cluster_arn
   cluster_name         = module.service.cluster_name
-  image                = var.worker.image
+  image                = coalesce(var.worker.image, var.image)
   collector_image      = var.collector_image
-  repository_arns      = distinct(concat(var.worker.repository_arns, local.repository_arns.worker, local.repository_arns.collector))
+  repository_arns      = distinct(concat(var.worker.repository_arns, local.repository_arns.worker, local.repository_arns.collector, local.has_api ? concat(var.repository_arns, local.repository_arns.gateway) : []))
   architecture         = var.architecture
   cpu                  = var.worker.cpu
   memory               = var.worker.memory
@@ -299,6 +302,8 @@ module "worker" {
   databases            = var.worker.databases
   database_egress      = var.worker.database_egress
   history              = local.history
+  api                  = local.api_worker
+  api_configuration    = local.api_worker_configuration
   relay                = var.worker.relay
   routes               = var.worker.routes
   secret_arns          = merge(local.secret_arns, local.history_secret_arns)

@@ -23,6 +23,16 @@ output "zone_id" {
   value       = module.service.zone_id
 }
 
+output "api_url" {
+  description = "URL of the management API at its load balancer, or null without `api`. Clients replace the host with a name that `api.certificate_arn` covers."
+  value       = local.has_api ? "https://${module.service.api_load_balancer.dns_name}/api/v1" : null
+}
+
+output "api_load_balancer" {
+  description = "The `dns_name` and `zone_id` of the management API's load balancer, for an alias record, and its `security_group_id`. Null without `api`."
+  value       = module.service.api_load_balancer
+}
+
 output "secret_arns" {
   description = "ARNs of the created secrets, keyed by environment variable name. Store the secret values there."
   value       = module.secrets.arns
@@ -74,7 +84,7 @@ output "alarm_names" {
 }
 
 output "worker_configuration" {
-  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`."
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`. With `api`, it equals `configuration`."
   value       = one(module.worker[*].toml)
 }
 

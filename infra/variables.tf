@@ -284,7 +284,7 @@ variable "egress_prefix_lists" {
 }
 
 variable "access_log_bucket" {
-  description = "S3 bucket for the access logs of an application load balancer. Default: no access logs."
+  description = "S3 bucket for the access logs of an application load balancer, including that of the management API. Default: no access logs."
   type        = string
   default     = null
 }
@@ -437,11 +437,11 @@ variable "thresholds" {
 }
 
 variable "worker" {
-  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL and warehouses, and of its optional relay (see modules/worker). `image`, `destinations` and `routes` are required. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
+  description = "Settings of the worker, which delivers events to HTTP destinations, PostgreSQL and warehouses, and of its optional relay (see modules/worker). `image`, `destinations` and `routes` are required, unless `api` is set: the workers then run the gateways' image, and only a relay needs `image`. Secret names refer to `secrets` or `secret_arns`. Default: no worker, and you run your own consumers."
   type = object({
-    image           = string
+    image           = optional(string)
     repository_arns = optional(list(string), [])
-    destinations = map(object({
+    destinations = optional(map(object({
       url                     = optional(string)
       database                = optional(string)
       function                = optional(string)
@@ -469,7 +469,7 @@ variable "worker" {
       client_certificate      = optional(string)
       client_key              = optional(string)
       proxy                   = optional(string)
-    }))
+    })), {})
     databases = optional(map(object({
       url             = string
       password        = optional(string)
@@ -485,12 +485,12 @@ variable "worker" {
       tasks              = optional(number, 2)
       oldest_row_seconds = optional(number, 300)
     }))
-    routes = list(object({
+    routes = optional(list(object({
       tenant = optional(string)
       source = optional(string)
       type   = optional(string)
       to     = list(string)
-    }))
+    })), [])
     queue = optional(object({
       visibility    = optional(string)
       max_in_flight = optional(number)
@@ -522,6 +522,11 @@ variable "worker" {
     }), {})
   })
   default = null
+
+  validation {
+    condition     = var.worker == null ? true : var.worker.image != null || (var.api != null && var.worker.relay == null)
+    error_message = "worker.image is missing.\nhint: set it to the image of `hookgate-worker`. It is optional only with `api` and without `worker.relay`."
+  }
 }
 
 variable "history" {
@@ -567,6 +572,41 @@ variable "history" {
   }
 }
 
+variable "api" {
+  description = "Turns on the management API behind an internal load balancer (see docs/operations/aws.md). Requires `history`, whose database holds the control store. `admin_token` and `encryption_keys` are names from `secrets` or `secret_arns`. Only `client_cidrs` and `client_security_group_ids` (keyed by any name) may connect. `subnet_ids` defaults to `task_subnet_ids`. Default: no API."
+  type = object({
+    certificate_arn           = string
+    ingress_url               = string
+    encryption_keys           = list(string)
+    admin_token               = optional(string)
+    client_cidrs              = optional(list(string), [])
+    client_security_group_ids = optional(map(string), {})
+    subnet_ids                = optional(list(string))
+    audit_retention_days      = optional(number)
+  })
+  default = null
+
+  validation {
+    condition     = var.api == null || var.history != null
+    error_message = "The management API stores its tenants in the history's PostgreSQL database, but `history` is not set.\nhint: set `history.rds` to create a database, or `history.database` to use an existing one."
+  }
+
+  validation {
+    condition     = var.api == null ? true : var.api.certificate_arn != null
+    error_message = "The load balancer of the management API terminates TLS, but no certificate is set.\nhint: set api.certificate_arn to a certificate in AWS Certificate Manager."
+  }
+
+  validation {
+    condition     = alltrue([for cidr in flatten(var.api[*].client_cidrs) : can(cidrnetmask(cidr)) && try(cidrnetmask(cidr) != "0.0.0.0", false)])
+    error_message = "api.client_cidrs must contain only IPv4 CIDR blocks, and not 0.0.0.0/0.\nhint: name the networks of the API's clients, as in [\"10.0.8.0/24\"]."
+  }
+
+  validation {
+    condition     = try(length(distinct(var.api.subnet_ids)) >= 2, true)
+    error_message = "The load balancer of the management API needs subnets in at least two availability zones.\nhint: list one private subnet per zone in api.subnet_ids, or omit it to use task_subnet_ids."
+  }
+}
+
 variable "claim_check_bucket" {
   description = "S3 bucket for bodies that are too large for a queue message. The gateway does not use it yet. `expire_days` defaults to the claim TTL."
   type = object({
@@ -577,7 +617,7 @@ variable "claim_check_bucket" {
 }
 
 variable "deletion_protection" {
-  description = "Enables deletion protection for the tables, the load balancer and the history's RDS instance."
+  description = "Enables deletion protection for the tables, the load balancers and the history's RDS instance."
   type        = bool
   default     = true
 }

@@ -74,8 +74,14 @@ locals {
 
   section_tables = concat(
     [for section in local.order : "[${section}]\n${join("\n", local.lines[section])}\n" if length(local.lines[section]) > 0],
-    [for name, queue in var.separate_queues : "[queue.sqs.separate.${name}]\nurl = ${jsonencode(queue.url)}\ntenants = ${jsonencode(queue.tenants)}\n"],
+    [
+      for name, queue in var.separate_queues : join("", [
+        "[queue.sqs.separate.${name}]\nurl = ${jsonencode(queue.url)}\ntenants = ${jsonencode(queue.tenants)}\n",
+        local.api_has_worker && queue.dead_letter_url != null ? "dead_letters = ${jsonencode(queue.dead_letter_url)}\n" : "",
+      ])
+    ],
     var.history[*].toml,
+    local.api_tables,
   )
   source_tables = [for path in sort(keys(local.sources)) : "[${path}]\n${join("\n", local.sources[path])}\n"]
 
@@ -96,12 +102,13 @@ locals {
   # All secret names: environment variables, and references (which contain a colon).
   secrets = flatten([for sources in values(var.tenants) : [for source in values(sources) : values(source.secrets)]])
 
-  # The environment variables that the sources, TLS, Redis and the history need.
+  # The environment variables that the sources, TLS, Redis, the history and the management API need.
   needed = distinct(concat(
     [for name in local.secrets : name if !strcontains(name, ":")],
     var.tls == null ? [] : [var.tls.certificate, var.tls.key],
     try(var.redis.password, null) == null ? [] : [var.redis.password],
     var.history == null ? [] : keys(var.history.secret_arns),
+    local.api_variables,
   ))
 }
 

@@ -95,8 +95,8 @@ variable "queue_url" {
 }
 
 variable "separate_queues" {
-  description = "The `url` and `tenants` of each separate queue, keyed by name. The queues must have the shared queue's region, retention and maximum message size."
-  type        = map(object({ url = string, tenants = set(string) }))
+  description = "The `url` and `tenants` of each separate queue, keyed by name. The queues must have the shared queue's region, retention and maximum message size. `dead_letter_url` is for workers that read this configuration."
+  type        = map(object({ url = string, tenants = set(string), dead_letter_url = optional(string) }))
   default     = {}
 
   validation {
@@ -105,13 +105,14 @@ variable "separate_queues" {
   }
 
   validation {
-    condition     = length(setsubtract(flatten(values(var.separate_queues)[*].tenants), keys(var.tenants))) == 0
+    # The tenants of the management API are not known here.
+    condition     = var.api != null || length(setsubtract(flatten(values(var.separate_queues)[*].tenants), keys(var.tenants))) == 0
     error_message = "separate_queues names unknown tenants: ${join(", ", setsubtract(flatten(values(var.separate_queues)[*].tenants), keys(var.tenants)))}.\nhint: use the keys of `tenants`."
   }
 
   validation {
     condition     = length(flatten(values(var.separate_queues)[*].tenants)) == length(toset(flatten(values(var.separate_queues)[*].tenants)))
-    error_message = "These tenants are in more than one separate queue: ${join(", ", [for tenant in keys(var.tenants) : tenant if length([for name, queue in var.separate_queues : name if contains(queue.tenants, tenant)]) > 1])}.\nhint: list each tenant in only one queue."
+    error_message = "These tenants are in more than one separate queue: ${join(", ", [for tenant in distinct(flatten(values(var.separate_queues)[*].tenants)) : tenant if length([for name, queue in var.separate_queues : name if contains(queue.tenants, tenant)]) > 1])}.\nhint: list each tenant in only one queue."
   }
 }
 
@@ -253,4 +254,45 @@ variable "history" {
   description = "The output `client` of modules/history. Default: no history."
   type        = object({ toml = string, secret_arns = map(string) })
   default     = null
+}
+
+variable "api" {
+  description = "Settings of the management API. `database` is a name in `[databases]`, such as `history`. `admin_token` and `encryption_keys` are environment variables. With `has_worker`, the API's tenants may have destinations, and `worker_toml` is the output `shared_toml` of modules/worker. Default: no API."
+  type = object({
+    database             = string
+    ingress_url          = string
+    encryption_keys      = list(string)
+    admin_token          = optional(string)
+    audit_retention_days = optional(number)
+    port                 = optional(number, 8082)
+    has_worker           = optional(bool, false)
+    worker_toml          = optional(string)
+  })
+  default = null
+
+  validation {
+    condition     = var.api == null ? true : try(length(var.api.encryption_keys) > 0, false)
+    error_message = "The management API needs at least one encryption key.\nhint: store the output of `openssl rand -hex 32` in a secret, and write encryption_keys = [\"API_ENCRYPTION_KEY\"]."
+  }
+
+  validation {
+    # A value from `openssl rand -hex` can look like a name.
+    condition     = var.api == null ? true : try(alltrue([for name in concat(var.api.encryption_keys, var.api.admin_token[*]) : can(regex("^[A-Za-z_][A-Za-z0-9_]*$", name)) && !can(regex("^[0-9a-fA-F]{16,}$", name))]), true)
+    error_message = "api.admin_token and api.encryption_keys must be names of secrets, not their values.\nhint: store each value in a secret, and write admin_token = \"API_ADMIN_TOKEN\"."
+  }
+
+  validation {
+    condition     = var.api == null ? true : try(!contains(var.api.encryption_keys, var.api.admin_token), true)
+    error_message = "api.admin_token is also in api.encryption_keys, so the API's clients would have an encryption key.\nhint: use separate secrets."
+  }
+
+  validation {
+    condition     = var.api == null ? true : can(regex("^https://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9/._~%-]*)?$", var.api.ingress_url))
+    error_message = "api.ingress_url must be the HTTPS URL at which providers reach the gateways, without `/in` and without a query.\nhint: write it as \"https://hooks.example.com\"."
+  }
+
+  validation {
+    condition     = try(var.api.audit_retention_days >= 1 && floor(var.api.audit_retention_days) == var.api.audit_retention_days, true)
+    error_message = "api.audit_retention_days must be a whole number of at least 1.\nhint: omit it to keep the audit log for 365 days."
+  }
 }

@@ -24,15 +24,27 @@ locals {
     var.object == null ? [] : ["s3.${var.region}.amazonaws.com"],
   ))
 
+  object_statements = [
+    for object in aws_s3_object.configuration : {
+      Sid      = "Configuration"
+      Effect   = "Allow"
+      Action   = ["s3:GetObject"]
+      Resource = ["arn:${data.aws_partition.this.partition}:s3:::${object.bucket}/${object.key}"]
+    }
+  ]
+
+  worker_statements = concat(local.object_statements, [
+    for object in var.object[*] : {
+      Sid       = "ConfigurationKey"
+      Effect    = "Allow"
+      Action    = ["kms:Decrypt"]
+      Resource  = [var.kms_key_arn]
+      Condition = { StringEquals = { "kms:ViaService" = "s3.${var.region}.amazonaws.com" } }
+    }
+  ])
+
   gateway_statements = concat(
-    [
-      for object in aws_s3_object.configuration : {
-        Sid      = "Configuration"
-        Effect   = "Allow"
-        Action   = ["s3:GetObject"]
-        Resource = ["arn:${data.aws_partition.this.partition}:s3:::${object.bucket}/${object.key}"]
-      }
-    ],
+    local.object_statements,
     [
       for service, arns in local.secret_arns : {
         Sid      = "SecretsIn${title(service)}"

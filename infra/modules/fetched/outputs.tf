@@ -12,3 +12,8 @@ output "gateway_statements" {
     error_message = "The gateways would not be allowed to read ${join(", ", local.outside)}.\nhint: add a prefix of these references to secret_paths, such as \"secretsmanager:hookgate/sources/\"."
   }
 }
+
+output "worker_statements" {
+  description = "IAM statements that let workers read the object, but none of the secrets."
+  value       = local.worker_statements
+}

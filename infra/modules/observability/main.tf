@@ -9,6 +9,7 @@ locals {
     local.load_balancer_alarms,
     local.gateway_alarms,
     { for name, alarm in local.history_alarms : name => alarm if var.has_history },
+    { for name, alarm in local.api_alarms : name => alarm if var.has_api },
     { for name, alarm in local.dynamodb_alarms : name => alarm if var.table != null },
     { for name, alarm in local.cache_alarms : name => alarm if length(var.cache_member_ids) > 0 },
     { for name, alarm in local.latency_alarms : name => alarm if alarm.load_balancer == null || alarm.load_balancer == var.load_balancer },
@@ -203,6 +204,41 @@ locals {
       missing    = "notBreaching"
       expression = "removed"
       metrics    = { removed = [var.metrics_namespace, "hookgate_history_removed_early_total", "Sum", local.service] }
+    }
+  }
+
+  api_alarms = {
+    control-unreachable = {
+      what       = "A gateway cannot read the control store. The management API and unknown sources respond with 503."
+      above      = 0
+      minutes    = 3
+      missing    = "notBreaching"
+      expression = "unreachable"
+      metrics    = { unreachable = [var.metrics_namespace, "hookgate_control_unreachable", "Maximum", local.service] }
+    }
+    control-tenants-unreadable = {
+      what       = "A gateway cannot decrypt or parse the settings of some tenants. An encryption key is probably missing."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "tenants"
+      metrics    = { tenants = [var.metrics_namespace, "hookgate_control_tenants_unreadable", "Maximum", local.service] }
+    }
+    control-snapshot-stale = {
+      what       = "A gateway cannot write its snapshot of the control store."
+      above      = 0
+      minutes    = 15
+      missing    = "notBreaching"
+      expression = "stale"
+      metrics    = { stale = [var.metrics_namespace, "hookgate_control_snapshot_stale", "Maximum", local.service] }
+    }
+    control-tenants-deleting = {
+      what       = "The data of deleted tenants has been waiting for removal for an hour."
+      above      = 0
+      minutes    = 60
+      missing    = "notBreaching"
+      expression = "tenants"
+      metrics    = { tenants = [var.metrics_namespace, "hookgate_control_tenants_deleting", "Maximum", local.service] }
     }
   }
 

@@ -36,6 +36,12 @@ variable "has_history" {
   default     = false
 }
 
+variable "has_api" {
+  description = "Whether the gateways serve the management API. If so, the module creates the control store's alarms."
+  type        = bool
+  default     = false
+}
+
 variable "table" {
   description = "Name of the claim table, if claims are stored in DynamoDB."
   type        = string

@@ -23,7 +23,10 @@ locals {
     }]
   }
 
-  access_log_policy = jsonencode({ Version = "2012-10-17", Statement = local.access_log_statements[var.load_balancer] })
+  # The management API has an application load balancer.
+  load_balancer_types = distinct(concat([var.load_balancer], [for api in var.api[*] : "application"]))
+
+  access_log_policy = jsonencode({ Version = "2012-10-17", Statement = flatten([for type in local.load_balancer_types : local.access_log_statements[type]]) })
 }
 
 resource "aws_s3_bucket_policy" "access_logs" {
@@ -35,7 +38,7 @@ resource "aws_s3_bucket_policy" "access_logs" {
 
 check "access_logs" {
   assert {
-    condition     = local.is_application ? true : var.access_log_bucket == null
+    condition     = local.is_application || var.api != null ? true : var.access_log_bucket == null
     error_message = "access_log_bucket will stay empty: a network load balancer only logs TLS connections that it terminates, and this one passes TLS through.\nhint: remove access_log_bucket, or use load_balancer = \"application\"."
   }
 }

@@ -35,7 +35,22 @@ locals {
     "" = ["hookgate_history_behind", "hookgate_history_lost_total", "hookgate_history_removed_early_total"]
   }
 
-  exported = { for label, names in local.metrics : label => concat(names, var.history == null ? [] : lookup(local.history_metrics, label, [])) }
+  api_metrics = {
+    "" = [
+      "hookgate_control_unreachable",
+      "hookgate_control_snapshot_stale",
+      "hookgate_control_tenants_unreadable",
+      "hookgate_control_tenants_deleting",
+    ]
+  }
+
+  exported = {
+    for label, names in local.metrics : label => concat(
+      names,
+      var.history == null ? [] : lookup(local.history_metrics, label, []),
+      var.api == null ? [] : lookup(local.api_metrics, label, []),
+    )
+  }
 
   metrics_stream = "metrics"
 

@@ -46,15 +46,18 @@ locals {
 
   in_s3 = var.configuration_object != null
 
-  # The volume where the gateway caches the last valid configuration from S3. The volume is lost with the task, so a
-  # failed gateway container is restarted within the same task.
+  # The volume where the gateway caches the last valid configuration from S3 and the snapshot of the control store. The
+  # volume is lost with the task, so a failed gateway container is restarted within the same task.
   config_cache = "config-cache"
   keeps_copy = [
     for name in [local.config_cache] : {
       mountPoints   = [{ sourceVolume = name, containerPath = "/${name}", readOnly = false }]
       restartPolicy = { enabled = true, ignoredExitCodes = [0], restartAttemptPeriod = 300 }
-    } if local.in_s3
+    } if local.in_s3 || var.api != null
   ]
+
+  # With the management API, the configuration also has the worker's sections, which a gateway must not act on.
+  role_arguments = var.api == null ? [] : ["--role", "gateway"]
 
   containers = jsonencode([merge(local.gateway, local.keeps_copy...), local.collector])
 
@@ -62,7 +65,7 @@ locals {
     name        = "gateway"
     image       = var.image
     essential   = true
-    command     = ["--log-format", "json", "serve", "--config", local.in_s3 ? var.configuration_object.url : "env:HOOKGATE_CONFIG"]
+    command     = concat(["--log-format", "json", "serve"], local.role_arguments, ["--config", local.in_s3 ? var.configuration_object.url : "env:HOOKGATE_CONFIG"])
     user        = "65532:65532"
     stopTimeout = var.stop_timeout_seconds
     ulimits     = [{ name = "nofile", softLimit = 65536, hardLimit = 65536 }]
@@ -77,11 +80,8 @@ locals {
       local.in_s3 ? { name = "HOOKGATE_SECTIONS_DIGEST", value = var.configuration_object.sections_digest } : { name = "HOOKGATE_CONFIG", value = var.configuration },
       { name = "RUST_LOG", value = var.log_filter },
     ]
-    secrets = [for name, arn in var.secret_arns : { name = name, valueFrom = arn }]
-    portMappings = [
-      { containerPort = var.port, protocol = "tcp" },
-      { containerPort = var.admin_port, protocol = "tcp" },
-    ]
+    secrets      = [for name, arn in var.secret_arns : { name = name, valueFrom = arn }]
+    portMappings = [for port in concat([var.port, var.admin_port], var.api[*].port) : { containerPort = port, protocol = "tcp" }]
     healthCheck = {
       command     = concat(["CMD", "/hookgate", "health"], local.in_s3 ? ["--admin", "127.0.0.1:${var.admin_port}"] : ["--config", "env:HOOKGATE_CONFIG"])
       interval    = 10
@@ -196,6 +196,16 @@ resource "aws_ecs_service" "this" {
     container_port   = var.port
   }
 
+  dynamic "load_balancer" {
+    for_each = aws_lb_target_group.api
+
+    content {
+      target_group_arn = load_balancer.value.arn
+      container_name   = local.gateway.name
+      container_port   = load_balancer.value.port
+    }
+  }
+
   lifecycle {
     # Autoscaling manages the task count.
     ignore_changes = [desired_count]
@@ -203,6 +213,9 @@ resource "aws_ecs_service" "this" {
 
   depends_on = [
     aws_lb_listener.this,
+    aws_lb_listener.api,
+    aws_vpc_security_group_egress_rule.api_to_gateways,
+    aws_vpc_security_group_ingress_rule.from_api,
     aws_iam_role_policy.execution,
     aws_iam_role_policy.task,
     aws_vpc_security_group_egress_rule.aws,

@@ -23,6 +23,11 @@ output "target_group_suffix" {
   value       = aws_lb_target_group.this.arn_suffix
 }
 
+output "api_load_balancer" {
+  description = "The `dns_name`, `zone_id` and `security_group_id` of the management API's load balancer, or null without `api`."
+  value       = one([for api in aws_lb.api : { dns_name = api.dns_name, zone_id = api.zone_id, security_group_id = aws_security_group.api[0].id }])
+}
+
 output "security_group_id" {
   description = "The gateways' security group."
   value       = aws_security_group.gateway.id

@@ -222,6 +222,24 @@ variable "history" {
   default     = null
 }
 
+variable "api" {
+  description = "Creates an internal application load balancer in `subnet_ids` for the management API, which the gateways serve on `port`. Only `client_cidrs` and `client_security_group_ids` (keyed by any name) may connect. `destination_egress` lets the gateways send test events. Default: no API."
+  type = object({
+    certificate_arn           = string
+    subnet_ids                = list(string)
+    port                      = optional(number, 8082)
+    client_cidrs              = optional(list(string), [])
+    client_security_group_ids = optional(map(string), {})
+    destination_egress        = optional(list(object({ port = number, cidrs = list(string) })), [])
+  })
+  default = null
+
+  validation {
+    condition     = var.api == null ? true : !contains([var.port, var.admin_port], var.api.port)
+    error_message = "The management API has the port of another listener, which the providers' load balancer can reach.\nhint: give api.port a value other than port and admin_port."
+  }
+}
+
 variable "drain_delay_seconds" {
   description = "How long a gateway keeps serving after SIGTERM. Also used as the deregistration delay of an application load balancer."
   type        = number

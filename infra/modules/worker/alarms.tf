@@ -11,6 +11,7 @@ locals {
     local.circuit_alarms,
     local.backlog_alarms,
     { for name, alarm in local.history_alarms : name => alarm if var.history != null },
+    { for name, alarm in local.api_alarms : name => alarm if local.has_api },
     local.relay_alarms...
   )
 
@@ -143,7 +144,7 @@ locals {
       minutes    = 5
       missing    = "notBreaching"
       expression = "behind"
-      metrics    = { behind = [var.metrics_namespace, "hookgate_worker_history_behind", "Maximum", local.service] }
+      metrics    = { behind = [var.metrics_namespace, local.has_api ? "hookgate_history_behind" : "hookgate_worker_history_behind", "Maximum", local.service] }
     }
     worker-history-lost = {
       page       = "history-lost"
@@ -152,7 +153,7 @@ locals {
       minutes    = 1
       missing    = "notBreaching"
       expression = "lost"
-      metrics    = { lost = [var.metrics_namespace, "hookgate_worker_history_lost_total", "Sum", local.service] }
+      metrics    = { lost = [var.metrics_namespace, local.has_api ? "hookgate_history_lost_total" : "hookgate_worker_history_lost_total", "Sum", local.service] }
     }
     worker-history-removed-early = {
       page       = "history-removed-early"
@@ -161,7 +162,37 @@ locals {
       minutes    = 1
       missing    = "notBreaching"
       expression = "removed"
-      metrics    = { removed = [var.metrics_namespace, "hookgate_worker_history_removed_early_total", "Sum", local.service] }
+      metrics    = { removed = [var.metrics_namespace, local.has_api ? "hookgate_history_removed_early_total" : "hookgate_worker_history_removed_early_total", "Sum", local.service] }
+    }
+  }
+
+  api_alarms = {
+    worker-control-unreachable = {
+      page       = "control-unreachable"
+      what       = "A worker cannot read the control store, so events of new and changed tenants are waiting."
+      above      = 0
+      minutes    = 3
+      missing    = "notBreaching"
+      expression = "unreachable"
+      metrics    = { unreachable = [var.metrics_namespace, "hookgate_control_unreachable", "Maximum", local.service] }
+    }
+    worker-control-tenants-unreadable = {
+      page       = "control-tenants-unreadable"
+      what       = "A worker cannot decrypt or parse the settings of some tenants. An encryption key is probably missing."
+      above      = 0
+      minutes    = 1
+      missing    = "notBreaching"
+      expression = "tenants"
+      metrics    = { tenants = [var.metrics_namespace, "hookgate_control_tenants_unreadable", "Maximum", local.service] }
+    }
+    worker-control-snapshot-stale = {
+      page       = "control-snapshot-stale"
+      what       = "A worker cannot write its snapshot of the control store."
+      above      = 0
+      minutes    = 15
+      missing    = "notBreaching"
+      expression = "stale"
+      metrics    = { stale = [var.metrics_namespace, "hookgate_control_snapshot_stale", "Maximum", local.service] }
     }
   }
 

@@ -31,6 +31,23 @@ locals {
     "" = ["hookgate_worker_history_behind", "hookgate_worker_history_lost_total", "hookgate_worker_history_removed_early_total"]
   }
 
+  # These replace `history_metrics`, because `hookgate serve` reports the history under the gateway's names. The backlog
+  # metrics without the label `destination` cover the destinations of the API's tenants.
+  api_metrics = {
+    "" = [
+      "hookgate_history_behind",
+      "hookgate_history_lost_total",
+      "hookgate_history_removed_early_total",
+      "hookgate_control_unreachable",
+      "hookgate_control_snapshot_stale",
+      "hookgate_control_tenants_unreadable",
+      "hookgate_worker_backlog_oldest_seconds",
+    ]
+  }
+
+  # Tenants can create any number of destinations, named TENANT/NAME, and each would add series to the bill.
+  global_destinations_only = { label_matchers = [{ label_names = ["destination"], regex = "^[^/]+$" }] }
+
   # The outbox metrics drop the label `destination`, so that their maximum also covers rows for unknown destinations.
   relay_metrics = {
     "outcome"     = ["hookgate_worker_events_total"]
@@ -41,7 +58,7 @@ locals {
   metrics_stream = "metrics"
 
   metrics_of = {
-    worker = { for label, names in local.metrics : label => concat(names, var.history == null ? [] : lookup(local.history_metrics, label, [])) }
+    worker = { for label, names in local.metrics : label => concat(names, local.has_api ? lookup(local.api_metrics, label, []) : var.history == null ? [] : lookup(local.history_metrics, label, [])) }
     relay  = local.relay_metrics
   }
 
@@ -76,10 +93,13 @@ locals {
           # A new series starts at 0, so its first value is a real increase. Dropping it would hide the first failure.
           retain_initial_value_of_delta_metric = true
           metric_declarations = [
-            for label, names in local.metrics_of[key] : {
-              dimensions            = [compact(["service", label])]
-              metric_name_selectors = [for name in names : "^${name}$"]
-            }
+            for label, names in local.metrics_of[key] : merge(
+              {
+                dimensions            = [compact(["service", label])]
+                metric_name_selectors = [for name in names : "^${name}$"]
+              },
+              { for name, value in local.global_destinations_only : name => value if local.has_api && key == "worker" && label == "destination" },
+            )
           ]
         }
       }

@@ -111,7 +111,7 @@ locals {
   }
 
   tomls = { for service, body in local.bodies : service => join("\n", concat(service == "relay" ? local.relay_heads : local.heads, body)) }
-  toml  = local.tomls.worker
+  toml  = local.has_api ? var.api_configuration.toml : local.tomls.worker
 
   # `parked_toml` omits the secret references, because `hookgate-worker parked` on an operator's machine connects to
   # neither destinations nor databases. A database's `url` is required, so it gets a placeholder. The history keeps its
@@ -143,6 +143,7 @@ locals {
       [for name in names : [var.destinations[name].secrets, values(local.references[name])]],
       [for name in local.databases_of[service] : local.database_secrets[name]],
       [for history in var.history[*] : keys(history.secret_arns) if service == "worker"],
+      [for api in var.api[*] : api.encryption_keys if service == "worker"],
     ]))
   }
   needed      = distinct(flatten(values(local.needed_by)))

@@ -28,7 +28,7 @@ locals {
       networkConfiguration = {
         awsvpcConfiguration = { subnets = var.task_subnet_ids, securityGroups = [aws_security_group.worker.id], assignPublicIp = "DISABLED" }
       }
-      overrides = { containerOverrides = [{ name = service, command = ["migrate", "--config", "env:WORKER_CONFIG"] }] }
+      overrides = { containerOverrides = [{ name = service, command = ["migrate", "--config", service == "worker" ? local.worker_config_argument : "env:WORKER_CONFIG"] }] }
     }) if service == "worker" || length(names) > 0
   }
 }

@@ -142,7 +142,7 @@ resource "aws_ecs_task_definition" "this" {
   memory                   = var.memory
   execution_role_arn       = aws_iam_role.execution.arn
   task_role_arn            = aws_iam_role.task.arn
-  container_definitions    = jsonencode([local.containers.worker, local.collectors.worker])
+  container_definitions    = local.worker_containers
   tags                     = var.tags
 
   runtime_platform {
@@ -150,7 +150,21 @@ resource "aws_ecs_task_definition" "this" {
     cpu_architecture        = var.architecture
   }
 
+  dynamic "volume" {
+    for_each = var.api[*].image
+
+    content {
+      name                = local.config_cache
+      configure_at_launch = false
+    }
+  }
+
   lifecycle {
+    precondition {
+      condition     = local.has_api ? length(local.worker_containers) <= 65536 : true
+      error_message = "The worker's container definitions need ${length(local.worker_containers)} bytes, but a task definition is limited to 65536.\nhint: set configuration_object to store the configuration in S3."
+    }
+
     precondition {
       condition     = var.stop_timeout_seconds > local.stop_seconds
       error_message = "A stop timeout of ${var.stop_timeout_seconds} s would kill workers that are still draining. It must exceed ${local.stop_seconds} s: queue.drain (${var.drain_seconds} s) + ${local.give_back_seconds} s for releasing messages.\nhint: raise stop_timeout_seconds (Fargate allows 120 s), or lower drain_seconds."

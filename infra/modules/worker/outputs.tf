@@ -1,11 +1,21 @@
 output "toml" {
-  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`."
+  description = "The deployed worker configuration. Save it to a file to validate it with `hookgate-worker check --config FILE`. With `api`, it is the gateways' configuration."
   value       = local.toml
 }
 
 output "parked_toml" {
   description = "The worker configuration without secrets. Together with `operator_policy`, it is sufficient for `hookgate-worker parked`, `replay`, and `destinations pause` and `resume`."
   value       = local.parked_toml
+}
+
+output "shared_toml" {
+  description = "The worker's sections for a configuration that it shares with the gateways, for `api.worker_toml` in modules/configuration."
+  value       = local.shared_toml
+}
+
+output "parking_statements" {
+  description = "IAM statements that give access to the parking table. With the management API, the gateways need them too."
+  value       = module.parking.statements
 }
 
 output "service_name" {

@@ -330,6 +330,28 @@ variable "history" {
   }
 }
 
+variable "api" {
+  description = "Makes the workers deliver for the tenants of the management API too. They then run `hookgate serve --role worker` from the gateways' `image`, with `api_configuration`. `encryption_keys` are names in `secret_arns`. Default: the workers run `hookgate-worker`."
+  type        = object({ image = string, encryption_keys = list(string) })
+  default     = null
+}
+
+# This is not part of `api`, because it depends on the output `shared_toml`, which depends on `api`.
+variable "api_configuration" {
+  description = "The gateways' configuration, which must include the output `shared_toml`. If it is in S3, `object` is `configuration_object` of modules/service, and `task_statements` is the output `worker_statements` of modules/fetched. Required with `api`."
+  type = object({
+    toml            = string
+    object          = optional(object({ url = string, sections_digest = string }))
+    task_statements = optional(any, [])
+  })
+  default = null
+
+  validation {
+    condition     = (var.api == null) == (var.api_configuration == null)
+    error_message = "Only one of `api` and `api_configuration` is set.\nhint: set both, or neither."
+  }
+}
+
 variable "relay" {
   description = "Runs a second service, `NAME-relay`, which publishes the outbox of `database` to the HTTP and SQS destinations named in `to`. It has the worker's image, task size, `retry` settings, security group and log groups. Default: no relay."
   type = object({
@@ -373,7 +395,7 @@ variable "routes" {
   }))
 
   validation {
-    condition     = length(var.routes) > 0
+    condition     = length(var.routes) > 0 || var.api != null
     error_message = "No routes are defined, so every event would be parked.\nhint: routes = [{ to = [\"NAME\"] }] sends all events to one destination."
   }
 
@@ -400,7 +422,7 @@ variable "secret_arns" {
 
   validation {
     condition     = length(setsubtract(local.needed, keys(var.secret_arns))) == 0
-    error_message = "Destinations or databases refer to undefined secrets: ${join(", ", setsubtract(local.needed, keys(var.secret_arns)))}.\nhint: add each one to `secret_arns`. In the root module, you can instead add it to `secrets` to create it."
+    error_message = "Destinations, databases or the management API refer to undefined secrets: ${join(", ", setsubtract(local.needed, keys(var.secret_arns)))}.\nhint: add each one to `secret_arns`. In the root module, you can instead add it to `secrets` to create it."
   }
 }
 

@@ -1,0 +1,40 @@
+# The optional management API. Its control store is in the history's database.
+#
+# Only `hookgate serve` knows the API's tenants, so with the API, the workers run the gateways' image and read the
+# gateways' configuration. That configuration includes the worker's sections, so modules/configuration and modules/worker
+# use each other's outputs. The references are to `module.worker[0]`, because `[*]` would wait for the whole module.
+
+locals {
+  has_api        = var.api != null
+  api_has_worker = local.has_api && var.worker != null
+
+  api_configuration = !local.has_api ? null : {
+    database             = "history"
+    ingress_url          = var.api.ingress_url
+    admin_token          = var.api.admin_token
+    encryption_keys      = var.api.encryption_keys
+    audit_retention_days = var.api.audit_retention_days
+    worker_toml          = local.api_has_worker ? module.worker[0].shared_toml : null
+    has_worker           = local.api_has_worker
+  }
+
+  api_service = !local.has_api ? null : {
+    certificate_arn           = var.api.certificate_arn
+    subnet_ids                = coalesce(var.api.subnet_ids, var.task_subnet_ids)
+    client_cidrs              = var.api.client_cidrs
+    client_security_group_ids = var.api.client_security_group_ids
+    # The gateways send test events themselves, but never connect to the workers' databases.
+    destination_egress = local.api_has_worker ? concat([{ port = 443, cidrs = var.worker.egress_cidrs }], var.worker.proxy_egress) : []
+  }
+
+  # The gateways read and change parked keys and pauses directly in the parking table.
+  api_gateway_statements = flatten([for api in var.api[*] : module.worker[0].parking_statements if var.worker != null])
+
+  api_worker = !local.has_api ? null : { image = var.image, encryption_keys = var.api.encryption_keys }
+
+  api_worker_configuration = !local.has_api ? null : {
+    toml            = module.configuration.toml
+    object          = local.in_s3 ? { url = module.fetched.url, sections_digest = module.configuration.sections_digest } : null
+    task_statements = module.fetched.worker_statements
+  }
+}
