@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Applies the queue, claims, secrets, history and worker modules to an AWS emulator. Runs a gateway and workers with the
-# resulting resources, configurations and policies, executes the runbook's commands, checks for drift, and destroys
-# everything.
+# resulting resources, configurations and policies, executes the runbook's commands, uses the management API, checks
+# for drift, and destroys everything.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . infra/tests/lib.sh
@@ -192,6 +192,15 @@ sed 's|GITHUB_WEBHOOK_SECRET"|SHOP_SIGNING_SECRET", "ssm:/elsewhere"|' config-ca
 [ "$(grep -c 'error: tenants.acme.*AccessDenied' check) $(grep -c 'error: ' check)" = "2 2" ] ||
     wrong "expected access to be denied for exactly the two secrets outside the paths" check
 ok "the role reads no secret outside its paths"
+
+# --- With the management API, a gateway and a worker share one configuration.
+read -r api_port worker_port < <("$root/scripts/free_ports.py" 2)
+export TF_VAR_with_api="{ \"port\": $api_port, \"worker_port\": $worker_port }"
+(cd "$root" && tf apply -auto-approve -state="$work/state" -target=module.api_worker) >applied 2>&1 || wrong "apply" applied
+mkdir api
+(cd api && "$target/venv/bin/python" -B "$root/infra/tests/api.py" "$endpoint" "$hookgate" "$policy") >said 2>&1 ||
+    wrong "the management API" said
+ok "a tenant is created through the management API, and the worker delivers its event"
 
 # --- The plan must show no drift, even if the state has the parking table at its former address.
 cd "$root"

@@ -79,6 +79,12 @@ variable "more_tenants" {
   default     = []
 }
 
+variable "with_api" {
+  description = "Adds a worker and a configuration for the management API, with these ports."
+  type        = object({ port = number, worker_port = number })
+  default     = null
+}
+
 module "key" {
   source = "../../modules/key"
 
@@ -121,6 +127,8 @@ module "secrets" {
     HISTORY_URL           = "The URL of an existing database"
     HISTORY_PASSWORD      = "Its password"
     HISTORY_CA            = "Its certificate authority in PEM format"
+    API_ADMIN_TOKEN       = "The admin token of the management API"
+    API_ENCRYPTION_KEY    = "The key of the control store"
   }
 }
 
@@ -352,6 +360,67 @@ module "worker" {
     { type = "hmac.noise", to = [] },
     { type = "hmac.never-sent", to = ["with-basic-auth", "with-oauth2"] },
   ]
+}
+
+# A configuration with the management API, which a gateway and a second worker share.
+module "api_configuration" {
+  source = "../../modules/configuration"
+  count  = length(var.with_api[*])
+
+  history                       = module.history.client
+  table                         = module.claims.table
+  queue_url                     = module.queue.url
+  retention_seconds             = module.queue.retention_seconds
+  dead_letter_retention_seconds = module.queue.dead_letter_retention_seconds
+  region                        = "eu-central-1"
+  endpoint                      = var.endpoint
+  port                          = var.port
+  admin_port                    = var.admin_port
+  plugin_directory              = var.plugin_directory
+  tenants                       = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] } } } }
+
+  api = {
+    port            = var.with_api.port
+    database        = "history"
+    ingress_url     = "https://hooks.example.com"
+    admin_token     = "API_ADMIN_TOKEN"
+    encryption_keys = ["API_ENCRYPTION_KEY"]
+    has_worker      = true
+    worker_toml     = module.api_worker[0].shared_toml
+  }
+}
+
+module "api_worker" {
+  source = "../../modules/worker"
+  count  = length(var.with_api[*])
+
+  name                = "api"
+  vpc_id              = aws_vpc.this.id
+  task_subnet_ids     = [aws_subnet.this.id]
+  cluster_arn         = aws_ecs_cluster.this.arn
+  cluster_name        = aws_ecs_cluster.this.name
+  image               = "registry.example/hookgate-worker:1.0.0"
+  collector_image     = "registry.example/collector:1.0.0"
+  queue_url           = module.queue.url
+  queue_arn           = module.queue.arn
+  queue_name          = module.queue.name
+  dead_letter_url     = module.queue.dead_letter_url
+  dead_letter_arn     = module.queue.dead_letter_arn
+  history             = module.history.client
+  secret_arns         = merge(module.secrets.arns, module.history.client.secret_arns)
+  kms_key_arn         = module.key.arn
+  log_group_names     = { worker = "/hookgate/api/worker", metrics = "/hookgate/api/worker-metrics" }
+  alarm_actions       = []
+  deletion_protection = false
+  admin_port          = var.with_api.worker_port
+  api                 = { image = "registry.example/hookgate:1.0.0", encryption_keys = ["API_ENCRYPTION_KEY"] }
+  api_configuration   = { toml = module.api_configuration[0].toml }
+
+  # The gateway must start without the secrets of this destination, which receives no events.
+  destinations = {
+    shop = { url = "https://shop.example/events", secrets = ["SHOP_SIGNING_SECRET"], client_certificate = "CLIENT_CERTIFICATE", client_key = "CLIENT_KEY" }
+  }
+  routes = [{ type = "github.never-sent", to = ["shop"] }, { tenant = "acme", to = [] }, { tenant = "globex", to = [] }]
 }
 
 output "toml_redis" {
