@@ -211,6 +211,26 @@ for example, old_state in [("complete", False), ("minimal", True)]:
         plan.check_descriptions()
 print("a history in RDS can be planned for a new deployment, and for one of 0.1.0 without a worker")
 
+# The gateways' configuration and the worker's module use each other's outputs, which a first plan knows only in part.
+API = """
+    api = {
+      certificate_arn = "arn:aws:acm:eu-central-1:123456789012:certificate/11111111-2222-3333-4444-555555555555"
+      ingress_url     = "https://hooks.example.com"
+      encryption_keys = ["API_ENCRYPTION_KEY"]
+      client_cidrs    = ["10.0.8.0/24"]
+    }
+    secret_arns = { API_ENCRYPTION_KEY = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:key-abcdef" }
+    worker      = {}
+"""
+for old_state in [False, True]:
+    plan = Plan("minimal", old_state=old_state, arguments=RDS + API)
+    plan.says()
+    assert plan.deleted() == [], plan.deleted()
+    assert plan.change(f"{SERVICE}.aws_lb.api[0]")["after"]["internal"] is True
+    if not old_state:
+        plan.check_descriptions()
+print("the management API can be planned for a new deployment, and for one of 0.1.0")
+
 Plan("minimal", fails=True, arguments='history = { rds = { ca_bundle = "eu-central-1-bundle.pem" } }').says(
     r"ca_bundle must contain PEM certificates.*hint: .* file\("
 )
