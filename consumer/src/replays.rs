@@ -20,12 +20,14 @@ use hookgate_process::clock::SystemClock;
 use hookgate_process::outage::OutageLog;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
 use crate::parking::Parking;
 use crate::work::Processor;
 use job::Job;
+use queue::EarlierFailures;
 use sender::Sender;
 
 /// The log target of this module and its submodules.
@@ -40,14 +42,26 @@ const LEASE: Duration = Duration::from_secs(10);
 /// The maximum number of jobs that one worker runs at a time.
 const MAX_JOBS: usize = 16;
 
+/// How long a job keeps its place while others wait for one. A job may wait for a paused destination indefinitely.
+const TIME_SLICE: Duration = Duration::from_secs(15);
+
+struct RunningJob {
+    id: u64,
+    since: Instant,
+    /// Cancelled to make the job release its lease after the attempts in progress.
+    stop: CancellationToken,
+}
+
 /// The jobs of one worker.
 struct Scheduler<D, P> {
     work: Arc<Processor<D, P>>,
     /// Started when the history is first on.
     store: Option<StoreThread>,
-    tasks: JoinSet<()>,
+    tasks: JoinSet<EarlierFailures>,
     /// The job of each task.
-    running: HashMap<Id, u64>,
+    running: HashMap<Id, RunningJob>,
+    /// For each unfinished job that this worker has run, when it last took the job, and the failures that it saw.
+    taken: HashMap<u64, (Instant, EarlierFailures)>,
     /// For each unfinished job, its latest renewal and the time at which this worker first saw that.
     renewals: HashMap<u64, (Renewal, Instant)>,
 }
@@ -59,6 +73,7 @@ pub(crate) async fn run<D: Deliver, P: Parking>(work: Arc<Processor<D, P>>, drai
         store: None,
         tasks: JoinSet::new(),
         running: HashMap::new(),
+        taken: HashMap::new(),
         renewals: HashMap::new(),
     };
     work.stop.run_until_cancelled(scheduler.poll()).await;
@@ -68,7 +83,7 @@ pub(crate) async fn run<D: Deliver, P: Parking>(work: Arc<Processor<D, P>>, drai
     .await;
 }
 
-async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) {
+async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) -> EarlierFailures {
     let (replay, request) = (job.replay.id, &job.replay.request);
     tracing::info!(
         replay,
@@ -85,6 +100,7 @@ async fn run_job<D: Deliver, P: Parking>(mut job: Job<D, P>) {
     if let Err(error) = phases.await {
         tracing::warn!(replay, %error, "a replay job was interrupted, and will continue from its stored progress");
     }
+    job.failures
 }
 
 impl<D: Deliver, P: Parking> Scheduler<D, P> {
@@ -96,8 +112,11 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
         let outage = OutageLog::new(Arc::new(SystemClock));
         loop {
             while let Some(ended) = self.tasks.try_join_next_with_id() {
-                self.running
-                    .remove(&ended.map_or_else(|error| error.id(), |(task, ())| task));
+                let (task, failures) =
+                    ended.unwrap_or_else(|error| (error.id(), EarlierFailures::new()));
+                if let Some(job) = self.running.remove(&task) {
+                    self.taken.insert(job.id, (job.since, failures));
+                }
             }
             match self.take_jobs().await {
                 // The recorder creates and upgrades the store, and logs if it cannot.
@@ -125,10 +144,18 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
             Some(store) => store.clone(),
             none => none.insert(StoreThread::spawn(recorder.clone())?).clone(),
         };
-        let unfinished = store
+        let mut unfinished = store
             .call(hookgate_history::HistoryStore::unfinished_replays)
             .await?;
         let (before, now) = (std::mem::take(&mut self.renewals), Instant::now());
+        let mut taken = std::mem::take(&mut self.taken);
+        self.taken.extend(
+            unfinished
+                .iter()
+                .filter_map(|job| Some((job.id, taken.remove(&job.id)?))),
+        );
+        unfinished.sort_by_key(|job| self.taken.get(&job.id).map(|(at, _)| *at));
+        let mut waiting = 0;
         for seen in unfinished {
             if let Some(renewal) = seen.renewal {
                 let unchanged = before.get(&seen.id).filter(|(known, _)| *known == renewal);
@@ -138,7 +165,14 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                     continue;
                 }
             }
-            if !self.can_run(&seen) || !self.work.has_current_tenants().await {
+            if !self.can_run(&seen) {
+                continue;
+            }
+            if self.running.len() >= MAX_JOBS {
+                waiting += 1;
+                continue;
+            }
+            if !self.work.has_current_tenants().await {
                 continue;
             }
             let began = Instant::now();
@@ -146,24 +180,39 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 .call(move |store| store.take_replay(&seen, wall_ms()))
                 .await?
             {
-                let id = replay.id;
-                let job = Job::new(
+                let running = RunningJob {
+                    id: replay.id,
+                    since: began,
+                    stop: self.work.stop.child_token(),
+                };
+                let mut job = Job::new(
                     Arc::clone(&self.work),
                     store.clone(),
                     (lease, began),
                     replay,
+                    running.stop.clone(),
                 );
-                self.running.insert(self.tasks.spawn(run_job(job)).id(), id);
+                job.failures = self.taken.remove(&running.id).unzip().1.unwrap_or_default();
+                self.running
+                    .insert(self.tasks.spawn(run_job(job)).id(), running);
             }
         }
+        self.make_room(waiting);
         Ok(())
+    }
+
+    /// Stops up to `count` of the jobs whose time slices have ended, oldest first.
+    fn make_room(&self, count: usize) {
+        let mut running: Vec<_> = self.running.values().collect();
+        running.retain(|job| job.since.elapsed() >= TIME_SLICE);
+        running.sort_by_key(|job| job.since);
+        running.iter().take(count).for_each(|job| job.stop.cancel());
     }
 
     /// A job for a destination that this worker lacks is left to the others.
     fn can_run(&self, replay: &Replay) -> bool {
         let has_destination = |name: &String| self.work.routing.load().get(name).is_some();
-        self.running.len() < MAX_JOBS
-            && !self.running.values().any(|id| *id == replay.id)
+        !self.running.values().any(|job| job.id == replay.id)
             && (replay.cancelled.is_some()
                 || replay.request.to.as_ref().is_none_or(has_destination))
     }

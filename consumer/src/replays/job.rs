@@ -9,8 +9,10 @@ use hookgate_history::{
     ReplayItem, ReplayLease, ReplayOutcome, ReplayProgress, StoreThread,
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::attempt::targets;
+use super::queue::EarlierFailures;
 use super::{LEASE, LOG_TARGET};
 use crate::clock::wall_ms;
 use crate::destination::Deliver;
@@ -41,6 +43,7 @@ pub(super) struct Job<D, P> {
     /// The job as it was taken.
     pub replay: Arc<Replay>,
     pub progress: ReplayProgress,
+    pub failures: EarlierFailures,
     /// The changes that `progress` counts, but that are not stored yet.
     unsaved: ItemChanges,
     store: StoreThread,
@@ -48,6 +51,7 @@ pub(super) struct Job<D, P> {
     /// The time just before the latest renewal was sent.
     renewed: Instant,
     is_cancelled: bool,
+    stop: CancellationToken,
 }
 
 impl<D: Deliver, P: Parking> Job<D, P> {
@@ -56,16 +60,19 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         store: StoreThread,
         (lease, renewed): (ReplayLease, Instant),
         replay: Replay,
+        stop: CancellationToken,
     ) -> Self {
         Self {
             work,
             progress: replay.progress.clone(),
             is_cancelled: replay.cancelled.is_some(),
             replay: Arc::new(replay),
+            failures: EarlierFailures::new(),
             unsaved: ItemChanges::default(),
             store,
             lease,
             renewed,
+            stop,
         }
     }
 
@@ -108,9 +115,9 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         Ok(())
     }
 
-    /// Returns whether the job has been cancelled or the worker is stopping.
+    /// Returns whether the job has been cancelled, must make room for another one, or the worker is stopping.
     pub fn must_stop(&self) -> bool {
-        self.is_cancelled || self.work.stop.is_cancelled()
+        self.is_cancelled || self.stop.is_cancelled()
     }
 
     /// Returns the time until which this worker may act on the job.
@@ -190,7 +197,8 @@ impl<D: Deliver, P: Parking> Job<D, P> {
             let page = loop {
                 match timeout(RENEWAL, &mut search).await {
                     Ok(page) => break page?,
-                    Err(_) if self.must_stop() => return Ok(()),
+                    // The end of a time slice does not interrupt a search, which might otherwise never finish.
+                    Err(_) if self.is_cancelled || self.work.stop.is_cancelled() => return Ok(()),
                     Err(_) => self.save().await?,
                 }
             };

@@ -14,7 +14,7 @@ use crate::breaker::{FIRST_COOLDOWN, Limits};
 use crate::outcome::{Counting, Failure};
 
 /// The failed attempts of one item.
-struct Failures {
+pub(super) struct Failures {
     total: u32,
     /// The failures that count against `retry.attempts`.
     counted: u32,
@@ -53,6 +53,9 @@ impl Failures {
     }
 }
 
+/// The failures of a job's items by destination and event, which a worker keeps while the job has made room for others.
+pub(super) type EarlierFailures = HashMap<String, HashMap<Uuid, Failures>>;
+
 #[derive(Default)]
 struct KeyQueue {
     items: VecDeque<ReplayItem>,
@@ -74,6 +77,8 @@ pub(super) struct DestinationQueue {
     /// The key whose attempt in flight is the probe.
     probe: Option<i64>,
     deliveries: u64,
+    /// The failures from the job's earlier turns, until their items are attempted again.
+    pub earlier: HashMap<Uuid, Failures>,
     /// The last event that has been read.
     pub last_read: Uuid,
     /// Whether the store has no further items.
@@ -93,9 +98,26 @@ impl DestinationQueue {
             circuit: CircuitBreaker::new(failures, rest).starting_at(FIRST_COOLDOWN),
             probe: None,
             deliveries: 0,
+            earlier: HashMap::new(),
             last_read: Uuid::nil(),
             is_exhausted: false,
         }
+    }
+
+    /// Returns the destination's name, and the value of [`Self::earlier`] for the job's next turn.
+    pub fn into_failures(mut self) -> (String, HashMap<Uuid, Failures>) {
+        for key in self.keys.into_values() {
+            if let Some((item, failures)) = key.items.front().zip(key.failures) {
+                self.earlier.insert(
+                    item.event,
+                    Failures {
+                        deliveries: 0,
+                        ..failures
+                    },
+                );
+            }
+        }
+        (self.name, self.earlier)
     }
 
     pub fn len(&self) -> usize {
@@ -153,6 +175,9 @@ impl DestinationQueue {
         self.in_flight -= 1;
         self.update_circuit(item, end, now);
         let (key, deliveries) = (self.keys.entry(item.group).or_default(), self.deliveries);
+        if let Some(earlier) = self.earlier.remove(&item.event) {
+            key.failures = Some(earlier);
+        }
         let next = match end {
             AttemptEnd::Outcome(outcome) => Err(*outcome),
             AttemptEnd::Deferred => Ok(Duration::ZERO),
@@ -277,6 +302,24 @@ mod tests {
             [(0, ReplayOutcome::Failed), (2, ReplayOutcome::Blocked)]
         );
         assert_eq!((queue.take(start + HOUR * 8), queue.len()), (None, 1));
+    }
+
+    #[test]
+    fn attempts_are_counted_across_the_turns_of_a_job() {
+        let (transient, start) = (
+            failed(Failure::transient("500"), None, Duration::ZERO),
+            Instant::now(),
+        );
+        let (mut earlier, mut outcomes) = (HashMap::new(), Vec::new());
+        for hours in 0..8 {
+            let mut queue = DestinationQueue {
+                earlier,
+                ..queue(&[1])
+            };
+            outcomes.extend(attempt(&mut queue, &transient, start + HOUR * hours));
+            earlier = queue.into_failures().1;
+        }
+        assert_eq!(outcomes, [(0, ReplayOutcome::Failed)]);
     }
 
     #[test]

@@ -76,14 +76,18 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
     pub async fn open(job: &'a mut Job<D, P>) -> Result<Self, Interruption> {
         let id = job.replay.id;
         let names = job.call(move |store| store.replay_destinations(id)).await?;
+        let mut queues: Vec<_> = names.into_iter().map(DestinationQueue::new).collect();
+        for queue in &mut queues {
+            queue.earlier = job.failures.remove(&queue.name).unwrap_or_default();
+        }
         Ok(Self {
             interval: Duration::from_secs(1)
                 .checked_div(job.replay.request.rate)
                 .unwrap_or_default(),
             next_report: Instant::now(),
             job,
-            active: (0..names.len()).collect(),
-            queues: names.into_iter().map(DestinationQueue::new).collect(),
+            active: (0..queues.len()).collect(),
+            queues,
             attempts: JoinSet::new(),
             bytes_in_flight: 0,
             next_start: Instant::now(),
@@ -109,6 +113,11 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
             self.active
                 .retain(|position| !self.queues[*position].is_done());
             if self.attempts.is_empty() && (self.active.is_empty() || self.job.must_stop()) {
+                self.job.failures = self
+                    .queues
+                    .into_iter()
+                    .map(DestinationQueue::into_failures)
+                    .collect();
                 return Ok(self.active.is_empty());
             }
             if !is_busy && !self.job.has_unsaved() {
