@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -27,6 +28,9 @@ pub struct HealthCommand {
     /// Print the gateway's readiness report as one JSON object
     #[arg(long)]
     json: bool,
+    /// Check only that the process responds, even if its queue or its claim store does not
+    #[arg(long, conflicts_with = "json")]
+    live: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -42,10 +46,10 @@ enum HealthError {
     #[error("the gateway is not ready: {0}")]
     NotReady(String),
     #[error(
-        "the admin listener at {0} responded to /readyz with {1}\n\
+        "the admin listener at {0} responded to {2} with {1}\n\
         hint: check that this address is a gateway's admin listener"
     )]
-    Foreign(SocketAddr, StatusCode),
+    Foreign(SocketAddr, StatusCode, &'static str),
     #[error(transparent)]
     System(#[from] io::Error),
 }
@@ -53,7 +57,10 @@ enum HealthError {
 /// Returns exit code 0 if the gateway is ready and 1 otherwise. Container engines accept no other codes from a health
 /// check.
 pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let result = ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err));
+    let result = match command.live {
+        true => is_live(&command.admin, out),
+        false => ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err)),
+    };
     match result {
         Ok(()) => OK,
         // Use the same report format as `check` and `serve`.
@@ -74,16 +81,28 @@ struct ReadinessReport {
     says: Value,
 }
 
-fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
+fn get(admin: &AdminAddress, path: &str) -> Result<(SocketAddr, StatusCode, Bytes), HealthError> {
     let AdminClient { address, token } = admin.resolve_for_health()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let asked = runtime.block_on(async {
-        let asked = client::get_as(token.as_ref(), address, "/readyz");
+        let asked = client::get_as(token.as_ref(), address, path);
         timeout(AT_MOST, asked).await
     });
     let (status, body) = asked.map_err(|_| HealthError::Late(address))??;
+    Ok((address, status, body))
+}
+
+fn is_live(admin: &AdminAddress, out: &mut dyn Write) -> Result<(), HealthError> {
+    match get(admin, "/healthz")? {
+        (_, StatusCode::OK, _) => Ok(writeln!(out, "live")?),
+        (address, status, _) => Err(HealthError::Foreign(address, status, "/healthz")),
+    }
+}
+
+fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
+    let (address, status, body) = get(admin, "/readyz")?;
     match (status, serde_json::from_slice::<Value>(&body)) {
         (StatusCode::OK, Ok(says)) => Ok(ReadinessReport {
             is_ready: true,
@@ -93,7 +112,7 @@ fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
             is_ready: false,
             says,
         }),
-        _ => Err(HealthError::Foreign(address, status)),
+        _ => Err(HealthError::Foreign(address, status, "/readyz")),
     }
 }
 

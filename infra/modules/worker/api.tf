@@ -33,13 +33,12 @@ locals {
         local.api_object == null ? { name = "HOOKGATE_CONFIG", value = var.api_configuration.toml } : { name = "HOOKGATE_SECTIONS_DIGEST", value = local.api_object.sections_digest },
         { name = "HOOKGATE_LOG", value = var.log_filter },
       ]
-      # `hookgate health` also fails while the queue is unreachable, which a restart would not fix. These are the most
-      # retries that ECS allows, so only an outage of five minutes replaces the task.
+      # Without `--live`, the check would also fail while the queue is unreachable, which a restart would not fix.
       healthCheck = {
-        command     = ["CMD", "/hookgate", "health", "--admin", local.sections.admin.listen]
+        command     = ["CMD", "/hookgate", "health", "--live", "--admin", local.sections.admin.listen]
         interval    = 30
         timeout     = 5
-        retries     = 10
+        retries     = 3
         startPeriod = 60
       }
       mountPoints = [{ sourceVolume = local.config_cache, containerPath = "/${local.config_cache}", readOnly = false }]
