@@ -357,13 +357,15 @@ fn migration_targets(
         true => Some(parking(file, loader)?),
         false => None,
     };
-    // The history creates its own schema, and its role may not be allowed to create another.
+    // The history and the control store create their own schemas, and their roles may not be allowed to create another.
     let of_history = file
         .history
         .as_ref()
         .and_then(|history| history.database.as_ref());
+    let of_api = file.api.as_ref().and_then(|api| api.database.as_ref());
     databases.retain(|(name, _)| {
-        Some(name) != of_history || databases_with_schema(file).any(|used| used == name)
+        ![of_history, of_api].contains(&Some(name))
+            || databases_with_schema(file).any(|used| used == name)
     });
     Some(MigrationTargets {
         databases,

@@ -6,6 +6,7 @@ pub mod http;
 pub mod merge;
 pub mod pace;
 pub mod postgres;
+pub(crate) mod sample;
 pub mod sqs;
 pub mod transaction;
 pub(crate) mod unavailable;

@@ -2,7 +2,7 @@
 //!
 //! This module is not part of the stable API.
 
-mod backlog_counts;
+mod parking;
 mod tenants;
 
 use hookgate_process::admin::AdminResponse;
@@ -22,12 +22,13 @@ pub use crate::config::coverage::RoutedSource;
 pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::TenantPlan;
+pub use crate::destination::sample::{SampleFailure, SampleResult};
 pub use crate::program::set_program_name;
 pub use crate::routing::tenant::TenantMode;
 pub use crate::work::tenants::TenantRefresh;
 pub use crate::worker::instance::WorkerInstance;
 pub use crate::worker::plan::{RemoteQueues, WorkerPlan};
-pub use backlog_counts::BacklogCounts;
+pub use parking::{ParkingHandle, StoredDestination};
 
 /// The tables of the worker's sections.
 pub mod tables {

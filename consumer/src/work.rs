@@ -243,14 +243,16 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             || routing.owner(name).is_some()
     }
 
-    /// Returns the total time for which a destination has been paused, in milliseconds, as the parking store has it.
-    fn time_paused(&self, name: &str) -> u64 {
+    /// Returns the total time for which a destination or a tenant has been paused, in milliseconds, as the parking store has
+    /// it.
+    fn time_paused(&self, destination: &str, tenant: &str) -> u64 {
         let snapshot = self
             .backlog
             .as_ref()
             .map(|runtime| runtime.backlog.snapshot.load());
         snapshot.map_or(0, |snapshot| {
-            snapshot.settings.pause(name).total(clock::wall_ms())
+            let total = |name: &str| snapshot.settings.pause(name).total(clock::wall_ms());
+            total(destination) + total(&crate::routing::tenant::held_backlog(tenant))
         })
     }
 

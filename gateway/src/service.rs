@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hookgate_consumer::hosted::BacklogCounts;
+use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_plugin_host::SandboxError;
 use hookgate_plugin_host::keys::KeyCache;
 use hookgate_process::admin::AdminAccess;
@@ -129,7 +129,7 @@ pub struct Service {
     api: Option<Arc<ApiService>>,
     api_tls: Option<TlsAcceptor>,
     /// The shared parking store, if the workers are other processes.
-    backlog_counts: Result<Option<BacklogCounts>, backlog_limit::UnusableStore>,
+    remote_parking: Result<Option<ParkingHandle>, backlog_limit::UnusableStore>,
 }
 
 /// The policy for starting a gateway. Errors in the configuration abort the start. A broken plugin or source, or a
@@ -297,8 +297,8 @@ impl Service {
         }
         configure(&mut gateway, &parts.loaded, &fetched);
         let proxy = settings.secrets_at.proxy.clone();
-        let backlog_counts = parking
-            .map(|parking| runtime.block_on(Box::pin(BacklogCounts::open(&parking?, proxy))));
+        let remote_parking = parking
+            .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
         gateway.tenants.store(Arc::new(tenants));
         let gateway = Arc::new(gateway);
         let live = Arc::new(ArcSwap::from_pointee(ActiveConfig {
@@ -311,7 +311,7 @@ impl Service {
             parts.control,
             &parts.sandbox,
             &gateway,
-            &worker,
+            (&worker, remote_parking.clone().unwrap_or_default()),
         )?;
         let readiness = Arc::new(Readiness::default());
         readiness.refuse(refused);
@@ -337,7 +337,7 @@ impl Service {
             worker,
             api,
             api_tls: parts.api_tls,
-            backlog_counts,
+            remote_parking,
         })
     }
 

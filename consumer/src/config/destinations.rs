@@ -38,6 +38,7 @@ pub(super) fn read(
                 reason: error
                     .clone()
                     .unwrap_or_else(|| "its secrets were not read".into()),
+                is_owned: declared.tenant.is_some(),
                 max_age: file.retry.max_age.unwrap_or(MAX_AGE),
                 guards_sequence: written.first_sequence.is_some(),
             })),

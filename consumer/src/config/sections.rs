@@ -295,6 +295,11 @@ impl WorkerSections {
             .tenant
     }
 
+    /// Returns the names of the destinations that belong to no tenant.
+    pub fn global_destinations(&self) -> impl Iterator<Item = &String> {
+        self.file.destinations.keys()
+    }
+
     /// Returns the names of all destinations.
     pub fn destination_names(&self) -> Vec<String> {
         self.file.destination_names()

@@ -8,9 +8,14 @@ use hookgate_message::Received;
 use super::Deliver;
 use crate::outcome::{Counting, FailedAttempt, Failure};
 
+/// The error that a tenant sees.
+pub(super) const UNUSABLE: &str = "the destination's settings or secrets cannot be used";
+
 /// A destination that fails every attempt without using up the event's attempts.
 pub struct Unavailable {
     pub(crate) reason: String,
+    /// Whether a tenant owns the destination. Its attempts then omit the reason, which may name the operator's files.
+    pub(crate) is_owned: bool,
     pub(crate) max_age: Duration,
     /// Whether the real destination enforces the provider's sequence, which determines the order of parked events.
     pub(crate) guards_sequence: bool,
@@ -18,7 +23,11 @@ pub struct Unavailable {
 
 impl Deliver for Unavailable {
     async fn deliver(&self, _: &Received<'_>) -> Result<(), Failure> {
-        Err(Failure::unavailable(&self.reason))
+        Err(Failure::unavailable(if self.is_owned {
+            UNUSABLE
+        } else {
+            &self.reason
+        }))
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {

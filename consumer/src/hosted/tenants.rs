@@ -2,6 +2,7 @@
 
 use crate::clock::wall_ms;
 use crate::config::tenant::TenantPlan;
+use crate::destination::sample::SampleResult;
 use crate::parking::ParkingError;
 use crate::parking::backlog::settings::BacklogSettings;
 use crate::parking::command::{Command, CommandKind, KeyFilter};
@@ -9,7 +10,25 @@ use crate::routing::tenant::{TenantMode, TenantRouting};
 use crate::work::tenants::TenantRefresh;
 use crate::worker::instance::WorkerInstance;
 
+impl TenantPlan {
+    /// Sends a sample event to the destination `TENANT/NAME`. Returns `None` if there is no such HTTP destination.
+    pub async fn test(&self, name: &str) -> Option<SampleResult> {
+        self.destinations
+            .get(name)?
+            .destination
+            .call
+            .send_sample()
+            .await
+    }
+}
+
 impl WorkerInstance {
+    /// Like [`TenantPlan::test`], for one of this worker's destinations.
+    pub async fn test(&self, name: &str) -> Option<SampleResult> {
+        let routing = self.work.routing.load_full();
+        routing.get(name)?.destination.call.send_sample().await
+    }
+
     /// Sets the function with which the worker asks for a tenant's current settings. Call this before the worker runs.
     pub fn follow_tenants(&self, refresh: TenantRefresh) {
         self.work.refresh.get_or_init(|| refresh);

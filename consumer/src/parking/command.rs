@@ -107,21 +107,39 @@ impl Command {
         history: &WorkerHistory,
         now: u64,
     ) -> Result<Report, ParkingError> {
-        let parking = &ParkedView::new(
-            parking,
-            destination.map_or(ParkedScope::Everything, ParkedScope::Destination),
-        );
-        let mut keys = match &self.which.key {
-            Some(group) => {
-                Vec::from_iter(parking.key(group).await?.map(|key| (group.clone(), key)))
-            }
-            None => parking.keys(self.after.as_deref(), PAGE + 1).await?,
+        let scope = destination.map_or(ParkedScope::Everything, ParkedScope::Destination);
+        self.page_in(parking, scope, history, now).await
+    }
+
+    /// Like [`Self::page`], within a scope.
+    pub(crate) async fn page_in(
+        &self,
+        parking: &impl Parking,
+        scope: ParkedScope<'_>,
+        history: &WorkerHistory,
+        now: u64,
+    ) -> Result<Report, ParkingError> {
+        let parking = &ParkedView::new(parking, scope);
+        let mut keys = if let Some(group) = &self.which.key {
+            vec![(group.clone(), parking.key(group).await?)]
+        } else {
+            let parts = parking
+                .parts(self.after.as_deref(), PAGE + 1)
+                .await?
+                .into_iter();
+            parts
+                .map(|(group, parts)| (group, parts.combined()))
+                .collect()
         };
         let mut report = Report::default();
         if keys.len() > PAGE {
             keys.pop();
             report.next = keys.last().map(|(group, _)| group.clone());
         }
+        let keys: Vec<_> = keys
+            .into_iter()
+            .filter_map(|(group, key)| Some((group, key?)))
+            .collect();
         let mut rows = stream::iter(keys)
             .map(|(group, key)| self.row(parking, group, key))
             .buffered(AT_ONCE);

@@ -44,7 +44,7 @@ impl<'a, P: Parking> ParkedView<'a, P> {
         }
     }
 
-    async fn parts(
+    pub async fn parts(
         &self,
         after: Option<&str>,
         limit: usize,
@@ -63,17 +63,6 @@ impl<'a, P: Parking> ParkedView<'a, P> {
             .into_iter()
             .map(parts)
             .collect())
-    }
-
-    pub async fn keys(
-        &self,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<(String, Key)>, ParkingError> {
-        match self.scoped() {
-            Some(keys) => keys.keys(after, limit).await,
-            None => self.parking.keys(after, limit).await,
-        }
     }
 
     pub async fn events(

@@ -166,7 +166,11 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
             }) = history
         {
             (series.first_at, series.error) = (latest.first_at, latest.error.clone());
-            series.retries = Retries::restore(saved, &destination.breaker, self.time_paused(name));
+            series.retries = Retries::restore(
+                saved,
+                &destination.breaker,
+                self.time_paused(name, event.tenant),
+            );
         }
         let ended = series.run(hold).await;
         match (&ended, &series.record) {
@@ -398,9 +402,10 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     fn defer(&self, delay: Duration, error: String) -> SeriesEnd {
-        let saved = self
-            .retries
-            .save(&self.destination.breaker, self.work.time_paused(self.name));
+        let saved = self.retries.save(
+            &self.destination.breaker,
+            self.work.time_paused(self.name, self.event.tenant),
+        );
         let history = saved.map(|saved| FailureHistory {
             latest: self.record_of(error),
             retries: Some(saved),

@@ -61,6 +61,8 @@ pub(crate) struct BacklogRuntime {
     refreshing: tokio::sync::Mutex<()>,
     /// The destinations whose backlogs are being drained. Any other destination has no task and no state.
     drains: Mutex<HashMap<String, Arc<DestinationDrain>>>,
+    /// Whether each tenant's events must wait, until that has been written to the store.
+    unsaved_holds: Mutex<HashMap<String, bool>>,
     /// The total size of the events whose attempts have outlasted their messages.
     detached_bytes: AtomicUsize,
     load: patience::WorkerLoad,
@@ -82,6 +84,7 @@ impl BacklogRuntime {
             poll_requests: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
             drains: Mutex::default(),
+            unsaved_holds: Mutex::default(),
             detached_bytes: AtomicUsize::new(0),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use super::tenants::is_held;
 use super::{LOG_TARGET, Processor};
 use crate::destination::Deliver;
 use crate::routing::Routing;
@@ -40,6 +41,9 @@ impl<D: Deliver, P> Processor<D, P> {
 
     /// Replaces or removes one tenant of the management API. Calls must overlap neither each other nor reloads.
     pub(crate) fn replace_tenant(&self, name: &str, tenant: Option<TenantRouting<D>>) {
+        if let Some(backlog) = &self.backlog {
+            backlog.note_hold(name, is_held(tenant.as_ref()));
+        }
         let routing = Arc::new(self.routing.load().with_tenant(name, tenant));
         let before = self.routing.swap(Arc::clone(&routing));
         let known = before

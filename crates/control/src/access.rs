@@ -1,6 +1,7 @@
 //! Decides who may use a route. A route without a rule is closed to everyone.
 //!
-//! The fields that a tenant token may set are listed beside their definitions, in [`crate::model`].
+//! The fields that a tenant token may set are listed beside their definitions, in [`crate::model`]. The destinations
+//! that it sees in the history and the parking store are decided in [`crate::operations::scope`].
 
 use axum::http::Method;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use utoipa::ToSchema;
 use crate::problem::{ApiError, ApiResult};
 
 /// The permissions of a token. `admin` may do anything, `viewer` may read anything, and `tenant` manages the sources,
-/// destinations and routes of one tenant.
+/// destinations, routes and events of one tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Role {
@@ -65,47 +66,47 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
     };
     let segments: Vec<_> = route.split('/').skip(1).collect();
     Some(match (method, &segments[..]) {
+        (_, ["tenants", "{tenant}", rest @ ..]) => return tenant_rule(method, rest),
         ("GET", ["whoami" | "providers"] | ["providers", "{name}"]) => Rule::AnyToken,
-        ("GET", ["tenants" | "tokens" | "audit" | "encryption-keys"]) => Rule::Viewer,
         (
             "GET",
-            ["tenants", "{tenant}"]
-            | [
-                "tenants",
-                "{tenant}",
-                "sources" | "destinations" | "routes" | "limits",
-            ]
-            | [
-                "tenants",
-                "{tenant}",
-                "sources" | "destinations" | "routes",
-                "{name}",
-            ],
-        ) => Rule::ViewerOrOwner,
+            ["tenants" | "tokens" | "audit" | "encryption-keys" | "plugins"]
+            | ["plugins", "{plugin}"],
+        ) => Rule::Viewer,
         (
-            "PUT" | "DELETE",
-            [
-                "tenants",
-                "{tenant}",
-                "sources" | "destinations" | "routes",
-                "{name}",
-            ],
+            "POST",
+            ["tokens"] | ["encryption-keys", "reencrypt"] | ["plugins", "{plugin}", "rollback"],
         )
-        | (
-            "PUT",
-            [
-                "tenants",
-                "{tenant}",
-                "sources",
-                "{name}",
-                "secrets",
-                "{secret}",
-            ],
-        ) => Rule::Owner,
-        ("PUT" | "DELETE", ["tenants", "{tenant}"])
-        | ("PUT", ["tenants", "{tenant}", "limits"])
-        | ("POST", ["tokens"] | ["encryption-keys", "reencrypt"])
+        | ("PUT" | "DELETE", ["plugins", "{plugin}"])
         | ("DELETE", ["tokens", "{id}"]) => Rule::AdminOnly,
+        _ => return None,
+    })
+}
+
+/// Like [`rule`], for the segments after `/tenants/{tenant}`.
+fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
+    Some(match (method, segments) {
+        (
+            "GET",
+            []
+            | [
+                "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
+                | "destinations" | "routes",
+            ]
+            | ["sources" | "destinations" | "routes", "{name}"]
+            | ["destinations", "{name}", "status"]
+            | ["deliveries", "{delivery}"]
+            | ["replays", "{replay}"],
+        ) => Rule::ViewerOrOwner,
+        ("PUT" | "DELETE", ["sources" | "destinations" | "routes", "{name}"])
+        | ("PUT", ["sources", "{name}", "secrets", "{secret}"])
+        | (
+            "POST",
+            ["replays" | "parked"]
+            | ["replays", "{replay}", "cancel"]
+            | ["destinations", "{name}", "pause" | "resume" | "test"],
+        ) => Rule::Owner,
+        ("PUT" | "DELETE", []) | ("PUT", ["limits"]) => Rule::AdminOnly,
         _ => return None,
     })
 }

@@ -1,11 +1,17 @@
 //! The HTTP interface under `/api/v1`. Handlers only convert requests and responses, and `guard` runs before all of them.
 
+mod delivery;
+mod events;
 mod extract;
 mod guard;
 mod objects;
+mod permits;
 mod platform;
+mod plugins;
+mod replays;
 mod reply;
 mod schema;
+mod scoped;
 mod state;
 mod tenants;
 mod throttle;
@@ -47,6 +53,10 @@ pub struct Api {
 fn routes() -> OpenApiRouter<Arc<ApiState>> {
     let all = tenants::routes()
         .merge(objects::routes())
+        .merge(events::routes())
+        .merge(replays::routes())
+        .merge(delivery::routes())
+        .merge(plugins::routes())
         .merge(platform::routes());
     OpenApiRouter::with_openapi(schema::base()).nest(PREFIX, all)
 }

@@ -38,6 +38,11 @@ pub enum ControlError {
     /// A tenant's document cannot be decrypted or parsed.
     #[error("the tenant's settings are damaged, or were written by a later release")]
     Damaged,
+    /// The stored content of a plugin does not have its digest.
+    #[error(
+        "the stored file does not have the digest {0}\nhint: delete the plugin, and upload it again"
+    )]
+    DamagedPlugin(String),
     /// The operating system provided no random bytes.
     #[error("the system's random number generator failed")]
     NoRandomness,

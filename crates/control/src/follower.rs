@@ -3,6 +3,7 @@
 //! The thread checks the store's version twice per second, and sooner when someone waits for it. Only the tenants that
 //! have changed are read and built.
 
+mod plugins;
 mod replica;
 mod snapshot;
 
@@ -32,9 +33,18 @@ const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a caller waits for a check.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
+/// The part of the store that a caller needs this process to have.
+pub(crate) enum Awaited {
+    Tenant(String),
+    Plugin(String),
+    AllPlugins,
+}
+
+type Waiter = (Awaited, oneshot::Sender<bool>);
+
 enum FollowerRequest {
-    /// Asks whether a tenant is up to date after the next check.
-    Check(String, oneshot::Sender<bool>),
+    /// Asks whether something is up to date after the next check.
+    Check(Waiter),
     Rebuild,
 }
 
@@ -77,26 +87,32 @@ impl Follower {
         let status = Arc::<FollowerStatus>::default();
         let mut replica = Replica::new(host, snapshot, clock, metrics, Arc::clone(&status));
         replica.check();
+        replica.load_plugins(true);
         replica.build(usize::MAX);
         replica.save();
         let (requests, received) = mpsc::channel();
         let thread = std::thread::Builder::new().name("control".into());
-        thread.spawn(move || while follow(&mut replica, &received) {})?;
+        let mut waiting = Vec::new();
+        thread.spawn(move || while follow(&mut replica, &received, &mut waiting) {})?;
         Ok(Self { requests, status })
     }
 
     /// Waits for a check that starts after this call. Returns whether the tenant, or its absence, is then up to date. While
     /// the store is known to be unreachable, returns `false` at once.
     pub async fn refresh(&self, tenant: &str) -> bool {
-        !self.status.is_unreachable.load(SeqCst) && self.check(tenant).await
+        self.refresh_of(Awaited::Tenant(tenant.to_owned())).await
+    }
+
+    pub(crate) async fn refresh_of(&self, awaited: Awaited) -> bool {
+        !self.status.is_unreachable.load(SeqCst) && self.check(awaited).await
     }
 
     /// Like [`Self::refresh`], for a caller that has just reached the store.
-    pub(crate) async fn check(&self, tenant: &str) -> bool {
+    pub(crate) async fn check(&self, awaited: Awaited) -> bool {
         let (answer, answered) = oneshot::channel();
         let _ = self
             .requests
-            .send(FollowerRequest::Check(tenant.to_owned(), answer));
+            .send(FollowerRequest::Check((awaited, answer)));
         matches!(tokio::time::timeout(MAX_WAIT, answered).await, Ok(Ok(true)))
     }
 
@@ -127,10 +143,13 @@ impl Follower {
 }
 
 /// Waits until a check is due, and runs it. Returns `false` if the thread must end.
-fn follow(replica: &mut Replica, requests: &Receiver<FollowerRequest>) -> bool {
+fn follow(
+    replica: &mut Replica,
+    requests: &Receiver<FollowerRequest>,
+    waiting: &mut Vec<Waiter>,
+) -> bool {
     /// The number of tenants that are rebuilt between two checks.
     const REBUILT_AT_ONCE: usize = 50;
-    let mut waiting = Vec::new();
     loop {
         let interval = if waiting.is_empty() && !replica.is_rebuilding() {
             POLL
@@ -146,7 +165,7 @@ fn follow(replica: &mut Replica, requests: &Receiver<FollowerRequest>) -> bool {
         // The limit keeps a flood of requests from postponing the check.
         for request in std::iter::once(first).chain(requests.try_iter().take(100_000)) {
             match request {
-                FollowerRequest::Check(tenant, answer) => waiting.push((tenant, answer)),
+                FollowerRequest::Check(waiter) => waiting.push(waiter),
                 FollowerRequest::Rebuild => replica.invalidate_all(),
             }
         }
@@ -155,8 +174,13 @@ fn follow(replica: &mut Replica, requests: &Receiver<FollowerRequest>) -> bool {
         }
     }
     let is_checked = replica.check();
-    for (tenant, answer) in waiting {
-        let _ = answer.send(replica.ensure_built(&tenant) && is_checked);
+    replica.load_plugins(false);
+    for (awaited, answer) in std::mem::take(waiting) {
+        match replica.is_current(&awaited) {
+            Some(is_current) => drop(answer.send(is_current && is_checked)),
+            None if answer.is_closed() => {}
+            None => waiting.push((awaited, answer)),
+        }
     }
     replica.build(REBUILT_AT_ONCE);
     replica.save();

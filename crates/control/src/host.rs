@@ -1,6 +1,9 @@
 //! The interface to the program that validates and runs the tenants.
 
-use std::collections::BTreeMap;
+pub(crate) mod delivery;
+pub(crate) mod plugins;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +15,8 @@ use utoipa::ToSchema;
 use crate::keys::{Keyring, TokenDigest};
 use crate::model::document::{TenantConfig, TenantDocument};
 use crate::model::state::TenantState;
+use delivery::DeliveryHost;
+use plugins::PluginHost;
 
 /// The settings that a reload can change.
 pub struct ControlSettings {
@@ -23,6 +28,8 @@ pub struct ControlSettings {
     pub admin_token: Option<TokenDigest>,
     /// The tenants that the configuration file defines.
     pub file_tenants: BTreeMap<String, TenantDocument>,
+    /// The names of the file's destinations that belong to no tenant.
+    pub global_destinations: BTreeSet<String>,
     /// Whether tenants may have destinations and routes.
     pub allows_destinations: bool,
     /// How long audit records are kept.
@@ -48,12 +55,15 @@ pub struct TenantChange {
 }
 
 /// The program that runs the tenants. Its methods may block.
-pub trait Host: Send + Sync + 'static {
+pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
     /// Returns the current settings. A reload replaces the whole value.
     fn settings(&self) -> Arc<ControlSettings>;
 
     /// Returns the URL at which providers reach the gateway, without a trailing slash.
     fn ingress_url(&self) -> String;
+
+    /// Returns a number that changes with the settings of the history, and its location unless it is off.
+    fn history(&self) -> (u64, Option<Location>);
 
     /// Returns the providers that a source can name, in the order of their names.
     fn providers(&self) -> Vec<Provider>;

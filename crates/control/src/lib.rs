@@ -14,11 +14,11 @@
 //! |---|---|
 //! | `api` | The HTTP routes, authentication and the OpenAPI document |
 //! | `access` | Roles, and the rule for each route |
-//! | `operations` | Reads and changes, with their preconditions and audit records |
+//! | `operations` | Reads and changes, with their preconditions and audit records, and a tenant's view of the history |
 //! | `follower` | Keeps this process up to date with the store |
 //! | `store` | The tables, in SQLite or PostgreSQL |
 //! | `model` | The settings of a tenant, as clients send them and as they are stored |
-//! | `host` | The interface to the program that runs the tenants |
+//! | `host` | The interface to the program that runs the tenants, their plugins and their deliveries |
 //! | `keys`, `time`, `metrics`, `error`, `problem` | Encryption, timestamps, metrics, and errors for operators and for clients |
 
 mod access;
@@ -40,6 +40,11 @@ pub use api::{Api, ApiBody, openapi};
 pub use error::ControlError;
 pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;
+pub use host::delivery::{
+    DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
+    ParkedPage, ParkedRequest, TestResult,
+};
+pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, TenantChange, Validation,
 };
@@ -47,4 +52,6 @@ pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
 pub use model::document::{TenantConfig, TenantDocument};
 pub use model::state::TenantState;
+pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};
+pub use time::Timestamp;

@@ -13,6 +13,8 @@ pub struct ControlMetrics {
     pub(crate) tenants: Gauge,
     pub(crate) unreadable: Gauge,
     pub(crate) deleting: Gauge,
+    pub(crate) plugins: Gauge,
+    pub(crate) failed_plugins: Gauge,
     pub(crate) version: Gauge,
     pub(crate) checks: Counter,
     pub(crate) builds: Counter,
@@ -52,6 +54,16 @@ impl ControlMetrics {
                 "control_tenants_deleting",
                 "Tenants whose data is being removed",
                 self.deleting,
+            ),
+            (
+                "control_plugins",
+                "Uploaded plugins and presets that this gateway knows",
+                self.plugins,
+            ),
+            (
+                "control_plugins_failed",
+                "Uploaded plugins and presets whose current version this gateway could not load or save",
+                self.failed_plugins,
             ),
             (
                 "control_version",

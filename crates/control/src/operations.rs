@@ -4,20 +4,27 @@
 //! tenant meanwhile. Otherwise it starts again.
 
 pub(crate) mod call;
+pub(crate) mod events;
 pub(crate) mod keys;
 pub(crate) mod objects;
+pub(crate) mod plugins;
+pub(crate) mod replays;
 mod restrictions;
+pub(crate) mod scope;
 pub(crate) mod secrets;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use hookgate_history::{HistoryError, HistoryStore};
 use hookgate_process::clock::{SharedClock, millis};
 
 use crate::access::Actor;
 use crate::error::Result;
 use crate::host::{ControlSettings, Host};
+use crate::problem::{ApiError, ApiResult};
 use crate::store::ControlStore;
 use crate::store::audit::AuditRecord;
 use crate::time::Timestamp;
@@ -27,7 +34,12 @@ pub(crate) struct Control {
     pub clock: SharedClock,
     /// The idle connections, each with the settings that it was opened with.
     idle: Mutex<Vec<(Arc<ControlSettings>, ControlStore)>>,
+    /// The idle connections to the history, each with the version of its settings.
+    idle_history: Mutex<Vec<(u64, HistoryStore)>>,
 }
+
+/// The time that one statement on the history may take.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -39,6 +51,7 @@ impl Control {
             host,
             clock,
             idle: Mutex::default(),
+            idle_history: Mutex::default(),
         }
     }
 
@@ -55,6 +68,39 @@ impl Control {
             done.map_or_else(|| run(ControlStore::open(&settings.location)?), Ok)?;
         lock(&self.idle).push((settings, store));
         Ok(result)
+    }
+
+    /// Runs `work` with a connection to the history.
+    pub fn with_history<T>(
+        &self,
+        work: impl FnOnce(&mut HistoryStore) -> ApiResult<T>,
+    ) -> ApiResult<T> {
+        let (version, location) = self.host.history();
+        let idle = lock(&self.idle_history).pop();
+        // The server may have closed an idle connection.
+        let idle = idle.and_then(|(opened_with, mut store)| {
+            (opened_with == version && store.start().is_ok()).then_some(store)
+        });
+        let open = || {
+            HistoryStore::open_with_timeout(&location.ok_or(HistoryError::Off)?, HISTORY_TIMEOUT)
+        };
+        let mut store = idle.map_or_else(open, Ok)?;
+        let result = work(&mut store);
+        if !matches!(result, Err(ApiError::Unavailable(..))) {
+            lock(&self.idle_history).push((version, store));
+        }
+        result
+    }
+
+    /// Writes the audit record of an operation that changes nothing else in the control store. `object` is below the tenant.
+    pub fn record(&self, actor: &Actor, action: &str, tenant: &str, object: &str) -> ApiResult<()> {
+        let record = self.audit(
+            actor,
+            action,
+            Some(tenant),
+            format!("tenants/{tenant}/{object}"),
+        );
+        Ok(self.with_store(|store| store.put_audit(&record))?)
     }
 
     fn audit(

@@ -2,10 +2,12 @@
 
 use axum::http::StatusCode;
 use hookgate_config::problem::{KeyPath, Problem};
+use hookgate_history::HistoryError;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::error::ControlError;
+use crate::host::delivery::DeliveryError;
 
 /// An error or a warning about one field, in the words of `hookgate check`.
 #[derive(Debug, Clone, Serialize, ToSchema)]
@@ -51,6 +53,28 @@ pub(crate) enum ApiError {
     Throttled(&'static str, u64),
     /// The details are for the operator's log, and not for the client.
     Store(ControlError),
+    /// Another store has failed. The fields are its name, and the details for the log.
+    Unavailable(&'static str, String),
+}
+
+impl From<HistoryError> for ApiError {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Off => Self::conflict(
+                "the history is off\nhint: add a [history] section to the gateway's configuration",
+            ),
+            error => Self::Unavailable("the history", error.to_string()),
+        }
+    }
+}
+
+impl From<DeliveryError> for ApiError {
+    fn from(error: DeliveryError) -> Self {
+        match error {
+            DeliveryError::Unsupported(message) => Self::conflict(message),
+            DeliveryError::Store(error) => Self::Unavailable("the parking store", error),
+        }
+    }
 }
 
 impl From<ControlError> for ApiError {
@@ -93,12 +117,20 @@ impl ApiError {
         match self {
             Self::Rejected(status, _) => *status,
             Self::Throttled(..) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Store(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Store(_) | Self::Unavailable(..) => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
     pub fn into_details(self) -> ProblemDetails {
         let status = self.status();
+        let unavailable = |store: &str| {
+            let hint = "try again later; the gateway's log has the cause";
+            (
+                format!("{store} cannot be used now"),
+                Some(hint.into()),
+                Vec::new(),
+            )
+        };
         let (detail, hint, mut errors) = match self {
             Self::Rejected(_, findings) => {
                 let detail = findings.first().map(|first| match first.field.as_str() {
@@ -109,11 +141,8 @@ impl ApiError {
                 (detail.unwrap_or_default(), hint, findings)
             }
             Self::Throttled(reason, _) => (reason.into(), None, Vec::new()),
-            Self::Store(_) => (
-                "the control store cannot be used now".into(),
-                Some("try again later; the gateway's log has the cause".into()),
-                Vec::new(),
-            ),
+            Self::Store(_) => unavailable("the control store"),
+            Self::Unavailable(store, _) => unavailable(store),
         };
         errors.retain(|finding| !finding.field.is_empty());
         ProblemDetails {

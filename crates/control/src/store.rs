@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod database;
+pub(crate) mod plugins;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 
@@ -13,8 +14,14 @@ use hookgate_sql::{Location, sqlite};
 use crate::error::{ControlError, Result};
 use database::Database;
 
+/// The statements that create each version of the schema from the one before.
+const MIGRATIONS: [&str; 2] = [
+    include_str!("store/schema.sql"),
+    include_str!("store/plugins.sql"),
+];
+
 /// The schema version of this release.
-const VERSION: i64 = 1;
+const VERSION: i64 = 2;
 
 /// The name of an embedded store's file.
 const FILE: &str = "control.sqlite";
@@ -22,10 +29,12 @@ const FILE: &str = "control.sqlite";
 /// A connection to the control store. Its methods block. After an error, open the store again.
 pub struct ControlStore {
     database: Database,
+    /// The schema version, or 0 if there are no tables.
+    version: i64,
 }
 
 impl ControlStore {
-    /// Opens a store, and creates it if necessary.
+    /// Opens a store, and creates or upgrades it if necessary.
     pub(crate) fn open(location: &Location) -> Result<Self> {
         match location {
             Location::Directory(directory) => Self::open_file(&directory.join(FILE)),
@@ -39,7 +48,7 @@ impl ControlStore {
         Self::prepare(Database::create_file(path)?)
     }
 
-    /// Opens a store without creating it. Returns `None` if it does not exist yet, and fails if it could not be created.
+    /// Opens a store without changing it. Returns `None` if it does not exist yet, and fails if it could not be created.
     pub fn open_existing(location: &Location) -> Result<Option<Self>> {
         let database = match location {
             Location::Directory(directory) => {
@@ -51,30 +60,48 @@ impl ControlStore {
             }
             Location::Postgres { schema, connect } => Database::connect(connect, schema)?,
         };
-        match database.has_tables()? {
-            true => Self::prepare(database).map(Some),
-            false => database.check_privileges().map(|()| None),
+        match read_version(&database)? {
+            0 => database.check_privileges().map(|()| None),
+            version => Ok(Some(Self { database, version })),
         }
     }
 
     fn prepare(database: Database) -> Result<Self> {
-        if !database.has_tables()? {
-            database.write(|| match database.has_tables()? {
-                true => Ok(()),
-                false => database.create_tables(),
+        if read_version(&database)? < VERSION {
+            database.write(|| {
+                let version = read_version(&database)?;
+                if version == 0 {
+                    database.create_schema()?;
+                }
+                let mut missing = (1..).zip(MIGRATIONS).filter(|(next, _)| *next > version);
+                missing.try_for_each(|(_, migration)| database.batch(migration))
             })?;
         }
-        for row in database.query("SELECT works_from FROM {schema_versions}", &[])? {
-            if row.int(0)? > VERSION {
-                return Err(ControlError::Version(row.int(0)?));
-            }
-        }
-        Ok(Self { database })
+        Ok(Self {
+            database,
+            version: VERSION,
+        })
     }
 
     #[cfg(test)]
     pub(crate) fn execute(&self, sql: &str) -> Vec<hookgate_sql::Row> {
         self.database.query(sql, &[]).unwrap()
+    }
+}
+
+/// Returns the schema version, or 0 if there are no tables. Fails if this release cannot use the store.
+fn read_version(database: &Database) -> Result<i64> {
+    if !database.has_tables()? {
+        return Ok(0);
+    }
+    let sql = "SELECT max(version), max(works_from) FROM {schema_versions}";
+    let row = database
+        .query(sql, &[])?
+        .pop()
+        .ok_or(ControlError::Damaged)?;
+    match row.int(1)? {
+        needed if needed > VERSION => Err(ControlError::Version(needed)),
+        _ => Ok(row.int(0)?),
     }
 }
 

@@ -1,11 +1,12 @@
 //! The contract that both stores pass, through the HTTP interface. This file contains the setup.
-//!
-//! The host here accepts any settings. The end-to-end tests cover validation and delivery with the real one.
 
 mod access;
 mod follower;
+mod host;
 mod input;
 mod objects;
+mod plugins;
+mod replays;
 mod secrets;
 mod tokens;
 
@@ -18,14 +19,17 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request};
 use hookgate_backends::postgres::Postgres;
-use hookgate_process::clock::ManualClock;
+use hookgate_history::{DeliveryRecord, HistoryStore, Record, Retention};
+use hookgate_process::clock::{Clock as _, ManualClock};
 use hookgate_sql::Connecting;
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::follower::Awaited;
 use crate::*;
+use host::{Applied, TestHost};
 
 const ADMIN: &str = "the-admin-token-of-the-tests";
 const KEY: &str = "the first encryption key of the tests";
@@ -45,64 +49,6 @@ struct Site {
     clock: Arc<ManualClock>,
     /// Makes new connections to PostgreSQL fail.
     is_down: Arc<AtomicBool>,
-}
-
-/// A tenant as a host has applied it.
-#[derive(Debug, Clone)]
-struct Applied {
-    state: TenantState,
-    section: toml::Value,
-    secrets: Vec<String>,
-}
-
-struct TestHost {
-    settings: Mutex<Arc<ControlSettings>>,
-    tenants: Mutex<BTreeMap<String, Applied>>,
-}
-
-impl Host for TestHost {
-    fn settings(&self) -> Arc<ControlSettings> {
-        Arc::clone(&self.settings.lock().unwrap())
-    }
-
-    fn ingress_url(&self) -> String {
-        "https://hooks.example.com".into()
-    }
-
-    fn providers(&self) -> Vec<Provider> {
-        vec![Provider {
-            name: "x".into(),
-            ..Provider::default()
-        }]
-    }
-
-    fn validate(&self, _: &TenantConfig) -> Validation {
-        Validation {
-            problems: Vec::new(),
-            claim_ttl: HOUR,
-        }
-    }
-
-    fn apply(&self, TenantChange { config, state, .. }: TenantChange) {
-        let mut tenants = self.tenants.lock().unwrap();
-        let Some(state) = state else {
-            return drop(tenants.remove(&config.name));
-        };
-        let section = config.text.parse::<toml::Table>().unwrap()["tenants"][&config.name].clone();
-        let secrets = config
-            .secrets
-            .iter()
-            .map(|secret| secret.to_string())
-            .collect();
-        tenants.insert(
-            config.name,
-            Applied {
-                state,
-                section,
-                secrets,
-            },
-        );
-    }
 }
 
 /// One gateway's API and follower.
@@ -168,6 +114,7 @@ impl Site {
             keys: Keyring::new(keys.collect()).unwrap(),
             admin_token: Some(TokenDigest::of(ADMIN.as_bytes())),
             file_tenants: [("in-file".into(), tenant)].into(),
+            global_destinations: ["archive".into(), "acme/global".into()].into(),
             allows_destinations: true,
             audit_retention: 24 * HOUR,
         })
@@ -180,7 +127,10 @@ impl Site {
     fn start_with(&self, snapshot: &str, keys: &[&str]) -> Process {
         let host = Arc::new(TestHost {
             settings: self.settings(keys).into(),
+            history: self.history(),
             tenants: Mutex::default(),
+            plugins: Mutex::default(),
+            compiler: Mutex::default(),
         });
         let (metrics, snapshot) = (
             ControlMetrics::default(),
@@ -203,6 +153,45 @@ impl Site {
                 .build()
                 .unwrap(),
         }
+    }
+
+    /// Returns a place for a history, in the same kind of database.
+    fn history(&self) -> Location {
+        match self.location.clone() {
+            Location::Directory(_) => Location::Directory(self.directory.path().join("history")),
+            Location::Postgres { schema, connect } => Location::Postgres {
+                schema: schema + "_history",
+                connect,
+            },
+        }
+    }
+
+    /// Creates the history, with one rejected delivery of `acme/x`. Returns the delivery's id.
+    fn create_history(&self) -> String {
+        let (mut store, now) = (
+            HistoryStore::create(&self.history()).unwrap(),
+            self.clock.wall_ms(),
+        );
+        store
+            .maintain(
+                Retention {
+                    max_age: 24 * HOUR,
+                    max_size: 1 << 30,
+                },
+                now,
+            )
+            .unwrap();
+        let delivery = uuid::Builder::from_unix_timestamp_millis(now, &[0; 10]).into_uuid();
+        let rejection = json!({ "delivery": delivery, "source": "acme/x", "status": 503, "kind": "store", "reason": "internal" });
+        let record = DeliveryRecord {
+            delivery,
+            source: "acme/x".into(),
+            id: String::new(),
+            status: 503,
+            rejection: rejection.to_string().into(),
+        };
+        store.write(&[Record::Delivery(record)]).unwrap();
+        delivery.to_string()
     }
 
     fn store(&self) -> ControlStore {
@@ -276,7 +265,8 @@ impl Process {
     }
 
     fn refresh(&self, tenant: &str) -> bool {
-        self.runtime.block_on(self.follower.check(tenant))
+        self.runtime
+            .block_on(self.follower.check(Awaited::Tenant(tenant.into())))
     }
 
     fn applied(&self, tenant: &str) -> Option<Applied> {
@@ -329,9 +319,25 @@ use contract;
 contract! {
     fn a_later_schema_is_used_only_if_it_allows_this_release(site) {
         assert!(ControlStore::open_existing(&site.location).unwrap().is_none());
-        site.store().execute("INSERT INTO {schema_versions} VALUES (2, 1)");
-        site.store().execute("INSERT INTO {schema_versions} VALUES (3, 3)");
-        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(3))));
+        site.store().execute("INSERT INTO {schema_versions} VALUES (3, 2)");
+        site.store().execute("INSERT INTO {schema_versions} VALUES (4, 4)");
+        assert!(matches!(ControlStore::open(&site.location), Err(ControlError::Version(4))));
+    }
+
+    fn a_store_of_version_1_is_upgraded_and_stays_usable_for_its_release(site) {
+        let token = site.start().tenant("acme");
+        let store = site.store();
+        for sql in ["DROP TABLE {plugins}", "DROP TABLE {plugin_parts}", "ALTER TABLE {head} DROP COLUMN plugins", "DELETE FROM {schema_versions} WHERE version = 2"] {
+            store.execute(sql);
+        }
+        let inspected = ControlStore::open_existing(&site.location).unwrap().unwrap();
+        assert_eq!((inspected.tenant_names().unwrap(), inspected.plugins().unwrap().len()), (vec!["acme".into()], 0));
+        assert_eq!(store.execute("SELECT version FROM {schema_versions}").len(), 1);
+
+        let process = site.start();
+        process.expect(&token, "PUT tenants/acme/sources/gh", &source("a"), 201);
+        assert_eq!(process.send(ADMIN, "PUT plugins/x", &[], "1").status, 201);
+        assert_eq!(store.execute("SELECT version FROM {schema_versions} WHERE works_from = 1").len(), 2);
     }
 }
 

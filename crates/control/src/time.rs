@@ -7,14 +7,17 @@ use hookgate_process::clock::millis;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use utoipa::ToSchema;
 
+/// The last millisecond that RFC 3339 can express.
+const LAST: u64 = 253_402_300_799_999;
+
 /// A time in UTC, as in RFC 3339.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
 #[schema(value_type = String, format = DateTime)]
-pub(crate) struct Timestamp(pub u64);
+pub struct Timestamp(pub u64);
 
 impl Timestamp {
     /// Converts a column, in which 0 stands for a missing time.
-    pub fn optional(millis: u64) -> Option<Self> {
+    pub(crate) fn optional(millis: u64) -> Option<Self> {
         (millis != 0).then_some(Self(millis))
     }
 }
@@ -22,7 +25,7 @@ impl Timestamp {
 impl Serialize for Timestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&humantime::format_rfc3339_millis(
-            UNIX_EPOCH + Duration::from_millis(self.0),
+            UNIX_EPOCH + Duration::from_millis(self.0.min(LAST)),
         ))
     }
 }

@@ -160,7 +160,7 @@ impl Recorder {
     }
 
     /// Returns a number that changes with the settings, and the store unless the history is off.
-    pub(crate) fn location(&self) -> (u64, Option<Location>) {
+    pub fn location(&self) -> (u64, Option<Location>) {
         self.0
             .location
             .lock()

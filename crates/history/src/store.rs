@@ -50,7 +50,12 @@ pub struct HistoryStore {
 impl HistoryStore {
     /// Opens an existing store.
     pub fn open(location: &Location) -> Result<Self> {
-        let mut store = Self::connect(location, false, COMMAND_TIMEOUT)?;
+        Self::open_with_timeout(location, COMMAND_TIMEOUT)
+    }
+
+    /// Opens an existing store. `timeout` applies to each statement in PostgreSQL, and to each wait for SQLite's lock.
+    pub fn open_with_timeout(location: &Location, timeout: Duration) -> Result<Self> {
+        let mut store = Self::connect(location, false, timeout)?;
         match store.read_version(Access::Read)? {
             0 => Err(HistoryError::Missing(location.to_string())),
             _ => Ok(store),

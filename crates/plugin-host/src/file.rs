@@ -8,7 +8,7 @@ use rustix::fs::{Mode, OFlags};
 /// Maximum size of a plugin file in bytes. This is several times the size of a bundled language runtime.
 const MAX_PLUGIN: u64 = 128 << 20;
 /// Maximum size of a preset file in bytes.
-const MAX_PRESET: u64 = 1 << 20;
+pub const MAX_PRESET: u64 = 1 << 20;
 
 /// Returns whether the path has the extension `.wasm`, ignoring case.
 pub fn is_component(path: &Path) -> bool {

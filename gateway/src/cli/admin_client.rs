@@ -54,6 +54,8 @@ pub(super) enum AdminClientError {
     Backup(#[from] BackupError),
     #[error(transparent)]
     History(#[from] HistoryError),
+    #[error(transparent)]
+    Control(#[from] hookgate_control::ControlError),
     #[error(
         "the admin listener's port is 0 in {}, so the system chose a port when the gateway started\n\
          hint: `serve` printed the address at startup; pass it with `--admin`",

@@ -1,6 +1,6 @@
 //! The `[api]` section: its keys, its validation and its secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use hookgate_control::{
     ControlSettings, EncryptionKey, Keyring, Location, TenantDocument, TokenDigest,
 };
 use hookgate_net::tls::server::TlsFiles;
+use hookgate_process::admin::AdminToken;
 use serde::Deserialize;
 
 use super::limits::Limits;
@@ -82,6 +83,7 @@ pub struct ApiSettings {
     pub(super) admin_token: Option<SecretRef>,
     pub(super) encryption_keys: Vec<SecretRef>,
     pub(super) database_secrets: Vec<SecretRef>,
+    pub(super) global_destinations: BTreeSet<String>,
     pub(super) allows_destinations: bool,
     pub(super) audit_retention: Duration,
     /// The `[limits]` section, and the directory of the file. The API's tenants use both.
@@ -145,6 +147,18 @@ impl Api {
     }
 }
 
+/// Reads a token of the API, without a byte order mark or blanks. Returns it for a client and for the server.
+pub fn read_token(
+    reference: &SecretRef,
+    environment: &impl Environment,
+) -> Result<(AdminToken, TokenDigest), String> {
+    let value = reference.read(environment)?;
+    let text = value.expose().strip_prefix("\u{feff}".as_bytes());
+    let text = text.unwrap_or(value.expose()).trim_ascii();
+    let token = AdminToken::new(text).map_err(|error| format!("{reference}: {error}"))?;
+    Ok((token, TokenDigest::of(text)))
+}
+
 impl ApiSettings {
     /// Returns the references to the keys, the token and the secrets of the store's database.
     pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
@@ -152,6 +166,11 @@ impl ApiSettings {
             .iter()
             .chain(&self.admin_token)
             .chain(&self.database_secrets)
+    }
+
+    /// Returns the reference to the admin token.
+    pub fn admin_token(&self) -> Option<&SecretRef> {
+        self.admin_token.as_ref()
     }
 
     /// Returns the directory of the store, or `None` if the store is not on this machine.
@@ -175,17 +194,10 @@ impl ApiSettings {
                 key.map_err(|what| problems.add(Problem::error(at("encryption_keys"), what))),
             );
         }
-        let token = self.admin_token.as_ref().map(|reference| {
-            let value = reference.read(environment)?;
-            let token = value
-                .expose()
-                .strip_prefix("\u{feff}".as_bytes())
-                .unwrap_or(value.expose())
-                .trim_ascii();
-            hookgate_process::admin::AdminToken::new(token)
-                .map_err(|error| format!("{reference}: {error}"))?;
-            Ok(TokenDigest::of(token))
-        });
+        let token = self
+            .admin_token
+            .as_ref()
+            .map(|reference| read_token(reference, environment).map(|(_, digest)| digest));
         let admin_token = token
             .transpose()
             .map_err(|what: String| problems.add(Problem::error(at("admin_token"), what)))
@@ -198,6 +210,7 @@ impl ApiSettings {
             file_tenants: file_tenants
                 .map(|(name, tenant)| (name.clone(), TenantDocument::of_file(tenant)))
                 .collect(),
+            global_destinations: self.global_destinations.clone(),
             allows_destinations: self.allows_destinations,
             audit_retention: self.audit_retention,
         })

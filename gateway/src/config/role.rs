@@ -6,7 +6,7 @@ use hookgate_net::address::connectable;
 
 use super::LoadedConfig;
 use super::listen::ConsumerSettings;
-use super::problem::{KeyPath, Problem};
+use super::problem::{KeyPath, Problem, Severity};
 use super::settings::{PluginDirectory, QueueSettings, Role, Settings, StoreSettings, WorkerQueue};
 
 impl LoadedConfig {
@@ -21,7 +21,13 @@ impl LoadedConfig {
         match role {
             Role::All => {}
             Role::Gateway => self.settings.worker.secrets.clear(),
-            Role::Worker => remove_gateway(&mut self.settings),
+            Role::Worker => {
+                remove_gateway(&mut self.settings);
+                let listener = KeyPath::new(&["api", "listen"]);
+                self.problems.retain(|problem| {
+                    problem.path != listener || problem.severity == Severity::Error
+                });
+            }
         }
         self
     }

@@ -27,6 +27,8 @@ pub enum ListenerKind {
     Ingress,
     /// The listener that serves health, metrics and the queued events.
     Admin,
+    /// The listener of the management API.
+    Api,
 }
 
 impl ListenerKind {
@@ -34,6 +36,7 @@ impl ListenerKind {
         match self {
             Self::Ingress => "Set its address with `--to` or `--config`",
             Self::Admin => "Set the address of its admin listener with `--admin` or `--config`",
+            Self::Api => "Set the URL of its management API with `--api` or `--config`",
         }
     }
 }
@@ -43,6 +46,7 @@ impl fmt::Display for ListenerKind {
         f.write_str(match self {
             Self::Ingress => "the gateway",
             Self::Admin => "the admin listener",
+            Self::Api => "the management API",
         })
     }
 }
@@ -241,7 +245,17 @@ pub async fn deliver(
     if !headers.contains_key(http::header::HOST) {
         request = request.header("host", to.authority.as_str());
     }
-    let (listener, address) = (ListenerKind::Ingress, to.addresses[0]);
+    send_to(ListenerKind::Ingress, to, request, body).await
+}
+
+/// Sends a request that has a `Host` header, and reads the whole response.
+pub async fn send_to(
+    listener: ListenerKind,
+    to: &Endpoint,
+    request: request::Builder,
+    body: Bytes,
+) -> Result<BufferedResponse, ClientError> {
+    let address = to.addresses[0];
     let stream = connect(listener, &to.addresses).await?;
     let reply = match &to.tls {
         None => send(stream, request, body).await,

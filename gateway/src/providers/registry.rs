@@ -81,6 +81,9 @@ pub enum LoadError {
     /// The preset is based on a plugin whose file could not be loaded.
     #[error("the preset is based on {}, which could not be loaded\nhint: fix that file, or remove it", .0.display())]
     Beneath(PathBuf),
+    /// This gateway could not read or compile an upload.
+    #[error("this gateway could not load it\nhint: its `/readyz` has the cause")]
+    NotLoaded,
     /// Two files claim one name.
     #[error("the manifest's name {0:?} is already used by another file")]
     NameTaken(String),
@@ -386,7 +389,11 @@ fn stem(path: &Path) -> String {
     stem.to_string_lossy().to_lowercase()
 }
 
-fn held_to(pins: &PinnedDigests, name: &str, found: FileDigest) -> Result<(), LoadError> {
+pub(super) fn held_to(
+    pins: &PinnedDigests,
+    name: &str,
+    found: FileDigest,
+) -> Result<(), LoadError> {
     match pins.get(name) {
         Some(&pinned) if pinned != found => Err(LoadError::Pinned {
             name: name.to_owned(),
@@ -398,7 +405,7 @@ fn held_to(pins: &PinnedDigests, name: &str, found: FileDigest) -> Result<(), Lo
 }
 
 /// Maximum length of a chain of presets that are based on each other.
-const MAX_PRESETS: usize = 4;
+pub(super) const MAX_PRESETS: usize = 4;
 
 /// Loads a single preset. Its plugin is looked up by file name in `directory` first, and then among the built-in
 /// providers.

@@ -8,6 +8,7 @@ mod providers;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_plugin_host::Sandbox;
 use tokio::time::sleep;
@@ -37,7 +38,7 @@ impl ApiService {
         control: Option<ControlSettings>,
         sandbox: &Arc<Sandbox>,
         gateway: &Arc<Gateway<Backends>>,
-        worker: &WorkerHost,
+        (worker, remote_parking): (&WorkerHost, Option<ParkingHandle>),
     ) -> Result<Option<Arc<Self>>, ServiceError> {
         let settings = &active.loaded.settings;
         let Some((api, control)) = settings.api.as_ref().zip(control) else {
@@ -54,6 +55,7 @@ impl ApiService {
             Arc::clone(sandbox),
             gateway,
             &worker.slot,
+            remote_parking,
         ));
         let (clock, metrics) = (
             Arc::clone(&gateway.clock),

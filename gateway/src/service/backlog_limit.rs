@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use hookgate_consumer::hosted::BacklogCounts;
+use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_consumer::worker::ParkingSettings;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -25,7 +25,7 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 pub(super) struct UnusableStore;
 
 /// Returns the parking store of a gateway whose workers are other processes. Its secrets are read only here, so that a
-/// gateway without access to them works, except for `max_backlog`.
+/// gateway without access to them works, except for `max_backlog` and the API's operations on that store.
 pub(super) fn remote_store(
     loaded: &LoadedConfig,
     fetched: &mut AwsEnvironment,
@@ -48,7 +48,7 @@ pub(super) fn remote_store(
 pub(super) async fn watch(
     gateway: &Gateway<Backends>,
     worker: &WorkerSlot,
-    remote: &Result<Option<BacklogCounts>, UnusableStore>,
+    remote: &Result<Option<ParkingHandle>, UnusableStore>,
 ) {
     let (is_unusable, remote) = (
         remote.is_err(),
@@ -58,7 +58,7 @@ pub(super) async fn watch(
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         polls.tick().await;
-        let local = worker.get().map(BacklogCounts::of);
+        let local = worker.get().map(ParkingHandle::of);
         let has_limit = gateway
             .tenants
             .load()
@@ -70,7 +70,7 @@ pub(super) async fn watch(
                 .backlog_limits(0, has_limit && is_unusable);
             continue;
         };
-        let read = timeout(POLL, store.read())
+        let read = timeout(POLL, store.backlog_counts())
             .await
             .map_err(|_| "no response".to_owned());
         match read.and_then(|counts| counts.map_err(|error| error.to_string())) {

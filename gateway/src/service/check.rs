@@ -156,13 +156,14 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
                 .into_iter()
                 .collect(),
         );
-        found.add_all(
-            parts
-                .control
-                .iter()
-                .flat_map(api::check::problems)
-                .collect(),
-        );
+        if let Some(control) = &parts.control {
+            found.add_all(api::check::problems(control));
+            found.add_all(api::check::plugin_problems(
+                control,
+                &parts.registry,
+                &loaded.settings.pins,
+            ));
+        }
         problems.extend(loaded.located(found));
         problems.extend(loaded.databases());
         let knows_backends = !problems.has_errors_in(&["store", "queue", "aws"]);

@@ -135,7 +135,7 @@ impl Service {
         tokio::select! {
             () = signals.next() => Ok(()),
             () = monitor.watch() => Ok(()),
-            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.backlog_counts) => Ok(()),
+            () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = self.gateway.telemetry.sum_up() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.

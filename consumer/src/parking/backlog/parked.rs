@@ -18,11 +18,28 @@ pub(crate) enum ParkedScope<'a> {
     ForAll,
     /// The events that are parked for this destination alone.
     Destination(&'a str),
+    /// The keys that start with `prefix`. With `destinations`, only the events that are parked for one of them alone.
+    Range {
+        prefix: &'a str,
+        destinations: Option<&'a [String]>,
+    },
 }
 
 impl ParkedScope<'_> {
     fn includes_for_all(self) -> bool {
-        !matches!(self, Self::Destination(_))
+        match self {
+            Self::Everything | Self::ForAll => true,
+            Self::Destination(_) => false,
+            Self::Range { destinations, .. } => destinations.is_none(),
+        }
+    }
+
+    /// Returns whether a key that does not sort before the scope's first key is in the scope.
+    fn reaches(self, key: &str) -> bool {
+        match self {
+            Self::Range { prefix, .. } => key.starts_with(prefix),
+            Self::Everything | Self::ForAll | Self::Destination(_) => true,
+        }
     }
 
     fn includes(self, record: &KeyRecord) -> bool {
@@ -30,6 +47,10 @@ impl ParkedScope<'_> {
             Self::Everything => !record.is_waiting(),
             Self::ForAll => false,
             Self::Destination(name) => !record.is_waiting() && record.id.destination == name,
+            Self::Range { destinations, .. } => {
+                !record.is_waiting()
+                    && destinations.is_none_or(|names| names.contains(&record.id.destination))
+            }
         }
     }
 }
@@ -100,6 +121,7 @@ impl<'a> ParkedKeys<'a> {
         Ok(ParkedParts { for_all, records }.combined())
     }
 
+    /// In a range, the result includes the keys that have no part in the scope, which limits the work of one call.
     pub async fn parts(
         self,
         after: Option<&str>,
@@ -116,22 +138,28 @@ impl<'a> ParkedKeys<'a> {
         while self.scope != ParkedScope::ForAll && keys.len() <= limit {
             let page = self.store.parked(&cursor, page_size).await?;
             let next = page.get(page_size - 1).map(|last| last.id.clone());
-            for record in page
-                .into_iter()
-                .filter(|record| self.scope.includes(record))
-            {
-                keys.entry(record.id.key.clone())
-                    .or_default()
-                    .records
-                    .push(record);
+            for record in page {
+                if self.scope.includes(&record) {
+                    keys.entry(record.id.key.clone())
+                        .or_default()
+                        .records
+                        .push(record);
+                } else if matches!(self.scope, ParkedScope::Range { .. }) {
+                    keys.entry(record.id.key).or_default();
+                }
             }
-            let Some(next) = next else { break };
+            let Some(next) = next.filter(|next| self.scope.reaches(&next.key)) else {
+                break;
+            };
             cursor = next;
         }
         for (group, key) in for_all {
             keys.entry(group).or_default().for_all = Some(key);
         }
-        Ok(keys.into_iter().take(limit).collect())
+        let keys = keys.into_iter().take(limit);
+        Ok(keys
+            .take_while(|(key, _)| self.scope.reaches(key))
+            .collect())
     }
 
     pub async fn keys(
@@ -241,7 +269,15 @@ pub(crate) async fn change(
         audit: change.audit.clone(),
         steps: steps.cloned().collect(),
     };
-    if let ParkedScope::Destination(name) = scope {
+    let only = match scope {
+        ParkedScope::Destination(name) => Some(name),
+        ParkedScope::Range { destinations, .. } => destinations.map(|names| match names {
+            [name] => name.as_str(),
+            _ => "the tenant's destinations",
+        }),
+        ParkedScope::Everything | ParkedScope::ForAll => None,
+    };
+    if let Some(name) = only {
         let reason = format!("(only at {name}) {}", change.audit.reason);
         reason.trim_end().clone_into(&mut for_all.audit.reason);
     }

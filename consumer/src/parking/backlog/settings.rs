@@ -78,6 +78,21 @@ impl BacklogSettings {
         paused.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Returns the names that are paused or have been.
+    pub fn recorded_names(&self) -> impl Iterator<Item = &String> {
+        self.pauses.keys()
+    }
+
+    /// Removes the record of a destination's pauses, from the store and from this copy of its settings.
+    pub async fn forget(
+        &mut self,
+        store: &dyn BacklogStore,
+        destination: &str,
+    ) -> Result<(), ParkingError> {
+        self.pauses.remove(destination);
+        store.remove_setting(&format!("{PAUSE}{destination}")).await
+    }
+
     /// Pauses or resumes a destination, in the store and in this copy of its settings.
     pub async fn set_paused(
         &mut self,

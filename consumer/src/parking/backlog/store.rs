@@ -130,6 +130,9 @@ pub(crate) trait BacklogStore: Send + Sync + 'static {
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError>;
 
+    /// Removes a setting that [`Self::overview`] has returned.
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError>;
+
     /// Like `Parking::key`, for keys that are parked for all destinations.
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError>;
 

@@ -378,6 +378,10 @@ impl BacklogStore for DynamoParking {
         self.put(item).await
     }
 
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        self.delete(at("settings", name)).await
+    }
+
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
         let found = self.get(key_at(group)).await?;
         found.as_ref().map(parked_key).transpose()

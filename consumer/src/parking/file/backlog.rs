@@ -222,6 +222,18 @@ impl BacklogStore for FileParking {
         .await
     }
 
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        let name = name.to_owned();
+        self.run(move |database| {
+            database.expect_named()?;
+            database.transact(|transaction| {
+                BacklogTables::open(transaction)?.settings.remove(&*name)?;
+                Ok(())
+            })
+        })
+        .await
+    }
+
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
         self.get(KEYS, group).await
     }

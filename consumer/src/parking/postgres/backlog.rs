@@ -391,6 +391,15 @@ impl BacklogStore for PostgresParking {
         Ok(session.commit(()).await?)
     }
 
+    async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
+        let (remove, session) = (
+            "DELETE FROM {schema}.backlog_settings WHERE name = $1",
+            self.begin().await?,
+        );
+        session.rows(remove, &[&name]).await?;
+        Ok(session.commit(()).await?)
+    }
+
     async fn key_for_all(&self, group: &str) -> Result<Option<Key>, ParkingError> {
         let one = "SELECT * FROM {schema}.parked_keys WHERE key = $1";
         self.read(one, &[&group])

@@ -419,6 +419,15 @@ async fn pauses_are_stored_with_their_length(parking: &impl Parking) {
         (pause.since, pause.total(22), settings.pause("app").since),
         (Some(20), 7, None)
     );
+    settings.clone().forget(store, "acme/app").await.unwrap();
+    assert_eq!(
+        BacklogSettings::read(store)
+            .await
+            .unwrap()
+            .recorded_names()
+            .count(),
+        0
+    );
 }
 
 /// One worker adds the events of several keys while two others deliver them.

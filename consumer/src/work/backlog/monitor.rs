@@ -44,6 +44,17 @@ impl BacklogRuntime {
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Polls the store until the future is dropped.
     pub(crate) async fn monitor(&self) {
+        let clean = async {
+            loop {
+                sleep(SLOW_POLL).await;
+                // The polls log a failure of the store.
+                let _ = Box::pin(self.remove_deleted_pauses()).await;
+            }
+        };
+        tokio::join!(self.poll_forever(), clean);
+    }
+
+    async fn poll_forever(&self) {
         let mut last_full = Instant::now();
         loop {
             let is_full = last_full.elapsed() >= SLOW_POLL;

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{HeaderName, StatusCode, Uri, header};
 use hookgate_config::document::described;
 use hookgate_config::problem::KeyPath;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -32,22 +33,29 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for JsonBody<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> ApiResult<Self> {
-        let body = tokio::time::timeout(
-            BODY_TIMEOUT,
-            Limited::new(request.into_body(), MAX_BODY).collect(),
+        parse(&read_body(request.into_body(), (MAX_BODY, "64 KiB"), BODY_TIMEOUT).await?).map(Self)
+    }
+}
+
+/// Reads a body. The limit is given as a number of bytes and as text.
+pub(super) async fn read_body(
+    body: Body,
+    (limit, shown): (usize, &str),
+    timeout: Duration,
+) -> ApiResult<Bytes> {
+    let too_large = || {
+        ApiError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the body must be at most {shown}"),
         )
-        .await;
-        match body {
-            Ok(Ok(body)) => parse(&body.to_bytes()).map(Self),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(ApiError::new(
-                StatusCode::PAYLOAD_TOO_LARGE,
-                "the body must be at most 64 KiB",
-            )),
-            Ok(Err(_)) | Err(_) => Err(ApiError::new(
-                StatusCode::BAD_REQUEST,
-                "the body did not arrive completely",
-            )),
-        }
+    };
+    match tokio::time::timeout(timeout, Limited::new(body, limit).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
+        Ok(Err(_)) | Err(_) => Err(ApiError::new(
+            StatusCode::BAD_REQUEST,
+            "the body did not arrive completely",
+        )),
     }
 }
 
@@ -113,8 +121,14 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for QueryParameters<T> {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
-        let query = Query::try_from_uri(&parts.uri);
-        query.map(|Query(query)| Self(query)).map_err(|error| {
+        parse_query(&parts.uri).map(Self)
+    }
+}
+
+fn parse_query<T: DeserializeOwned>(uri: &Uri) -> ApiResult<T> {
+    Query::try_from_uri(uri)
+        .map(|Query(query)| query)
+        .map_err(|error| {
             let text = error.body_text();
             let (field, message) = text
                 .split_once(": ")
@@ -122,6 +136,81 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for QueryParameters<T> {
                 .unwrap_or(("", &text));
             ApiError::at(StatusCode::BAD_REQUEST, field, message)
         })
+}
+
+/// Selects one page of a list.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Paging {
+    /// The `next` of the previous page.
+    pub after: Option<String>,
+    /// The maximum number of items. Default 100.
+    #[param(minimum = 1, maximum = 1000)]
+    limit: Option<usize>,
+}
+
+impl Paging {
+    /// Parses `after`.
+    pub fn cursor<T: std::str::FromStr>(&self) -> ApiResult<Option<T>> {
+        let invalid = |_| {
+            ApiError::at(
+                StatusCode::BAD_REQUEST,
+                "after",
+                "the value must be the `next` of a page",
+            )
+        };
+        self.after
+            .as_deref()
+            .map(str::parse)
+            .transpose()
+            .map_err(invalid)
+    }
+
+    pub fn limit(&self) -> ApiResult<usize> {
+        let invalid = || {
+            ApiError::at(
+                StatusCode::BAD_REQUEST,
+                "limit",
+                format!("the value must be from 1 to {MAX_PAGE}"),
+            )
+        };
+        Some(self.limit.unwrap_or(DEFAULT_PAGE))
+            .filter(|limit| (1..=MAX_PAGE).contains(limit))
+            .ok_or_else(invalid)
+    }
+
+    /// Reads the page. `read` returns up to the given number of items. Returns the items, and the cursor of the last one if
+    /// more follow.
+    pub fn read<T, E: Into<ApiError>>(
+        &self,
+        read: impl FnOnce(usize) -> Result<Vec<T>, E>,
+        cursor: impl FnOnce(&T) -> String,
+    ) -> ApiResult<(Vec<T>, Option<String>)> {
+        let limit = self.limit()?;
+        let mut items = read(limit + 1).map_err(Into::into)?;
+        let next = (items.len() > limit).then(|| cursor(&items[limit - 1]));
+        items.truncate(limit);
+        Ok((items, next))
+    }
+}
+
+/// The query parameters of a list: its filter and its page.
+pub(super) struct ListQuery<T>(pub T, pub Paging);
+
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for ListQuery<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        // Serde cannot both flatten a struct and reject unknown fields, so the query is split.
+        let pairs = parts.uri.query().unwrap_or_default().split('&');
+        let (paging, filter): (Vec<_>, Vec<_>) =
+            pairs.partition(|pair| matches!(pair.split('=').next(), Some("after" | "limit")));
+        let uri = |pairs: &[&str]| format!("/?{}", pairs.join("&")).parse().unwrap_or_default();
+        Ok(Self(
+            parse_query(&uri(&filter))?,
+            parse_query(&uri(&paging))?,
+        ))
     }
 }
 
@@ -146,49 +235,33 @@ pub(super) struct Preconditions {
     if_none_match: Option<String>,
 }
 
+pub(super) fn actor(parts: &Parts) -> ApiResult<Actor> {
+    let actor = parts.extensions.get::<Actor>().cloned();
+    actor.ok_or_else(|| ApiError::forbidden("", "the request was not authorized"))
+}
+
+pub(super) fn call(parts: &Parts, dry_run: Option<bool>) -> ApiResult<Call> {
+    let list = |name: HeaderName| {
+        let values = parts
+            .headers
+            .get_all(name)
+            .iter()
+            .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        values.reduce(|list, value| format!("{list},{value}"))
+    };
+    Ok(Call {
+        if_match: list(header::IF_MATCH),
+        if_none_match: list(header::IF_NONE_MATCH),
+        actor: actor(parts)?,
+        is_dry_run: dry_run == Some(true),
+    })
+}
+
 impl<S: Sync> FromRequestParts<S> for Call {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> ApiResult<Self> {
-        let QueryParameters(DryRun { dry_run }) =
-            QueryParameters::from_request_parts(parts, state).await?;
-        let list = |name: HeaderName| {
-            let values = parts
-                .headers
-                .get_all(name)
-                .iter()
-                .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-            values.reduce(|list, value| format!("{list},{value}"))
-        };
-        Ok(Self {
-            if_match: list(header::IF_MATCH),
-            if_none_match: list(header::IF_NONE_MATCH),
-            actor: parts
-                .extensions
-                .remove::<Actor>()
-                .ok_or_else(|| ApiError::forbidden("", "the request was not authorized"))?,
-            is_dry_run: dry_run == Some(true),
-        })
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let DryRun { dry_run } = parse_query(&parts.uri)?;
+        call(parts, dry_run)
     }
-}
-
-/// Reads one page of a list. `read` returns up to the given number of items. Returns the items, and the cursor of the last
-/// one if more follow.
-pub(super) fn page<T>(
-    limit: Option<usize>,
-    read: impl FnOnce(usize) -> crate::error::Result<Vec<T>>,
-    cursor: impl FnOnce(&T) -> String,
-) -> ApiResult<(Vec<T>, Option<String>)> {
-    let limit = limit.unwrap_or(DEFAULT_PAGE);
-    if !(1..=MAX_PAGE).contains(&limit) {
-        return Err(ApiError::at(
-            StatusCode::BAD_REQUEST,
-            "limit",
-            format!("the value must be from 1 to {MAX_PAGE}"),
-        ));
-    }
-    let mut items = read(limit + 1)?;
-    let next = (items.len() > limit).then(|| cursor(&items[limit - 1]));
-    items.truncate(limit);
-    Ok((items, next))
 }

@@ -19,6 +19,7 @@ use crate::model::destination::DestinationSettings;
 use crate::model::route::RouteSettings;
 use crate::model::source::SourceSettings;
 use crate::operations::call::{Call, ManagedBy, Outcome};
+use crate::operations::objects::TenantObject as _;
 use crate::operations::secrets::Rotation;
 use crate::problem::{ApiResult, Finding};
 
@@ -120,8 +121,9 @@ macro_rules! object_routes {
             call: Call,
             JsonBody(settings): JsonBody<$settings>,
         ) -> ApiResult<Response> {
-            let key = name.clone();
-            let outcome = state.change(call, &tenant, move |control, call, tenant| control.put_object(call, tenant, &key, &settings)).await?;
+            let (key, plugin) = (name.clone(), settings.plugin().map(str::to_owned));
+            let change = state.change_with_plugin(call, &tenant, plugin, move |control, call, tenant| control.put_object(call, tenant, &key, &settings));
+            let outcome = change.await?;
             Ok(reply::object(outcome, |outcome| $view::of(&state, tenant, name, outcome)))
         }
 

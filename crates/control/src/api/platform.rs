@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, QueryParameters, page};
+use super::extract::{DryRun, JsonBody, ListQuery, Paging};
 use super::reply;
 use super::state::ApiState;
 use crate::access::Actor;
@@ -38,14 +38,9 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-struct ListQuery {
+struct TenantFilter {
     /// Lists only the items of this tenant.
     tenant: Option<String>,
-    /// The `next` of the previous page.
-    after: Option<String>,
-    /// The maximum number of items. Default 100.
-    #[param(minimum = 1, maximum = 1000)]
-    limit: Option<usize>,
 }
 
 /// All providers.
@@ -115,18 +110,17 @@ async fn get_provider(
 }
 
 /// Lists the tokens by id, including those that have expired.
-#[utoipa::path(get, path = "/tokens", tag = "tokens", params(ListQuery), responses((status = OK, description = "One page", body = TokenList)))]
+#[utoipa::path(get, path = "/tokens", tag = "tokens", params(TenantFilter, Paging), responses((status = OK, description = "One page", body = TokenList)))]
 async fn list_tokens(
     State(state): State<Arc<ApiState>>,
-    QueryParameters(query): QueryParameters<ListQuery>,
+    ListQuery(query, paging): ListQuery<TenantFilter>,
 ) -> ApiResult<Response> {
     let read = state.run(move |control| {
         let (tenant, after) = (
             query.tenant.as_deref(),
-            query.after.as_deref().unwrap_or_default(),
+            paging.after.as_deref().unwrap_or_default(),
         );
-        page(
-            query.limit,
+        paging.read(
             |limit| control.with_store(|store| store.tokens(tenant, after, limit as u64)),
             |last| last.id.clone(),
         )
@@ -168,24 +162,17 @@ async fn revoke_token(
 }
 
 /// Lists the changes, newest first.
-#[utoipa::path(get, path = "/audit", tag = "audit", params(ListQuery), responses((status = OK, description = "One page", body = AuditList)))]
+#[utoipa::path(get, path = "/audit", tag = "audit", params(TenantFilter, Paging), responses((status = OK, description = "One page", body = AuditList)))]
 async fn list_audit_records(
     State(state): State<Arc<ApiState>>,
-    QueryParameters(query): QueryParameters<ListQuery>,
+    ListQuery(query, paging): ListQuery<TenantFilter>,
 ) -> ApiResult<Response> {
-    let before = query.after.as_deref().map_or(Ok(u64::MAX), str::parse);
-    let before = before.map_err(|_| {
-        ApiError::at(
-            StatusCode::BAD_REQUEST,
-            "after",
-            "the value must be the `next` of a page",
-        )
-    })?;
+    let before = paging.cursor()?.unwrap_or(u64::MAX);
     let read = state.run(move |control| {
         let read = |limit| {
             control.with_store(|store| store.audit(query.tenant.as_deref(), before, limit as u64))
         };
-        page(query.limit, read, |last| last.id.to_string())
+        paging.read(read, |last| last.id.to_string())
     });
     let (items, next) = read.await?;
     Ok(reply::json(StatusCode::OK, &AuditList { items, next }))

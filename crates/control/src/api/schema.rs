@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
+use crate::operations::events::EventState;
 use crate::problem::ProblemDetails;
 
 /// The complete document.
@@ -15,9 +16,9 @@ pub(super) static DOCUMENT: LazyLock<Value> = LazyLock::new(super::openapi);
     info(
         title = "Hookgate management API",
         version = "1",
-        description = "Manages the tenants of a Hookgate gateway, with their sources, destinations, routes, limits and tokens."
+        description = "Manages the tenants of a Hookgate gateway, with their sources, destinations, routes, limits, tokens, plugins, events, replays and parked keys."
     ),
-    components(schemas(ProblemDetails))
+    components(schemas(ProblemDetails, EventState))
 )]
 struct BaseDocument;
 
@@ -26,7 +27,7 @@ pub(super) fn base() -> utoipa::openapi::OpenApi {
 }
 
 /// The errors that any route can return.
-const ERRORS: [(u16, &str); 6] = [
+const ERRORS: [(u16, &str); 8] = [
     (400, "The path, the query or the JSON is malformed"),
     (401, "The token is missing, unknown, revoked or expired"),
     (403, "The token may not do this"),
@@ -34,19 +35,22 @@ const ERRORS: [(u16, &str); 6] = [
         404,
         "The object does not exist, or belongs to another tenant",
     ),
+    (
+        409,
+        "The request conflicts with another object, a limit or the configuration",
+    ),
+    (422, "A field or a parameter is unknown, missing or invalid"),
     (429, "Too many requests or failed logins"),
-    (503, "The control store cannot be used now"),
+    (
+        503,
+        "The control store, the history or the parking store cannot be used now",
+    ),
 ];
 
 /// The further errors that a change can return.
-const CHANGE_ERRORS: [(u16, &str); 4] = [
-    (
-        409,
-        "The change conflicts with another object, a limit or the configuration file",
-    ),
+const CHANGE_ERRORS: [(u16, &str); 2] = [
     (412, "`If-Match` or `If-None-Match` does not hold"),
-    (413, "The body is larger than 64 KiB"),
-    (422, "A field is unknown, missing or invalid"),
+    (413, "The body is too large"),
 ];
 
 /// Adds the security scheme and the error responses.

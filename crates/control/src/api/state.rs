@@ -8,10 +8,12 @@ use axum::http::StatusCode;
 use hookgate_process::clock::SharedClock;
 use hookgate_process::outage::OutageLog;
 use tokio::sync::{Mutex, Semaphore};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::permits::OperationLimits;
 use super::throttle::Throttles;
-use crate::follower::Follower;
+use crate::follower::{Awaited, Follower};
 use crate::host::Host;
 use crate::operations::Control;
 use crate::operations::call::Call;
@@ -29,7 +31,10 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 pub(super) struct ApiState {
     pub control: Control,
     pub throttles: Throttles,
-    follower: Follower,
+    pub follower: Follower,
+    pub limits: OperationLimits,
+    /// Held while a plugin is changed, so that compiling takes only one permit.
+    pub plugin_lock: Mutex<()>,
     permits: Arc<Semaphore>,
     /// The tenants are divided among these locks. Concurrent changes to one tenant would make each other start again, and
     /// could take all permits.
@@ -38,10 +43,21 @@ pub(super) struct ApiState {
     outage: OutageLog,
 }
 
-fn busy() -> ApiError {
+/// Waits for a lock or a permit, for a limited time.
+pub(super) async fn turn<T>(waiting: impl Future<Output = T>) -> ApiResult<T> {
+    timeout(MAX_WAIT, waiting).await.map_err(|_| {
+        ApiError::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many requests are in progress",
+        )
+    })
+}
+
+/// Returns the error for a request that may be valid once this process has loaded the latest plugins.
+pub(super) fn loading() -> ApiError {
     ApiError::new(
         StatusCode::SERVICE_UNAVAILABLE,
-        "too many requests are waiting for the control store",
+        "this gateway may not have loaded the latest plugins yet\nhint: try again",
     )
 }
 
@@ -52,6 +68,8 @@ impl ApiState {
             outage: OutageLog::new(Arc::clone(&clock)),
             control: Control::new(host, clock),
             follower,
+            limits: OperationLimits::default(),
+            plugin_lock: Mutex::default(),
             locks: std::array::from_fn(|_| Mutex::default()),
             hasher: RandomState::new(),
             permits: Arc::new(Semaphore::new(MAX_OPERATIONS)),
@@ -63,27 +81,63 @@ impl ApiState {
         self: &Arc<Self>,
         operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let Ok(Ok(permit)) = timeout(MAX_WAIT, Arc::clone(&self.permits).acquire_owned()).await
-        else {
-            return Err(busy());
-        };
-        let state = Arc::clone(self);
-        let result = tokio::task::spawn_blocking(move || {
+        self.run_with(&self.permits, operation).await
+    }
+
+    /// Like [`Self::run`], with one of these permits.
+    pub async fn run_with<T: Send + 'static>(
+        self: &Arc<Self>,
+        permits: &Arc<Semaphore>,
+        operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let (permit, state) = (
+            turn(Arc::clone(permits).acquire_owned()).await?,
+            Arc::clone(self),
+        );
+        self.join(tokio::task::spawn_blocking(move || {
             let _permit = permit;
             operation(&state.control)
-        });
-        let result = result.await.map_err(|_| {
+        }))
+        .await
+    }
+
+    /// Waits for an operation, and logs it if a store has failed.
+    pub async fn join<T>(&self, operation: JoinHandle<ApiResult<T>>) -> ApiResult<T> {
+        let result = operation.await.map_err(|_| {
             ApiError::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
                 "the operation failed unexpectedly",
             )
         })?;
-        if let Err(ApiError::Store(error)) = &result
-            && let Some(line) = self.outage.failed("store")
-        {
+        let (store, error): (_, &dyn std::fmt::Display) = match &result {
+            Err(ApiError::Store(error)) => ("the control store", error),
+            Err(ApiError::Unavailable(store, error)) => (*store, error),
+            _ => return result,
+        };
+        if let Some(line) = self.outage.failed(store) {
             tracing::error!(target: LOG_TARGET, %error, left_out = line.left_out, "a request to the management API failed");
         }
         result
+    }
+
+    /// Like [`Self::change`], for an object that names a plugin, which may just have been uploaded at another gateway.
+    pub async fn change_with_plugin<T: Send + 'static>(
+        self: &Arc<Self>,
+        call: Call,
+        tenant: &str,
+        plugin: Option<String>,
+        operation: impl FnOnce(&Control, &Call, &str) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let is_current = match plugin {
+            Some(name) => self.follower.refresh_of(Awaited::Plugin(name)).await,
+            None => true,
+        };
+        match self.change(call, tenant, operation).await {
+            Err(error) if !is_current && error.status() == StatusCode::UNPROCESSABLE_ENTITY => {
+                Err(loading())
+            }
+            result => result,
+        }
     }
 
     /// Runs an operation that changes a tenant, and waits until this process has applied the change.
@@ -95,13 +149,15 @@ impl ApiState {
     ) -> ApiResult<T> {
         let (is_dry_run, name) = (call.is_dry_run, tenant.to_owned());
         let lock = &self.locks[usize::from(self.hasher.hash_one(tenant).to_le_bytes()[0])];
-        let turn = timeout(MAX_WAIT, lock.lock()).await.map_err(|_| busy())?;
+        let turn = turn(lock.lock()).await?;
         let result = self
             .run(move |control| operation(control, &call, &name))
             .await?;
         drop(turn);
         if !is_dry_run {
-            self.follower.check(tenant).await;
+            self.follower
+                .check(Awaited::Tenant(tenant.to_owned()))
+                .await;
         }
         Ok(result)
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, Preconditions, QueryParameters, page};
+use super::extract::{DryRun, JsonBody, Paging, Preconditions, QueryParameters};
 use super::reply;
 use super::state::ApiState;
 use crate::model::limits::Limits;
@@ -23,17 +23,6 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(list_tenants))
         .routes(routes!(get_tenant, put_tenant, delete_tenant))
         .routes(routes!(get_limits, put_limits))
-}
-
-#[derive(Deserialize, utoipa::IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct TenantQuery {
-    /// The `next` of the previous page.
-    after: Option<String>,
-    /// The maximum number of items. Default 100.
-    #[param(minimum = 1, maximum = 1000)]
-    limit: Option<usize>,
 }
 
 /// One page of tenants.
@@ -60,15 +49,14 @@ fn limits(outcome: Outcome<Limits>) -> Response {
 }
 
 /// Lists the tenants of the API and of the configuration file, by name.
-#[utoipa::path(get, path = "/tenants", tag = "tenants", params(TenantQuery), responses((status = OK, description = "One page", body = TenantList)))]
+#[utoipa::path(get, path = "/tenants", tag = "tenants", params(Paging), responses((status = OK, description = "One page", body = TenantList)))]
 async fn list_tenants(
     State(state): State<Arc<ApiState>>,
-    QueryParameters(query): QueryParameters<TenantQuery>,
+    QueryParameters(paging): QueryParameters<Paging>,
 ) -> ApiResult<Response> {
-    let after = query.after.unwrap_or_default();
+    let after = paging.after.clone().unwrap_or_default();
     let read = state.run(move |control| {
-        page(
-            query.limit,
+        paging.read(
             |limit| control.list_tenants(&after, limit),
             |last| last.name.clone(),
         )

@@ -8,8 +8,9 @@ use std::time::Instant;
 
 use hookgate_process::clock::SharedClock;
 
+use super::plugins::PluginReplica;
 use super::snapshot::Snapshot;
-use super::{Deletion, FollowerStatus, LOG_TARGET};
+use super::{Awaited, Deletion, FollowerStatus, LOG_TARGET};
 use crate::error::{ControlError, Result};
 use crate::host::{ControlSettings, Host, TenantChange};
 use crate::metrics::ControlMetrics;
@@ -36,12 +37,22 @@ pub(super) struct Replica {
     head: Head,
     /// The tenants that the host has yet to get.
     pending: BTreeSet<String>,
+    plugins: PluginReplica,
+    /// The tenants that have named each plugin since the start.
+    users: HashMap<String, HashSet<String>>,
+    /// The tenants whose changes wait until one of their plugins has been loaded.
+    deferred: HashSet<String>,
     /// The times at which tenants must be built again, because a secret expires.
     expiries: BTreeSet<(u64, String)>,
     /// The tenants that cannot be decrypted, with the reason. The host keeps running their previous settings.
     unreadable: BTreeMap<String, String>,
     /// The tenants that are ignored, because the file defines the same name.
     shadowed: BTreeSet<String>,
+}
+
+/// An embedded store is on this machine's disk already.
+fn needs_snapshot(settings: &ControlSettings) -> bool {
+    settings.location.directory().is_none()
 }
 
 impl Replica {
@@ -52,8 +63,15 @@ impl Replica {
         metrics: ControlMetrics,
         status: Arc<FollowerStatus>,
     ) -> Self {
+        let settings = host.settings();
+        let path = needs_snapshot(&settings).then(|| snapshot.clone());
+        let mut snapshot = Snapshot::new(snapshot);
+        let saved = path.as_ref().map(|_| snapshot.load()).unwrap_or_default();
         let mut replica = Self {
-            settings: host.settings(),
+            plugins: PluginReplica::new(Arc::clone(&host), path),
+            users: HashMap::new(),
+            deferred: HashSet::new(),
+            settings,
             host,
             clock,
             metrics,
@@ -61,7 +79,7 @@ impl Replica {
             store: None,
             error: None,
             checked_at: Instant::now(),
-            snapshot: Snapshot::new(snapshot),
+            snapshot,
             rows: HashMap::new(),
             head: Head::default(),
             pending: BTreeSet::new(),
@@ -69,23 +87,29 @@ impl Replica {
             unreadable: BTreeMap::new(),
             shadowed: BTreeSet::new(),
         };
-        if replica.needs_snapshot() {
-            for row in replica.snapshot.load() {
-                replica.replace(&row.name.clone(), Some(row));
-            }
+        for row in saved {
+            replica.replace(&row.name.clone(), Some(row));
         }
         replica.snapshot.unsaved.clear();
         replica.pending = replica.rows.keys().cloned().collect();
         replica
     }
 
-    /// An embedded store is on this machine's disk already.
-    fn needs_snapshot(&self) -> bool {
-        self.settings.location.directory().is_none()
+    pub fn is_rebuilding(&self) -> bool {
+        !self.pending.is_empty() || self.plugins.is_busy()
     }
 
-    pub fn is_rebuilding(&self) -> bool {
-        !self.pending.is_empty()
+    /// Continues loading plugins, and marks the tenants that use a new one to be built again. With `waits`, loads all of them.
+    pub fn load_plugins(&mut self, waits: bool) {
+        loop {
+            for plugin in self.plugins.advance(waits) {
+                self.pending
+                    .extend(self.users.get(&plugin).into_iter().flatten().cloned());
+            }
+            if !(waits && self.plugins.is_busy()) {
+                return;
+            }
+        }
     }
 
     /// Takes the host's new settings, and marks all tenants to be built again.
@@ -117,6 +141,13 @@ impl Replica {
             self.pending.remove(&name);
             self.apply(&name);
         }
+        // A change to the plugins can also end a wait without loading anything, such as a rollback during a compilation.
+        self.pending.extend(
+            self.deferred
+                .iter()
+                .filter(|_| !self.plugins.is_busy())
+                .cloned(),
+        );
         self.error.is_none()
     }
 
@@ -125,7 +156,7 @@ impl Replica {
             .store
             .take()
             .map_or_else(|| ControlStore::open(&self.settings.location), Ok)?;
-        let head = store.head()?;
+        let (head, mut plugins) = store.head()?;
         if head.version == 0 && !self.rows.is_empty() {
             return Err(ControlError::Emptied);
         }
@@ -149,7 +180,10 @@ impl Replica {
                 self.take_rows(rows, changed);
                 self.head = head;
             }
+            // These tenants may name a plugin that was uploaded after the first reading.
+            plugins = store.head()?.1;
         }
+        self.plugins.follow(&store, plugins)?;
         self.store = Some(store);
         Ok(())
     }
@@ -198,7 +232,7 @@ impl Replica {
             };
             (name.to_owned(), deletion)
         }));
-        if self.needs_snapshot() {
+        if needs_snapshot(&self.settings) {
             self.snapshot.unsaved.insert(name.to_owned());
         }
         self.rows.extend(row.map(|row| (name.to_owned(), row)));
@@ -214,17 +248,27 @@ impl Replica {
         }
     }
 
-    /// Builds a tenant now if it is pending. Returns whether the host has its current settings.
-    pub fn ensure_built(&mut self, name: &str) -> bool {
-        if self.pending.remove(name) {
-            self.apply(name);
+    /// Returns whether the host has the current state of a tenant or plugin, or `None` while a plugin is being loaded for that.
+    /// Builds a tenant now if it is pending.
+    pub fn is_current(&mut self, awaited: &Awaited) -> Option<bool> {
+        match awaited {
+            Awaited::Tenant(name) => {
+                if self.pending.remove(name) {
+                    self.apply(name);
+                }
+                (!self.deferred.contains(name)).then(|| !self.unreadable.contains_key(name))
+            }
+            Awaited::Plugin(name) => {
+                (!self.plugins.is_loading(name)).then(|| !self.plugins.has_failed(name))
+            }
+            Awaited::AllPlugins => (!self.plugins.is_busy()).then_some(true),
         }
-        !self.unreadable.contains_key(name)
     }
 
     fn apply(&mut self, name: &str) {
         self.unreadable.remove(name);
         self.shadowed.remove(name);
+        let was_deferred = self.deferred.remove(name);
         let mut row = self.rows.get(name);
         // A deleted tenant stays known, so that its remaining events do not follow the routes of the file's tenant.
         if self.settings.file_tenants.contains_key(name)
@@ -239,6 +283,20 @@ impl Replica {
             }
             None => TenantDocument::default(),
         };
+        let mut must_wait = false;
+        for plugin in document.plugins() {
+            let is_new = self
+                .users
+                .entry(plugin.to_owned())
+                .or_default()
+                .insert(name.to_owned());
+            must_wait |= (is_new || was_deferred) && self.plugins.is_loading(plugin);
+        }
+        // A tenant that already runs with a plugin keeps its version for now, and a pause must not wait.
+        if must_wait && row.is_some_and(|row| row.state == TenantState::Active) {
+            self.deferred.insert(name.to_owned());
+            return;
+        }
         let expiry = document.prune_secrets(self.clock.wall_ms());
         self.expiries
             .extend(expiry.map(|due| (due, name.to_owned())));
@@ -257,9 +315,13 @@ impl Replica {
         self.metrics
             .snapshot_stale
             .set(self.snapshot.error.is_some().into());
-        self.metrics
-            .unreadable
-            .set(self.unreadable.len().try_into().unwrap_or(i64::MAX));
+        for (gauge, count) in [
+            (&self.metrics.unreadable, self.unreadable.len()),
+            (&self.metrics.plugins, self.plugins.count()),
+            (&self.metrics.failed_plugins, self.plugins.failures.len()),
+        ] {
+            gauge.set(count.try_into().unwrap_or(i64::MAX));
+        }
         self.metrics.version.set(self.head.version.cast_signed());
         let troubles = self.troubles();
         let mut reported = self
@@ -294,8 +356,12 @@ impl Replica {
         let shadowed = self.shadowed.iter().map(|name| {
             format!("the tenant `{name}` of the management API is ignored, because the configuration file also defines it")
         });
+        let plugins = self.plugins.failures.iter().map(|(name, (error, _))| {
+            format!("loading the uploaded plugin `{name}` failed: {error}")
+        });
         store
             .chain(snapshot)
+            .chain(plugins.take(MAX_REPORTED))
             .chain(unreadable.chain(shadowed).take(MAX_REPORTED))
             .collect()
     }

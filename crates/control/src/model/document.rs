@@ -114,6 +114,12 @@ impl TenantDocument {
         }
     }
 
+    /// Returns the plugin of each source.
+    pub(crate) fn plugins(&self) -> impl Iterator<Item = &str> {
+        let sources = self.sources.values();
+        sources.filter_map(|source| source.plugin.as_deref())
+    }
+
     fn all_secrets(&mut self) -> impl Iterator<Item = &mut Secret> {
         let of_sources = self
             .sources

@@ -13,7 +13,8 @@ pub(crate) struct RouteSettings {
     #[serde(rename = "type")]
     pub kind: Option<String>,
     /// The names of the tenant's destinations. An admin token may also name global ones. An empty list drops matching
-    /// events. Required.
+    /// events.
+    #[schema(required = true, value_type = Vec<String>)]
     pub to: Option<Vec<String>>,
 }
 

@@ -11,7 +11,8 @@ use super::secret::{Secret, SecretFields};
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SourceSettings {
-    /// The provider's name. Required.
+    /// The provider's name.
+    #[schema(required = true, value_type = String)]
     pub plugin: Option<String>,
     /// The provider's secrets, by name. Every value in a list is accepted.
     pub secrets: Option<BTreeMap<String, Vec<Secret>>>,

@@ -56,6 +56,11 @@ pub(crate) trait TenantObject: Serialize + DeserializeOwned + Clone + Default {
         Vec::new()
     }
 
+    /// Returns the plugin that the object names.
+    fn plugin(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the destinations that the object names.
     fn destinations(&self) -> &[String] {
         &[]
@@ -78,6 +83,10 @@ impl TenantObject for SourceSettings {
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.sources
+    }
+
+    fn plugin(&self) -> Option<&str> {
+        self.plugin.as_deref()
     }
 
     fn secrets(&mut self) -> SecretFields<'_> {

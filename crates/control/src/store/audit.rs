@@ -21,7 +21,7 @@ pub(crate) struct AuditRecord {
     pub token: String,
     /// That token's name.
     pub token_name: String,
-    /// `create`, `update`, `delete`, `rotate`, `purge` or `reencrypt`.
+    /// The kind of change, such as `create`, `update`, `delete`, `rotate` or `pause`.
     pub action: String,
     /// The tenant that the change concerns.
     pub tenant: Option<String>,
@@ -49,6 +49,11 @@ fn record(row: &Row) -> Result<AuditRecord> {
 }
 
 impl ControlStore {
+    /// Adds a record in a transaction of its own.
+    pub(crate) fn put_audit(&self, record: &AuditRecord) -> Result<()> {
+        self.database.write(|| self.add_audit(record))
+    }
+
     /// Adds a record with a new id, within the caller's transaction.
     pub(super) fn add_audit(&self, record: &AuditRecord) -> Result<()> {
         let last = self

@@ -111,11 +111,11 @@ impl Database {
         }
     }
 
-    pub fn create_tables(&self) -> Result<()> {
+    pub fn create_schema(&self) -> Result<()> {
         self.check_privileges()?;
         if let Self::Postgres(connection, schema) = self {
             connection.create_schema(schema)?;
         }
-        self.batch(include_str!("schema.sql"))
+        Ok(())
     }
 }

@@ -114,11 +114,13 @@ impl TenantRow {
 }
 
 impl ControlStore {
-    pub(crate) fn head(&self) -> Result<Head> {
+    /// Returns the head, and a number that changes with the plugins.
+    pub(crate) fn head(&self) -> Result<(Head, u64)> {
         let rows = self
             .database
-            .query("SELECT version, checksum FROM {head}", &[])?;
-        Head::of(rows.first().ok_or(ControlError::Damaged)?, 0)
+            .query("SELECT version, checksum, plugins FROM {head}", &[])?;
+        let row = rows.first().ok_or(ControlError::Damaged)?;
+        Ok((Head::of(row, 0)?, row.unsigned(2)?))
     }
 
     /// Returns the tenants that have changed after a version, and the head at the same instant. Without such a tenant, the
@@ -178,6 +180,12 @@ impl ControlStore {
             .collect()
     }
 
+    /// Returns whether a tenant has a destination of this name.
+    pub fn has_destination(&self, keys: &Keyring, tenant: &str, name: &str) -> Result<bool> {
+        let document = self.tenant(tenant)?.decrypt(keys)?;
+        Ok(document.destinations.contains_key(name))
+    }
+
     /// Returns the names of the tenants that have not been deleted.
     pub fn tenant_names(&self) -> Result<Vec<String>> {
         let rows = self.tenants("", u64::MAX)?.into_iter();
@@ -191,7 +199,7 @@ impl ControlStore {
     /// Returns their number. Creating or deleting a tenant revokes all tokens for its name.
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
-            let (mut head, mut written) = (self.head()?, 0);
+            let (mut head, mut written) = (self.head()?.0, 0);
             for row in rows {
                 let before = self
                     .select_tenants(" FROM {tenants} t WHERE name = $1", &row![&*row.name])?

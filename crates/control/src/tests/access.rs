@@ -27,6 +27,24 @@ const RULES: &str = "
     get tenants/{tenant}/routes/{name} vo
     put tenants/{tenant}/routes/{name} o
     delete tenants/{tenant}/routes/{name} o
+    get tenants/{tenant}/destinations/{name}/status vo
+    post tenants/{tenant}/destinations/{name}/pause o
+    post tenants/{tenant}/destinations/{name}/resume o
+    post tenants/{tenant}/destinations/{name}/test o
+    get tenants/{tenant}/events vo
+    get tenants/{tenant}/deliveries/{delivery} vo
+    get tenants/{tenant}/rejections vo
+    get tenants/{tenant}/replays vo
+    post tenants/{tenant}/replays o
+    get tenants/{tenant}/replays/{replay} vo
+    post tenants/{tenant}/replays/{replay}/cancel o
+    get tenants/{tenant}/parked vo
+    post tenants/{tenant}/parked o
+    get plugins v
+    get plugins/{plugin} v
+    put plugins/{plugin}
+    delete plugins/{plugin}
+    post plugins/{plugin}/rollback
     get tokens v
     post tokens
     delete tokens/{id}
@@ -44,7 +62,14 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
     for kind in ["sources", "destinations", "routes"] {
         process.admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
     }
-    let id = column(&process.get("tokens"), "id")[0].to_owned();
+    let (id, delivery) = (
+        column(&process.get("tokens"), "id")[0].to_owned(),
+        site.create_history(),
+    );
+    let replay = json!({ "filter": {}, "to": "x" });
+    process.expect(&owner, "POST tenants/acme/replays", &replay, 201);
+    process.admin("PUT plugins/x", &json!(1), 201);
+    process.admin("PUT plugins/x", &json!(2), 200);
     let mut rules: BTreeMap<_, _> = (RULES.trim().lines())
         .map(|line| line.split_whitespace().collect::<Vec<_>>())
         .map(|words| {
@@ -69,6 +94,9 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
                 ("{name}", "x"),
                 ("{secret}", "x"),
                 ("{id}", &id),
+                ("{plugin}", "x"),
+                ("{replay}", "1"),
+                ("{delivery}", &delivery),
             ] {
                 target = target.replace(name, value);
             }
@@ -78,6 +106,8 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
             );
             let body = match route.as_str() {
                 "post tokens" => json!({ "name": "n", "role": "viewer" }),
+                "post tenants/{tenant}/replays" => replay.clone(),
+                "post tenants/{tenant}/parked" => json!({ "action": "drop", "filter": {} }),
                 _ if route.ends_with("{secret}") => json!({ "value": "v", "overlap": "0s" }),
                 _ => json!({}),
             };

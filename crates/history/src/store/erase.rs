@@ -150,6 +150,7 @@ impl HistoryStore {
         now: u64,
         mut progress: impl FnMut(u64),
     ) -> Result<u64> {
+        self.disown_replays(tenant, now)?;
         let last = key::first_at(now + 1);
         let partitions = self.transact(Access::Exclusive, |database, partitions| {
             database.write(

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 use uuid::Uuid;
 
 use super::HistoryStore;
-use crate::database::{Access, Value};
+use crate::database::{Access, Row, Value, row};
 use crate::error::{HistoryError, Result};
 
 /// Selects rejections. A rejection must match every condition that is set.
@@ -18,7 +18,45 @@ pub struct RejectionFilter {
     pub status: Option<u16>,
 }
 
+fn parse(row: &Row) -> Result<Json> {
+    serde_json::from_slice(row.bytes(0)?).map_err(|_| HistoryError::Damaged)
+}
+
 impl HistoryStore {
+    /// Returns up to `limit` of a tenant's rejections whose delivery ids are below `before`, newest first. `source` is the
+    /// name of one of its sources.
+    pub fn tenant_rejections(
+        &mut self,
+        tenant: &str,
+        source: Option<&str>,
+        before: Uuid,
+        limit: usize,
+    ) -> Result<Vec<Json>> {
+        // The index has the source, but not the tenant. `0` is the character after `/`.
+        let (low, high) = match source {
+            Some(source) => (format!("{tenant}/{source}"), format!("{tenant}/{source}")),
+            None => (format!("{tenant}/"), format!("{tenant}0")),
+        };
+        let parameters = row![before, &*low, &*high, tenant];
+        self.transact(Access::Read, |database, partitions| {
+            let mut found = Vec::new();
+            for partition in partitions.between(Uuid::nil(), before).iter().rev() {
+                let sql = format!(
+                    "SELECT rejection FROM {{deliveries}} WHERE status >= 400 AND delivery < $1 AND source BETWEEN $2 AND $3
+                     AND tenant = $4 ORDER BY delivery DESC LIMIT {}",
+                    limit - found.len()
+                );
+                for row in database.query(partition.scope(), &sql, &parameters.0)? {
+                    found.push(parse(&row)?);
+                }
+                if found.len() == limit {
+                    break;
+                }
+            }
+            Ok(found)
+        })
+    }
+
     /// Returns the newest `limit` matching rejections as the gateway recorded them, and the number of all matches.
     pub fn rejections(
         &mut self,
@@ -59,10 +97,7 @@ impl HistoryStore {
                         "SELECT rejection {matching} ORDER BY delivery DESC LIMIT {wanted}"
                     );
                     for row in database.query(partition.scope(), &sql, &parameters)? {
-                        found.push(
-                            serde_json::from_slice(row.bytes(0)?)
-                                .map_err(|_| HistoryError::Damaged)?,
-                        );
+                        found.push(parse(&row)?);
                     }
                 }
             }

@@ -108,6 +108,37 @@ impl HistoryStore {
         self.replays_where("id > 0 ORDER BY id DESC LIMIT $1", &[limit.into()])
     }
 
+    /// Returns up to `limit` of the jobs whose filter names a tenant and whose ids are below `before`, newest first.
+    pub fn tenant_replays(&mut self, tenant: &str, before: u64, limit: u64) -> Result<Vec<Replay>> {
+        let start = [br#"{"filter":{"tenant":"#, &*json(&tenant)].concat();
+        let condition = format!(
+            "substr(request, 1, {}) = $1 AND id < $2 ORDER BY id DESC LIMIT $3",
+            start.len()
+        );
+        self.replays_where(&condition, &row![start, before, limit].0)
+    }
+
+    /// Cancels the jobs that a tenant has created itself, and hides them from any later tenant of the same name.
+    pub(super) fn disown_replays(&mut self, tenant: &str, now: u64) -> Result<()> {
+        if self.check_replays().is_err() {
+            return Ok(());
+        }
+        let all = self.tenant_replays(tenant, u64::MAX, u64::MAX)?;
+        for Replay {
+            id, mut request, ..
+        } in all
+        {
+            if std::mem::take(&mut request.by_tenant) {
+                self.cancel_replay(id, "hookgate", now)?;
+                let sql = "UPDATE {replays} SET request = $2 WHERE id = $1";
+                self.in_catalog(Access::Write, |database| {
+                    database.query(Scope::Catalog, sql, &row![id, json(&request)].0)
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the jobs that a worker has yet to end, oldest first. This includes jobs that have just been cancelled.
     pub fn unfinished_replays(&mut self) -> Result<Vec<Replay>> {
         self.replays_where("finished_at = 0 ORDER BY id", &[])

@@ -52,6 +52,9 @@ pub struct Filter {
     pub until: Option<u64>,
     /// JSON pointers that the source names in `search`, with their values.
     pub fields: Vec<(String, String)>,
+    /// Makes [`Self::state`] ignore all other destinations than these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub among: Option<Vec<String>>,
 }
 
 /// The order of events by their arrival.
@@ -223,7 +226,19 @@ impl Filter {
                 &in_states("s.state = $a AND s.destination = $b"),
                 &[state.into(), name.into()],
             ),
-            (Some(state), None) => add(&in_states("s.state = $a"), &[state.into()]),
+            (Some(state), None) => match &self.among {
+                // Names contain no line feed. The empty name, which stands for all destinations, is always in the list.
+                Some(names) => add(
+                    &in_states(
+                        "s.state = $a AND replace($b, '\n' || s.destination || '\n', '') <> $b",
+                    ),
+                    &[
+                        state.into(),
+                        format!("\n\n{}\n", names.join("\n")).as_str().into(),
+                    ],
+                ),
+                None => add(&in_states("s.state = $a"), &[state.into()]),
+            },
             (None, Some(name)) => add(&in_states("s.destination = $a"), &[name.into()]),
             (None, None) => {}
         }

@@ -39,7 +39,7 @@ fn state(store: &mut HistoryStore, id: u64, now: u64) -> ReplayState {
 contract! {
     fn a_job_keeps_its_request_and_is_listed_newest_first(site) {
         let filter = Filter { kind: Some("a'\0*".into()), state: Some(State::Parked), fields: vec![("/a".into(), "$1".into())], ..Filter::default() };
-        let request = ReplayRequest { filter, arrived_before: 9, to: Some("app".into()), rate: 5, new_key: true, who: "ü".into(), reason: "{replays}".into() };
+        let request = ReplayRequest { filter, arrived_before: 9, to: Some("app".into()), rate: 5, new_key: true, who: "ü".into(), reason: "{replays}".into(), by_tenant: true };
         let mut store = site.store();
         assert_eq!([0, 1, 2].map(|n| store.create_replay(&request, START + n).unwrap()), [1, 2, 3]);
         let listed = store.replays(2).unwrap().into_iter().map(|replay| (replay.id, replay.created_at, replay.request));

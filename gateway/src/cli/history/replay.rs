@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use hookgate_consumer::hosted::commands::{note, operator};
+use hookgate_control::ControlStore;
 use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, ReplayRequest, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock};
@@ -136,11 +137,27 @@ impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
     fn owner_of(&self, name: &str) -> Result<Option<String>, AdminClientError> {
-        let (loaded, _) =
+        let (loaded, mut fetched) =
             running_config(&self.events.within.file.config).map_err(AdminClientError::Config)?;
         let sections = &loaded.settings.worker.sections;
         let names = sections.destination_names();
-        match names.is_empty() || names.iter().any(|known| known == name) {
+        if let Some(((tenant, own), api)) = name.split_once('/').zip(loaded.settings.api.as_ref())
+            && names.iter().all(|known| known != name)
+        {
+            fetched.fetch_secrets(&loaded.settings, api.secrets());
+            let (control, problems) = loaded.control(&fetched);
+            let control = control.ok_or(AdminClientError::Config(problems))?;
+            let store = ControlStore::open_existing(&control.location)?;
+            if store
+                .map(|store| store.has_destination(&control.keys, tenant, own))
+                .transpose()?
+                == Some(true)
+            {
+                return Ok(Some(tenant.to_owned()));
+            }
+        }
+        let may_be_elsewhere = names.is_empty() && !sections.delivers();
+        match may_be_elsewhere || names.iter().any(|known| known == name) {
             true => Ok(sections.destination_owner(name).map(str::to_owned)),
             false => Err(AdminClientError::Absent(format!(
                 "the configuration has no destination `{}`\n\
@@ -185,6 +202,7 @@ impl ReplayCommand {
             new_key: self.new_key,
             who: operator(self.who.as_deref()),
             reason: self.reason.clone().unwrap_or_default(),
+            by_tenant: false,
         })
     }
 

@@ -35,6 +35,7 @@ pub(super) fn settings(
             .map(|key| key.below(directory))
             .collect(),
         database_secrets: worker.sections.control_references(),
+        global_destinations: worker.sections.global_destinations().cloned().collect(),
         allows_destinations: api.destinations,
         audit_retention: api.audit_retention.0,
         default_limits: config.limits.clone(),

@@ -1,9 +1,11 @@
 //! The part of `hookgate check` that inspects the control store. It changes nothing.
 
-use hookgate_control::{ControlError, ControlSettings, ControlStore};
+use data_encoding::HEXLOWER;
+use hookgate_control::{ControlError, ControlSettings, ControlStore, PluginVersion};
 
 use crate::config::Problem;
 use crate::config::problem::KeyPath;
+use crate::providers::registry::{PinnedDigests, Registry};
 
 /// Returns the problems with the store, and with its tenants' names and keys. This function blocks.
 pub(in crate::service) fn problems(control: &ControlSettings) -> Vec<Problem> {
@@ -14,6 +16,39 @@ pub(in crate::service) fn problems(control: &ControlSettings) -> Vec<Problem> {
             format!("the control store cannot be used: {error}"),
         )]
     })
+}
+
+/// Returns the uploaded plugins that the configuration keeps from being used. This function blocks.
+pub(in crate::service) fn plugin_problems(
+    control: &ControlSettings,
+    registry: &Registry,
+    pins: &PinnedDigests,
+) -> Vec<Problem> {
+    // `problems` reports an unusable store.
+    let store = ControlStore::open_existing(&control.location)
+        .ok()
+        .flatten();
+    let uploads = store
+        .and_then(|store| store.plugins().ok())
+        .unwrap_or_default();
+    let problem = |(name, upload): (String, PluginVersion)| {
+        if let Some(file) = registry.file(&name) {
+            let what = format!("{} overrides the uploaded plugin `{name}`", file.display());
+            return Some(
+                Problem::warning(KeyPath::new(&["plugins", "directory"]), what)
+                    .hint("remove the file, or delete the upload"),
+            );
+        }
+        (HEXLOWER.encode(pins.get(&name)?) != upload.digest).then(|| {
+            let what = format!(
+                "the uploaded plugin has the SHA-256 {}, so its sources respond with 503",
+                upload.digest
+            );
+            Problem::error(KeyPath::new(&["plugins", "pinned", &name]), what)
+                .hint("pin that digest, or roll the plugin back")
+        })
+    };
+    uploads.into_iter().filter_map(problem).collect()
 }
 
 fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {

@@ -1,31 +1,32 @@
 //! Validates and runs the tenants of the management API, with this process's plugins, gateway and worker.
 
+mod delivery;
+mod plugins;
+
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use hookgate_consumer::hosted::{TenantMode, WorkerInstance};
+use hookgate_consumer::hosted::{ParkingHandle, TenantMode, WorkerInstance};
 use hookgate_control::{
-    ControlSettings, Host, Provider, TenantChange, TenantConfig, TenantState, Validation,
+    ControlSettings, Host, Location, Provider, TenantChange, TenantConfig, TenantState, Validation,
 };
-use hookgate_plugin_host::{Plugin, Sandbox};
+use hookgate_history::Recorder;
+use hookgate_plugin_host::{Plugin as _, Sandbox};
 
 use super::providers;
-use crate::config::api_tenant::{ApiTenant, TenantEnvironment};
-use crate::config::problem::KeyPath;
-use crate::config::sources::{PluginCatalog, SourceContext};
-use crate::config::{Problem, Role, Severity};
+use crate::config::{Role, Severity};
 use crate::delivery::Name;
 use crate::http::admin::WorkerSlot;
 use crate::pipeline::Gateway;
 use crate::providers::registry::Registry;
-use crate::providers::shipped;
+use crate::providers::uploads::{Upload, Uploads};
 use crate::service::ActiveConfig;
 use crate::service::backends::Backends;
-use crate::service::compilers::compile;
 use crate::telemetry::{Telemetry, target};
 use crate::tenants::{Source, TenantQuota, Tenants};
+use plugins::TenantPlugins;
 
 /// One version of the configuration, with the built-in plugins that tenants have needed since.
 pub(super) struct TenantContext {
@@ -41,6 +42,11 @@ pub(super) struct TenantHost {
     /// The follower's thread holds this host, and must not keep the databases of the gateway and the worker open.
     gateway: Weak<Gateway<Backends>>,
     pub worker: Weak<OnceLock<WorkerInstance>>,
+    /// The parking store, if its workers are other processes.
+    remote_parking: Option<ParkingHandle>,
+    uploads: ArcSwap<Uploads>,
+    /// The upload that was last checked, so that it need not be compiled again.
+    staged: Mutex<Option<Arc<Upload>>>,
     pub listener_url: OnceLock<String>,
     /// Each tenant's latest quota. It outlasts the sources, so that deleting them does not refill it.
     quotas: Mutex<HashMap<Name, Arc<TenantQuota>>>,
@@ -65,53 +71,6 @@ impl TenantContext {
     fn plugins(&self) -> std::sync::MutexGuard<'_, Registry> {
         self.plugins.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// Builds a tenant's sources, and adds their problems to its own.
-    fn sources(
-        &self,
-        config: &TenantConfig,
-        tenant: &mut ApiTenant,
-        telemetry: &Telemetry,
-    ) -> Vec<Source> {
-        let shared = SourceContext {
-            keys: self.active.keys.as_ref(),
-            telemetry,
-        };
-        let (sources, found) = self.active.loaded.build_sources(
-            &tenant.sources,
-            self,
-            &TenantEnvironment(config),
-            &shared,
-        );
-        tenant.problems.extend_new(found);
-        sources
-    }
-}
-
-impl PluginCatalog for TenantContext {
-    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
-        let plugins = &mut *self.plugins();
-        if plugins.get(name).is_none() && shipped::find(name).is_some() {
-            compile(|| {
-                plugins.load_shipped(&self.sandbox, &self.active.loaded.settings.pins, name);
-            });
-        }
-        plugins.plugin(name)
-    }
-
-    fn names(&self) -> Vec<&str> {
-        PluginCatalog::names(&self.active.registry)
-    }
-
-    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
-        let plugins = self.plugins();
-        let informed = if plugins.withheld(name).is_some() {
-            &*plugins
-        } else {
-            &self.active.registry
-        };
-        informed.lacks(name, path)
-    }
 }
 
 impl TenantHost {
@@ -121,6 +80,7 @@ impl TenantHost {
         sandbox: Arc<Sandbox>,
         gateway: &Arc<Gateway<Backends>>,
         worker: &WorkerSlot,
+        remote_parking: Option<ParkingHandle>,
     ) -> Self {
         Self {
             context: ArcSwap::from_pointee(TenantContext::new(
@@ -131,6 +91,9 @@ impl TenantHost {
             )),
             gateway: Arc::downgrade(gateway),
             worker: Arc::downgrade(worker),
+            remote_parking,
+            uploads: ArcSwap::default(),
+            staged: Mutex::default(),
             listener_url: OnceLock::new(),
             quotas: Mutex::default(),
         }
@@ -145,6 +108,18 @@ impl TenantHost {
             &before.plugins(),
         );
         self.context.store(Arc::new(context));
+    }
+
+    fn recorder(&self) -> Option<Recorder> {
+        Some(self.gateway.upgrade()?.history.clone())
+    }
+
+    /// Returns the plugins with which tenants are built now.
+    fn plugins(&self) -> TenantPlugins {
+        TenantPlugins {
+            context: self.context.load_full(),
+            uploads: self.uploads.load_full(),
+        }
     }
 
     fn keep_quota(&self, tenant: &Name, sources: &[Source], exists: bool) {
@@ -208,23 +183,38 @@ impl Host for TenantHost {
     }
 
     fn providers(&self) -> Vec<Provider> {
-        let context = self.context.load_full();
-        context
-            .providers
-            .get_or_init(|| providers::all(&context.active.registry))
-            .clone()
+        let TenantPlugins { context, uploads } = self.plugins();
+        let installed =
+            (context.providers).get_or_init(|| providers::all(&context.active.registry));
+        let uploaded = uploads
+            .0
+            .keys()
+            .filter_map(|name| uploads.provider(name, &*context)?.ok());
+        let mut all: Vec<_> = uploaded
+            .map(|plugin| providers::describe(plugin.manifest().clone()))
+            .collect();
+        all.extend_from_slice(installed);
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all.dedup_by(|a, b| a.name == b.name);
+        all
+    }
+
+    fn history(&self) -> (u64, Option<Location>) {
+        self.recorder()
+            .map(|recorder| recorder.location())
+            .unwrap_or_default()
     }
 
     fn validate(&self, config: &TenantConfig) -> Validation {
-        let context = self.context.load_full();
+        let plugins = self.plugins();
         let queue = self
             .gateway
             .upgrade()
             .map(|gateway| gateway.queue_limits.load_full())
             .unwrap_or_default();
-        let loaded = &context.active.loaded;
+        let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(config);
-        let sources = context.sources(config, &mut tenant, &Telemetry::default());
+        let sources = plugins.sources(config, &mut tenant, &Telemetry::default());
         loaded.tenant_plan(config, &mut tenant);
         if let Some(retention) = queue.retention {
             tenant
@@ -250,8 +240,8 @@ impl Host for TenantHost {
             version,
         }: TenantChange,
     ) {
-        let context = self.context.load_full();
-        let loaded = &context.active.loaded;
+        let plugins = self.plugins();
+        let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(&config);
         let settings = std::mem::take(&mut tenant.sources);
         // The worker is first, so that a new source's events find their routes.
@@ -279,7 +269,7 @@ impl Host for TenantHost {
             if state.is_some_and(TenantState::is_enabled) {
                 tenant.sources = settings;
             }
-            let sources = context.sources(&config, &mut tenant, &gateway.telemetry);
+            let sources = plugins.sources(&config, &mut tenant, &gateway.telemetry);
             self.keep_quota(
                 &name,
                 &sources,

@@ -10,7 +10,7 @@ pub(super) fn all(registry: &Registry) -> Vec<Provider> {
     registry.manifests().into_iter().map(describe).collect()
 }
 
-fn describe(manifest: Manifest) -> Provider {
+pub(super) fn describe(manifest: Manifest) -> Provider {
     let secrets = manifest.secrets.into_iter().map(|secret| ProviderSecret {
         name: secret.name,
         kind: match secret.kind {

@@ -12,7 +12,8 @@ const STALE: u64 = 15_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplayRequest {
-    /// Selects the events.
+    /// Selects the events. This field and its `tenant` must stay the first, because a tenant's jobs are found by the start of
+    /// the JSON.
     pub filter: Filter,
     /// Excludes events that arrived at or after this time, so that the job ends.
     pub arrived_before: u64,
@@ -26,6 +27,9 @@ pub struct ReplayRequest {
     pub who: String,
     /// The operator's reason.
     pub reason: String,
+    /// Whether a token of the filter's tenant created the job, so that the tenant may see and cancel it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub by_tenant: bool,
 }
 
 impl ReplayRequest {

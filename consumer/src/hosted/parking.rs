@@ -1,0 +1,147 @@
+//! The gateway's access to the parking store: the counts for `max_backlog`, and the operations of the management API.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use hookgate_history::Recorder;
+use hookgate_net::proxy::Proxy;
+
+use crate::clock::wall_ms;
+use crate::history::WorkerHistory;
+use crate::parking::ParkingError;
+use crate::parking::any::{AnyParking, ParkingSettings};
+use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::settings::BacklogSettings;
+use crate::parking::command::{Command, KeyFilter, Report};
+use crate::worker::instance::WorkerInstance;
+
+/// The start of a key that is a digest. Any other key starts with its tenant's name and a dot.
+const DIGEST_PREFIX: &str = "~";
+
+/// A parking store, whose worker may be in this process.
+#[derive(Clone)]
+pub struct ParkingHandle(Arc<AnyParking>);
+
+/// The state of a destination that all workers share. Times are milliseconds since the Unix epoch.
+pub struct StoredDestination {
+    /// The start of the current pause.
+    pub paused_since: Option<u64>,
+    /// The number of events in the backlog, without its parked keys.
+    pub events: u64,
+    /// When the oldest of them moved to the backlog.
+    pub oldest: Option<u64>,
+}
+
+impl ParkingHandle {
+    /// Opens a store that several processes can share. Returns `None` for a file, which only its worker can open.
+    pub async fn open(settings: &ParkingSettings, aws_proxy: Option<Proxy>) -> Option<Self> {
+        if settings.directory().is_some() {
+            return None;
+        }
+        Some(Self(
+            AnyParking::open(settings, aws_proxy).await.ok()?.into(),
+        ))
+    }
+
+    /// Uses the store of a worker in this process.
+    pub fn of(worker: &WorkerInstance) -> Self {
+        Self(Arc::clone(&worker.work.parking))
+    }
+
+    /// Returns the number of waiting events by tenant. An event counts once for each of its destinations.
+    pub async fn backlog_counts(&self) -> Result<HashMap<String, u64>, ParkingError> {
+        let mut counts = HashMap::new();
+        for ((_, tenant), events) in self.0.backlog_store().overview().await?.totals {
+            *counts.entry(tenant).or_default() += events;
+        }
+        Ok(counts)
+    }
+
+    /// Returns a destination's pause and backlog.
+    pub async fn destination(&self, name: &str) -> Result<StoredDestination, ParkingError> {
+        let store = self.0.backlog_store();
+        let overview = store.overview().await?;
+        let totals = overview.totals.iter();
+        let own = totals.filter(|((destination, _), _)| destination == name);
+        let events = own.map(|(_, events)| events).sum();
+        Ok(StoredDestination {
+            paused_since: BacklogSettings::of(&overview)?.pause(name).since,
+            events,
+            oldest: match events {
+                0 => None,
+                _ => store.oldest(name).await?,
+            },
+        })
+    }
+
+    /// Pauses or resumes a destination. Workers notice that when they next read the store.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
+        let store = self.0.backlog_store();
+        let mut settings = BacklogSettings::read(&*store).await?;
+        settings
+            .set_paused(&*store, name, is_paused, wall_ms())
+            .await
+    }
+
+    /// Runs a command on one page of a tenant's keys. The command's `source` is a pattern for the name alone. With
+    /// `destinations`, the command sees only the events that are parked for one of them.
+    pub async fn run_for_tenant(
+        &self,
+        command: Command,
+        tenant: &str,
+        destinations: Option<&[String]>,
+        history: Recorder,
+    ) -> Result<Report, ParkingError> {
+        let source = format!(
+            "{tenant}/{}",
+            command.which.source.as_deref().unwrap_or("*")
+        );
+        let mut rest = Command {
+            which: KeyFilter {
+                source: Some(source),
+                ..command.which
+            },
+            ..command
+        };
+        let (history, mut report) = (WorkerHistory(history), Report::default());
+        for prefix in [&format!("{tenant}."), DIGEST_PREFIX] {
+            let after = rest.after.take().filter(|after| **after > *prefix);
+            let start = rest.which.key.as_ref().or(after.as_ref());
+            if start.is_some_and(|key| !key.starts_with(prefix)) {
+                rest.after = after;
+                continue;
+            }
+            rest.after = Some(after.unwrap_or_else(|| prefix.to_owned()));
+            if rest.limit == Some(0) {
+                report.next = Some(prefix.to_owned());
+                break;
+            }
+            let scope = ParkedScope::Range {
+                prefix,
+                destinations,
+            };
+            report.extend(Box::pin(rest.page_in(&*self.0, scope, &history, wall_ms())).await?);
+            if report.next.is_some() {
+                break;
+            }
+            rest.limit = rest
+                .limit
+                .map(|limit| limit.saturating_sub(report.keys.len()));
+        }
+        Ok(report)
+    }
+}
+
+impl WorkerInstance {
+    /// Pauses or resumes a destination for all workers, and for this one at once. Resuming also closes its circuit breaker.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
+        let routing = self.work.routing.load_full();
+        match self.work.backlog.as_ref().zip(routing.get(name)) {
+            Some((backlog, active)) => {
+                let state = (&active.stored_pause, &active.destination.breaker);
+                backlog.set_paused(name, is_paused, state).await
+            }
+            None => ParkingHandle::of(self).set_paused(name, is_paused).await,
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The routes that pause, resume and test a tenant's destinations, and that list and change its parked keys.
+//!
+//! The audit record of a change is written first, so no change lacks one.
+
+use std::sync::Arc;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::extract::{DryRun, JsonBody, ListQuery, Paging};
+use super::reply;
+use super::scoped::Scoped;
+use super::state::ApiState;
+use crate::host::delivery::{
+    DestinationStatus, ParkedAction, ParkedPage, ParkedRequest, TestResult,
+};
+use crate::operations::call::Call;
+use crate::operations::scope::{TenantScope, check_terms};
+use crate::problem::{ApiError, ApiResult};
+
+/// The maximum number of keys that one request lists or changes.
+const MAX_KEYS: usize = 100;
+
+/// The maximum number of events that are shown of one key. Each can have 1 MiB.
+const MAX_EVENTS: usize = 20;
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new()
+        .routes(routes!(get_destination_status))
+        .routes(routes!(pause_destination))
+        .routes(routes!(resume_destination))
+        .routes(routes!(test_destination))
+        .routes(routes!(list_parked_keys, change_parked_keys))
+}
+
+/// Selects parked keys. A key must match every condition that is set.
+#[derive(Deserialize, ToSchema, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct KeyFilter {
+    /// One key. A list then has up to 20 of its events, with their bodies.
+    key: Option<String>,
+    /// The name of the source. `*` matches any text.
+    source: Option<String>,
+    /// The type of the key's first event. `*` matches any text.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// Selects only the events that are parked for this destination alone.
+    destination: Option<String>,
+}
+
+impl KeyFilter {
+    fn within(self, scope: &TenantScope, after: Option<String>) -> ApiResult<ParkedRequest> {
+        check_terms([
+            ("key", &self.key),
+            ("source", &self.source),
+            ("type", &self.kind),
+            ("destination", &self.destination),
+            ("after", &after),
+        ])?;
+        Ok(ParkedRequest {
+            tenant: scope.tenant.clone(),
+            destinations: match self.destination {
+                Some(name) => Some(vec![scope.named_destination("destination", &name)?]),
+                None => scope.visible(),
+            },
+            key: self.key,
+            source: self.source,
+            kind: self.kind,
+            after,
+            limit: MAX_KEYS,
+            ..ParkedRequest::default()
+        })
+    }
+}
+
+/// A change to up to 100 parked keys.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ParkedChange {
+    action: ParkedAction,
+    /// Selects the keys. An empty object selects all of the tenant's.
+    filter: KeyFilter,
+    /// The `next` of the previous response, to change the following keys.
+    after: Option<String>,
+    /// The maximum number of events per second and key during a retry. Default: no limit.
+    rate: Option<u32>,
+    /// A note for `hookgate parked audit`.
+    reason: Option<String>,
+}
+
+async fn parked(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> {
+    let mut page = tenant
+        .delivery(|host| async move { Ok(host.parked(request).await?) })
+        .await?;
+    if let Some(visible) = tenant.scope.visible() {
+        // An event that was once parked for all destinations keeps that failure.
+        for event in page.items.iter_mut().flat_map(|key| &mut key.events) {
+            if event
+                .destination
+                .take_if(|name| !visible.contains(name))
+                .is_some()
+            {
+                (event.error, event.attempts) = (None, None);
+            }
+        }
+    }
+    Ok(reply::json(StatusCode::OK, &page))
+}
+
+/// Lists a tenant's parked keys, at most 100 at a time.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), KeyFilter, Paging),
+    responses((status = OK, description = "One page", body = ParkedPage)),
+)]
+async fn list_parked_keys(
+    tenant: Scoped,
+    ListQuery(filter, paging): ListQuery<KeyFilter>,
+) -> ApiResult<Response> {
+    let request = ParkedRequest {
+        limit: paging.limit()?.min(MAX_KEYS),
+        events: filter.key.as_ref().map_or(0, |_| MAX_EVENTS),
+        ..filter.within(&tenant.scope, paging.after)?
+    };
+    parked(&tenant, request).await
+}
+
+/// Retries parked keys, stops their retry, or removes their events.
+#[utoipa::path(
+    post, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), DryRun), request_body = ParkedChange,
+    responses((status = OK, description = "The keys that were changed", body = ParkedPage)),
+)]
+async fn change_parked_keys(
+    tenant: Scoped,
+    call: Call,
+    JsonBody(change): JsonBody<ParkedChange>,
+) -> ApiResult<Response> {
+    let (who, reason) = tenant.scope.signature(change.reason)?;
+    let mut request = ParkedRequest {
+        action: Some(change.action),
+        is_dry_run: call.is_dry_run,
+        rate: change.rate.unwrap_or(0),
+        who,
+        reason,
+        ..change.filter.within(&tenant.scope, change.after)?
+    };
+    if let Some(names) = &mut request.destinations
+        && tenant.scope.is_restricted()
+        && matches!(change.action, ParkedAction::Skip | ParkedAction::Drop)
+    {
+        // The events that have waited during the tenant's pause are also those of the global destinations.
+        names.retain(|name| tenant.scope.destinations.contains(name));
+    }
+    let action = match change.action {
+        ParkedAction::Retry => "retry",
+        ParkedAction::Stop => "stop",
+        ParkedAction::Skip => "skip",
+        ParkedAction::Drop => "drop",
+    };
+    if !call.is_dry_run {
+        tenant.audit(action, "parked".into()).await?;
+    }
+    parked(&tenant, request).await
+}
+
+fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
+    tenant
+        .scope
+        .own_destination(name)
+        .ok_or_else(|| ApiError::not_found("destination"))
+}
+
+/// Returns a destination's status, after pausing or resuming it if `is_paused` is set.
+async fn status(tenant: &Scoped, name: &str, is_paused: Option<bool>) -> ApiResult<Response> {
+    let full_name = full_name(tenant, name)?;
+    if let Some(is_paused) = is_paused {
+        let action = if is_paused { "pause" } else { "resume" };
+        tenant.audit(action, format!("destinations/{name}")).await?;
+    }
+    let status = tenant.delivery(|host| async move {
+        if let Some(is_paused) = is_paused {
+            host.set_paused(&full_name, is_paused).await?;
+        }
+        Ok(host.destination_status(&full_name).await?)
+    });
+    Ok(reply::json(StatusCode::OK, &status.await?))
+}
+
+/// Returns whether a destination is paused, and the size of its backlog.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/destinations/{name}/status", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path)),
+    responses((status = OK, description = "The status", body = DestinationStatus)),
+)]
+async fn get_destination_status(
+    tenant: Scoped,
+    Path((_, name)): Path<(String, String)>,
+) -> ApiResult<Response> {
+    status(&tenant, &name, None).await
+}
+
+/// Pauses a destination, for all workers and across restarts. Its events wait in its backlog.
+#[utoipa::path(
+    post, path = "/tenants/{tenant}/destinations/{name}/pause", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
+    responses((status = OK, description = "The status", body = DestinationStatus)),
+)]
+async fn pause_destination(
+    tenant: Scoped,
+    Path((_, name)): Path<(String, String)>,
+    call: Call,
+) -> ApiResult<Response> {
+    status(&tenant, &name, (!call.is_dry_run).then_some(true)).await
+}
+
+/// Resumes a destination.
+#[utoipa::path(
+    post, path = "/tenants/{tenant}/destinations/{name}/resume", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
+    responses((status = OK, description = "The status", body = DestinationStatus)),
+)]
+async fn resume_destination(
+    tenant: Scoped,
+    Path((_, name)): Path<(String, String)>,
+    call: Call,
+) -> ApiResult<Response> {
+    status(&tenant, &name, (!call.is_dry_run).then_some(false)).await
+}
+
+/// Sends a sample event of the type `hookgate.test` from this gateway, and explains a failure.
+#[utoipa::path(
+    post, path = "/tenants/{tenant}/destinations/{name}/test", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
+    responses((status = OK, description = "The result, also of a failed attempt. A dry run sends nothing", body = TestResult)),
+)]
+async fn test_destination(
+    tenant: Scoped,
+    Path((_, name)): Path<(String, String)>,
+    call: Call,
+) -> ApiResult<Response> {
+    let (full_name, config) = (full_name(&tenant, &name)?, tenant.scope.config());
+    if call.is_dry_run {
+        return Ok(reply::json(StatusCode::OK, &TestResult::default()));
+    }
+    tenant.audit("test", format!("destinations/{name}")).await?;
+    let result =
+        tenant.delivery(|host| async move { Ok(host.test_destination(&full_name, config).await?) });
+    Ok(reply::json(StatusCode::OK, &result.await?))
+}

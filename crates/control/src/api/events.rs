@@ -1,0 +1,90 @@
+//! The routes for a tenant's events and rejected deliveries.
+
+use std::sync::Arc;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::extract::{ListQuery, Paging};
+use super::reply;
+use super::scoped::Scoped;
+use super::state::ApiState;
+use crate::operations::events::{self, EventFilter, EventList, RejectedDelivery, Timeline};
+use crate::operations::scope::check_terms;
+use crate::problem::ApiResult;
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new()
+        .routes(routes!(list_events))
+        .routes(routes!(get_timeline))
+        .routes(routes!(list_rejections))
+}
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct SourceFilter {
+    /// The name of the source.
+    source: Option<String>,
+}
+
+/// One page of rejected deliveries.
+#[derive(Serialize, ToSchema)]
+struct RejectionList {
+    items: Vec<RejectedDelivery>,
+    /// The value of `after` for the next page, if there is one.
+    next: Option<String>,
+}
+
+/// Searches the history for a tenant's events, newest first.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/events", tag = "events", params(("tenant" = String, Path), EventFilter, Paging),
+    responses((status = OK, description = "One page", body = EventList)),
+)]
+async fn list_events(
+    tenant: Scoped,
+    ListQuery(filter, paging): ListQuery<EventFilter>,
+) -> ApiResult<Response> {
+    let page = (paging.cursor()?, paging.limit()?);
+    let list = tenant.history(move |store, scope| events::search(store, scope, filter, page));
+    Ok(reply::json(StatusCode::OK, &list.await?))
+}
+
+/// Returns the timeline of the event to which a delivery belongs, with its request.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/deliveries/{delivery}", tag = "events", params(("tenant" = String, Path), ("delivery" = String, Path)),
+    responses((status = OK, description = "The timeline", body = Timeline)),
+)]
+async fn get_timeline(
+    tenant: Scoped,
+    Path((_, delivery)): Path<(String, String)>,
+) -> ApiResult<Response> {
+    let timeline = tenant.history(move |store, scope| events::timeline(store, scope, &delivery));
+    Ok(reply::json(StatusCode::OK, &timeline.await?))
+}
+
+/// Lists the deliveries that were rejected, newest first.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/rejections", tag = "events", params(("tenant" = String, Path), SourceFilter, Paging),
+    responses((status = OK, description = "One page", body = RejectionList)),
+)]
+async fn list_rejections(
+    tenant: Scoped,
+    ListQuery(SourceFilter { source }, paging): ListQuery<SourceFilter>,
+) -> ApiResult<Response> {
+    check_terms([("source", &source)])?;
+    let after = paging.cursor()?;
+    let read = tenant.history(move |store, scope| {
+        paging.read(
+            |limit| events::rejections(store, scope, source.as_deref(), (after, limit)),
+            |last| last.delivery.clone(),
+        )
+    });
+    let (items, next) = read.await?;
+    Ok(reply::json(StatusCode::OK, &RejectionList { items, next }))
+}

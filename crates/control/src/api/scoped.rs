@@ -1,0 +1,89 @@
+//! Runs operations on a tenant's history, parked keys and destinations.
+
+use std::sync::Arc;
+
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::request::Parts;
+use hookgate_history::HistoryStore;
+
+use super::extract::actor;
+use super::state::{ApiState, turn};
+use crate::host::Host;
+use crate::operations::scope::TenantScope;
+use crate::problem::{ApiError, ApiResult};
+
+/// The tenant in a request's path, which exists. Its operations complete even if the client disconnects.
+#[derive(Clone)]
+pub(super) struct Scoped {
+    state: Arc<ApiState>,
+    pub scope: Arc<TenantScope>,
+}
+
+impl FromRequestParts<Arc<ApiState>> for Scoped {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<ApiState>) -> ApiResult<Self> {
+        let names = RawPathParams::from_request_parts(parts, state).await;
+        let mut names = names.iter().flatten();
+        let tenant = names.find_map(|(key, name)| (key == "tenant").then(|| name.to_owned()));
+        let (actor, tenant) = (actor(parts)?, tenant.unwrap_or_default());
+        Ok(Self {
+            scope: Arc::new(
+                state
+                    .run(move |control| control.scope(actor, tenant))
+                    .await?,
+            ),
+            state: Arc::clone(state),
+        })
+    }
+}
+
+impl Scoped {
+    /// Waits for a permit of the tenant, if the token belongs to one.
+    async fn permit(&self) -> ApiResult<impl Send + use<>> {
+        Ok(match &self.scope.actor.tenant {
+            Some(tenant) => Some(turn(self.state.limits.of_tenant(tenant).acquire_owned()).await?),
+            None => None,
+        })
+    }
+
+    pub fn now(&self) -> u64 {
+        self.state.control.clock.wall_ms()
+    }
+
+    pub async fn history<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut HistoryStore, &TenantScope) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let (permit, scope) = (self.permit().await?, Arc::clone(&self.scope));
+        let operation = self
+            .state
+            .run_with(&self.state.limits.history, move |control| {
+                let _permit = permit;
+                control.with_history(|store| work(store, &scope))
+            });
+        operation.await
+    }
+
+    pub async fn delivery<T: Send + 'static, F: Future<Output = ApiResult<T>> + Send + 'static>(
+        &self,
+        work: impl FnOnce(Arc<dyn Host>) -> F,
+    ) -> ApiResult<T> {
+        let permit = self.permit().await?;
+        let work = work(Arc::clone(&self.state.control.host));
+        let operation = tokio::spawn(async move {
+            let _permit = permit;
+            work.await
+        });
+        self.state.join(operation).await
+    }
+
+    /// Writes an audit record. `object` is a path below the tenant.
+    pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
+        let scope = Arc::clone(&self.scope);
+        let record = self
+            .state
+            .run(move |control| control.record(&scope.actor, action, &scope.tenant, &object));
+        record.await
+    }
+}

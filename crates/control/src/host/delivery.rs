@@ -1,0 +1,157 @@
+//! The interface to the parking store and the destinations. A tenant's destination is named `TENANT/NAME`.
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::model::document::TenantConfig;
+use crate::time::Timestamp;
+
+/// The reason why an operation on destinations or parked keys failed.
+#[derive(Debug)]
+pub enum DeliveryError {
+    /// This process can never do it. The message is for the client.
+    Unsupported(&'static str),
+    /// The parking store failed. The message is for the log.
+    Store(String),
+}
+
+/// The program that delivers events. The caller has authorized each operation.
+#[async_trait]
+pub trait DeliveryHost {
+    /// Returns a destination's pause and backlog.
+    async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError>;
+
+    /// Pauses or resumes a destination for all workers.
+    async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError>;
+
+    /// Sends a sample event to a destination of `tenant`, or else of the configuration file.
+    async fn test_destination(
+        &self,
+        name: &str,
+        tenant: Option<TenantConfig>,
+    ) -> Result<TestResult, DeliveryError>;
+
+    /// Lists or changes one page of a tenant's parked keys.
+    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;
+}
+
+/// The state of a destination, which all workers share.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct DestinationStatus {
+    /// Whether an operator or a 410 response has paused the destination.
+    pub paused: bool,
+    /// The start of the pause.
+    pub paused_since: Option<Timestamp>,
+    /// The number of events that wait in its backlog, without the parked ones.
+    pub backlog_events: u64,
+    /// The time since which the oldest of them has waited.
+    pub backlog_since: Option<Timestamp>,
+}
+
+/// The result of sending a sample event.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct TestResult {
+    /// Whether the destination accepted the event.
+    pub delivered: bool,
+    /// The HTTP status, if there was a response.
+    pub status: Option<u16>,
+    /// The duration of the attempt.
+    pub latency_ms: u64,
+    /// The step that failed, and its error.
+    pub error: Option<String>,
+    /// Advice on how to fix it.
+    pub hint: Option<String>,
+}
+
+/// A change to parked keys. `retry` delivers a key's events in order, and `stop` ends a retry. `skip` removes the event that
+/// failed and retries the others, and `drop` removes all of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(
+    missing_docs,
+    reason = "OpenAPI shows only the description of the type"
+)]
+pub enum ParkedAction {
+    Retry,
+    Stop,
+    Skip,
+    Drop,
+}
+
+/// Selects a tenant's parked keys, and may change them.
+#[derive(Debug, Clone, Default)]
+pub struct ParkedRequest {
+    /// The tenant's name.
+    pub tenant: String,
+    /// Selects only the events that are parked for one of these destinations alone.
+    pub destinations: Option<Vec<String>>,
+    /// Selects only this key.
+    pub key: Option<String>,
+    /// A pattern for the name of the source.
+    pub source: Option<String>,
+    /// A pattern for the type of a key's first event.
+    pub kind: Option<String>,
+    /// The `next` of the previous page.
+    pub after: Option<String>,
+    /// The maximum number of keys.
+    pub limit: usize,
+    /// The maximum number of events to return for each key.
+    pub events: usize,
+    /// The change to make, if any.
+    pub action: Option<ParkedAction>,
+    /// Whether the change is only reported.
+    pub is_dry_run: bool,
+    /// The maximum number of events per second and key during a retry, or 0 for no limit.
+    pub rate: u32,
+    /// The author of the change, for the audit record.
+    pub who: String,
+    /// The reason for the change, for the audit record.
+    pub reason: String,
+}
+
+/// One page of parked keys. A page can be empty although more follow.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct ParkedPage {
+    /// The keys, as they were before any change.
+    pub items: Vec<ParkedKey>,
+    /// The value of `after` for the next page, if there is one.
+    pub next: Option<String>,
+}
+
+/// An ordering key whose events wait for a person.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct ParkedKey {
+    /// The message group.
+    pub key: String,
+    /// Whether the key is being retried.
+    pub retrying: bool,
+    /// The time at which the key was parked.
+    pub since: Timestamp,
+    /// The number of its events. An event counts once for each destination.
+    pub count: u64,
+    /// The name of the source.
+    pub source: String,
+    /// Its first events, in order. Only a request for one key returns more than one, or their bodies.
+    pub events: Vec<ParkedEvent>,
+}
+
+/// An event of a parked key.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct ParkedEvent {
+    /// The `ce-id`.
+    pub id: String,
+    /// The event type.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The destination at which the event failed.
+    pub destination: Option<String>,
+    /// The error of the last attempt. An event without one only waits for an earlier event.
+    pub error: Option<String>,
+    /// The number of attempts.
+    pub attempts: Option<u32>,
+    /// The body, if it is UTF-8.
+    pub body: Option<String>,
+    /// Any other body.
+    pub body_base64: Option<String>,
+}

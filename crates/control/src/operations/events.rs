@@ -1,0 +1,377 @@
+//! A tenant's view of the history: its events, their timelines, and its rejected deliveries.
+
+use std::collections::BTreeMap;
+
+use data_encoding::BASE64;
+use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+use super::scope::{TenantScope, check_terms};
+use crate::problem::{ApiError, ApiResult};
+use crate::time::Timestamp;
+
+/// The state of an event at a destination.
+#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum EventState {
+    Queued,
+    Waiting,
+    Delivered,
+    Parked,
+    Dropped,
+    Rerouted,
+}
+
+macro_rules! convert_states {
+    ($($from:ident => $to:ident),*) => {$(
+        impl From<$from> for $to {
+            fn from(state: $from) -> Self {
+                match state {
+                    $from::Queued => Self::Queued,
+                    $from::Waiting => Self::Waiting,
+                    $from::Delivered => Self::Delivered,
+                    $from::Parked => Self::Parked,
+                    $from::Dropped => Self::Dropped,
+                    $from::Rerouted => Self::Rerouted,
+                }
+            }
+        }
+    )*};
+}
+
+convert_states!(State => EventState, EventState => State);
+
+/// Selects events. An event must match every condition that is set.
+#[derive(Default, Serialize, Deserialize, ToSchema, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct EventFilter {
+    /// The name of the source.
+    source: Option<String>,
+    /// The event type. A `*` at the end matches any text.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// The provider's id, or the `ce-id`.
+    id: Option<String>,
+    /// The ordering key, or the message group.
+    key: Option<String>,
+    /// The state at `destination`, or at any destination.
+    state: Option<EventState>,
+    /// A destination that has attempted or stored the event.
+    destination: Option<String>,
+    /// The earliest time of arrival.
+    since: Option<Timestamp>,
+    /// The time before which the event arrived.
+    until: Option<Timestamp>,
+    /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`.
+    field: Option<String>,
+}
+
+impl EventFilter {
+    pub fn within(self, scope: &TenantScope) -> ApiResult<Filter> {
+        check_terms([
+            ("source", &self.source),
+            ("type", &self.kind),
+            ("id", &self.id),
+            ("key", &self.key),
+            ("destination", &self.destination),
+            ("field", &self.field),
+        ])?;
+        let field = self.field.map(|text| {
+            let pair = text
+                .split_once('=')
+                .filter(|(pointer, _)| pointer.starts_with('/'));
+            pair.map(|(pointer, value)| (pointer.to_owned(), value.to_owned()))
+                .ok_or_else(|| {
+                    ApiError::invalid("field", "write the value as /data/customer=cus_123")
+                })
+        });
+        let destination = self
+            .destination
+            .map(|name| scope.named_destination("destination", &name));
+        Ok(Filter {
+            tenant: Some(scope.tenant.clone()),
+            source: self.source,
+            kind: self.kind,
+            id: self.id,
+            key: self.key,
+            among: self.state.and_then(|_| scope.visible()),
+            state: self.state.map(State::from),
+            destination: destination.transpose()?,
+            since: self.since.map(|time| time.0),
+            until: self.until.map(|time| time.0),
+            fields: Vec::from_iter(field.transpose()?),
+        })
+    }
+}
+
+impl From<Filter> for EventFilter {
+    fn from(filter: Filter) -> Self {
+        Self {
+            source: filter.source,
+            kind: filter.kind,
+            id: filter.id,
+            key: filter.key,
+            state: filter.state.map(EventState::from),
+            destination: filter.destination,
+            since: filter.since.map(Timestamp),
+            until: filter.until.map(Timestamp),
+            field: (filter.fields.first()).map(|(pointer, value)| format!("{pointer}={value}")),
+        }
+    }
+}
+
+/// An event and its states.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Event {
+    /// The id of the delivery that queued the event, by which its timeline is read.
+    delivery: String,
+    received_at: Timestamp,
+    source: String,
+    #[serde(rename = "type")]
+    kind: String,
+    /// The `ce-id`.
+    id: String,
+    provider_id: String,
+    /// The ordering key.
+    key: Option<String>,
+    /// The message group, which is the `key` of parked keys.
+    group: String,
+    idempotency_key: String,
+    body_bytes: u64,
+    /// The state of the event as a whole. It is missing if only destinations that the token does not see have the event.
+    state: Option<EventState>,
+    /// The state at each destination. A tenant's own is named `TENANT/NAME`.
+    destinations: BTreeMap<String, EventState>,
+}
+
+/// Removes the tenant from `TENANT/SOURCE`.
+fn source_name(source: &str) -> String {
+    source.rsplit('/').next().unwrap_or_default().to_owned()
+}
+
+impl Event {
+    /// `visible` is the result of [`TenantScope::visible`].
+    pub fn of(mut event: EventSummary, visible: Option<&[String]>) -> Self {
+        let mut state = Some(event.state);
+        if let Some(visible) = visible.filter(|_| !event.destinations.is_empty()) {
+            event.destinations.retain(|name, _| visible.contains(name));
+            state = event.destinations.values().copied().min();
+        }
+        Self {
+            delivery: event.delivery.to_string(),
+            received_at: Timestamp(event.received_at),
+            source: source_name(&event.source),
+            kind: event.kind,
+            id: event.id,
+            provider_id: event.provider_id,
+            key: event.key,
+            group: event.group,
+            idempotency_key: event.effect,
+            body_bytes: event.body_bytes,
+            state: state.map(EventState::from),
+            destinations: (event.destinations.into_iter())
+                .map(|(name, state)| (name, state.into()))
+                .collect(),
+        }
+    }
+}
+
+/// A period for which the history may be incomplete, because its store was unavailable.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Gap {
+    start: Timestamp,
+    end: Timestamp,
+}
+
+pub(super) fn gaps(gaps: &[history::Gap]) -> Vec<Gap> {
+    let convert = |gap: &history::Gap| Gap {
+        start: Timestamp(gap.from),
+        end: Timestamp(gap.to),
+    };
+    gaps.iter().map(convert).collect()
+}
+
+/// One page of events.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct EventList {
+    items: Vec<Event>,
+    /// The value of `after` for the next page, if there is one.
+    next: Option<String>,
+    /// The gaps in the period of this page.
+    gaps: Vec<Gap>,
+}
+
+/// Everything that is stored about an event.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Timeline {
+    source: String,
+    /// Missing if only duplicates or rejections are stored.
+    event: Option<Event>,
+    /// Missing if the source has `store_bodies = false`.
+    request: Option<StoredRequest>,
+    /// The deliveries, attempts and changes of state, oldest first.
+    entries: Vec<TimelineEntry>,
+    gaps: Vec<Gap>,
+}
+
+/// The provider's request, without tokens and signatures. All of it is untrusted text.
+#[derive(Serialize, ToSchema)]
+struct StoredRequest {
+    /// The method, the path and the query.
+    line: String,
+    /// Each header as `NAME: VALUE`.
+    headers: Vec<String>,
+    flags: Vec<String>,
+    /// The body, if it is UTF-8.
+    body: Option<String>,
+    /// Any other body.
+    body_base64: Option<String>,
+}
+
+impl From<history::Payload> for StoredRequest {
+    fn from(payload: history::Payload) -> Self {
+        let body = String::from_utf8(payload.body);
+        Self {
+            line: payload.request,
+            headers: (payload.headers.iter())
+                .map(|(name, value)| format!("{name}: {value}"))
+                .collect(),
+            flags: payload.flags,
+            body_base64: body
+                .as_ref()
+                .err()
+                .map(|error| BASE64.encode(error.as_bytes())),
+            body: body.ok(),
+        }
+    }
+}
+
+/// A delivery, an attempt or a change of state.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TimelineEntry {
+    at: Timestamp,
+    /// `received`, `queued`, `duplicate`, `rejected`, `delivered`, `failed`, `waiting`, `parked`, `dropped`, `rerouted`,
+    /// `replayed`, `replay-skipped` or `replay-failed`.
+    kind: String,
+    /// The id of the provider's delivery.
+    delivery: Option<String>,
+    destination: Option<String>,
+    /// The replay job that made the attempt.
+    replay: Option<u64>,
+    /// The HTTP status of a rejection, or of an attempt's response.
+    status: Option<u16>,
+    latency_ms: Option<f64>,
+    /// The start of the response's body, or the reason.
+    detail: Option<String>,
+}
+
+impl TimelineEntry {
+    pub fn of(entry: history::TimelineEntry, scope: &TenantScope) -> Self {
+        // These details can name operators, other destinations, and the gateway's files or stores.
+        let is_internal = match entry.what.as_str() {
+            "rejected" => entry.status >= Some(500),
+            kind => matches!(kind, "dropped" | "rerouted"),
+        };
+        let is_hidden = entry.detail.is_empty() || (is_internal && scope.is_restricted());
+        Self {
+            at: Timestamp(entry.at),
+            kind: entry.what,
+            delivery: entry.delivery.map(|id| id.to_string()),
+            destination: entry.destination,
+            replay: entry.replay,
+            status: entry.status,
+            latency_ms: entry.latency_ms,
+            detail: (!is_hidden).then_some(entry.detail),
+        }
+    }
+}
+
+/// A request that the gateway did not accept. Only a sample is stored during a flood.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RejectedDelivery {
+    /// The id that the sender received in the `hookgate-delivery` header.
+    pub delivery: String,
+    received_at: Timestamp,
+    source: String,
+    /// The HTTP status of the response.
+    status: u64,
+    /// The class of the cause.
+    kind: String,
+    /// The cause. A tenant token does not see the causes of server errors.
+    reason: Option<String>,
+    /// The change to the source that would make the signature match.
+    hint: Option<String>,
+}
+
+pub(crate) fn search(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    filter: EventFilter,
+    (after, limit): (Option<Uuid>, usize),
+) -> ApiResult<EventList> {
+    let page = store.search(&filter.within(scope)?, Order::NewestFirst, after, limit)?;
+    let visible = scope.visible();
+    Ok(EventList {
+        items: (page.events.into_iter())
+            .map(|event| Event::of(event, visible.as_deref()))
+            .collect(),
+        next: page.next.map(|next| next.to_string()),
+        gaps: gaps(&page.gaps),
+    })
+}
+
+pub(crate) fn timeline(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    delivery: &str,
+) -> ApiResult<Timeline> {
+    let (within, visible) = (EventFilter::default().within(scope)?, scope.visible());
+    let found = store.timelines(delivery, &within, 1)?.0.pop();
+    let mut timeline = found.ok_or_else(|| ApiError::not_found("delivery"))?;
+    if let Some(visible) = &visible {
+        (timeline.entries).retain(|entry| {
+            entry
+                .destination
+                .as_ref()
+                .is_none_or(|name| visible.contains(name))
+        });
+    }
+    Ok(Timeline {
+        source: source_name(&timeline.source),
+        event: timeline
+            .event
+            .map(|event| Event::of(event, visible.as_deref())),
+        request: timeline.payload.map(StoredRequest::from),
+        entries: (timeline.entries.into_iter())
+            .map(|entry| TimelineEntry::of(entry, scope))
+            .collect(),
+        gaps: gaps(&timeline.gaps),
+    })
+}
+
+pub(crate) fn rejections(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    source: Option<&str>,
+    (after, limit): (Option<Uuid>, usize),
+) -> ApiResult<Vec<RejectedDelivery>> {
+    let found =
+        store.tenant_rejections(&scope.tenant, source, after.unwrap_or(Uuid::max()), limit)?;
+    let convert = |stored: &serde_json::Value| {
+        let text = |pointer| Some(stored.pointer(pointer)?.as_str()?.to_owned());
+        let status = stored["status"].as_u64().unwrap_or_default();
+        RejectedDelivery {
+            delivery: text("/delivery").unwrap_or_default(),
+            received_at: Timestamp(stored["received_at"].as_u64().unwrap_or_default()),
+            source: source_name(&text("/source").unwrap_or_default()),
+            status,
+            kind: text("/kind").unwrap_or_default(),
+            reason: text("/reason").filter(|_| status < 500 || !scope.is_restricted()),
+            hint: text("/explanation/would_fit"),
+        }
+    };
+    Ok(found.iter().map(convert).collect())
+}

@@ -1,0 +1,267 @@
+//! Creates, lists and cancels the replay jobs of a tenant. A tenant token sees only the jobs that such tokens have created.
+
+use std::time::{Duration, Instant};
+
+use hookgate_history::{
+    self as history, Filter, HistoryStore, MAX_PAGE, Order, ReplayOutcome, ReplayRequest,
+};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps};
+use super::scope::TenantScope;
+use crate::problem::{ApiError, ApiResult};
+use crate::time::Timestamp;
+
+/// The default rate, which is also the maximum for a tenant token.
+const RATE: u32 = 100;
+
+/// The maximum number of unfinished jobs that a tenant's tokens may have created.
+const MAX_UNFINISHED: usize = 3;
+
+/// The time after which a preview stops counting.
+const COUNTING: Duration = Duration::from_secs(5);
+
+/// The maximum number of stopped keys that a job shows.
+const MAX_FAILURES: u64 = 20;
+
+/// A request to send past events again.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ReplaySettings {
+    /// Selects the events. An empty object selects all of the tenant's.
+    filter: EventFilter,
+    /// The only destination. Default: the filter's `destination`, or else those of the current routes. A tenant token must
+    /// name one of the tenant's own.
+    to: Option<String>,
+    /// The maximum number of attempts per second, or 0 for no limit. Default 100. A tenant token may set 1 to 100.
+    rate: Option<u32>,
+    /// Whether the events get new idempotency keys, so that an idempotent application processes them again.
+    new_key: Option<bool>,
+    /// A note that is stored with the job.
+    reason: Option<String>,
+}
+
+/// The events that a job would select now.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ReplayPreview {
+    events: u64,
+    /// The number of them that cannot be sent, because their bodies are not stored.
+    without_body: u64,
+    /// False if there are more events than could be counted in 5 seconds.
+    is_complete: bool,
+    gaps: Vec<Gap>,
+}
+
+/// A replay job. An event counts once for each of its destinations.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Replay {
+    pub id: u64,
+    /// `waiting` for a worker, `selecting`, `running`, `completed`, `failed` or `cancelled`.
+    state: &'static str,
+    created_at: Timestamp,
+    created_by: String,
+    reason: String,
+    filter: EventFilter,
+    to: Option<String>,
+    rate: u32,
+    new_key: bool,
+    /// The number of events that have been selected.
+    total: u64,
+    /// The numbers of events that were `delivered`, were `skipped` as already processed, have `failed`, are `blocked` behind a
+    /// failure, are `missing` their bodies, or are `unrouted`.
+    counts: std::collections::BTreeMap<String, u64>,
+    /// Some of the paused or failing destinations for which the job waits.
+    waiting_for: Vec<String>,
+    cancelled_at: Option<Timestamp>,
+    finished_at: Option<Timestamp>,
+    /// Up to 20 of the events at which the job has stopped a key. A list of jobs omits them.
+    failures: Option<Vec<ReplayFailure>>,
+    /// The gaps in the period of the filter. A list of jobs omits them.
+    gaps: Option<Vec<Gap>>,
+}
+
+/// The event at which a job has stopped a key.
+#[derive(Serialize, ToSchema)]
+struct ReplayFailure {
+    destination: String,
+    event: Event,
+    /// The job's last attempt.
+    attempt: Option<TimelineEntry>,
+}
+
+impl Replay {
+    fn of(job: history::Replay, now: u64) -> Self {
+        let count =
+            |outcome: ReplayOutcome| (outcome.name().to_owned(), job.progress.counts.get(outcome));
+        Self {
+            id: job.id,
+            state: job.state(now).name(),
+            counts: ReplayOutcome::ALL.map(count).into(),
+            created_at: Timestamp(job.created_at),
+            created_by: job.request.who,
+            reason: job.request.reason,
+            filter: job.request.filter.into(),
+            to: job.request.to,
+            rate: job.request.rate,
+            new_key: job.request.new_key,
+            total: job.progress.total,
+            waiting_for: job.progress.waiting_for,
+            cancelled_at: job.cancelled.map(|(at, _)| Timestamp(at)),
+            finished_at: job.finished_at.map(Timestamp),
+            failures: None,
+            gaps: None,
+        }
+    }
+}
+
+/// The jobs of one tenant, at one time.
+pub(crate) struct TenantReplays<'a> {
+    pub store: &'a mut HistoryStore,
+    pub scope: &'a TenantScope,
+    pub now: u64,
+}
+
+impl TenantReplays<'_> {
+    fn is_visible(&self, job: &history::Replay) -> bool {
+        job.request.filter.tenant.as_ref() == Some(&self.scope.tenant)
+            && (job.request.by_tenant || !self.scope.is_restricted())
+    }
+
+    fn gaps(&mut self, filter: &Filter) -> ApiResult<Vec<Gap>> {
+        let (from, to) = (filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX));
+        Ok(gaps(&self.store.gaps(from, to)?))
+    }
+
+    /// Validates the settings of a new job.
+    pub fn request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
+        let (scope, rate) = (self.scope, settings.rate.unwrap_or(RATE));
+        let filter = settings.filter.within(scope)?;
+        let to = settings.to.map(|name| scope.named_destination("to", &name));
+        let to = to.transpose()?.or_else(|| filter.destination.clone());
+        if to.as_ref().is_some_and(|name| !scope.can_reach(name)) {
+            return Err(ApiError::invalid(
+                "to",
+                "this is neither a destination of the tenant nor a global one",
+            ));
+        }
+        if scope.is_restricted() {
+            self.check_for_tenant(to.as_deref(), rate)?;
+        }
+        let (who, reason) = scope.signature(settings.reason)?;
+        let newest = self.store.search(&filter, Order::NewestFirst, None, 1)?;
+        Ok(ReplayRequest {
+            arrived_before: newest
+                .events
+                .first()
+                .map_or(0, |event| event.received_at + 1),
+            filter,
+            to,
+            rate,
+            new_key: settings.new_key == Some(true),
+            who,
+            reason,
+            by_tenant: scope.is_restricted(),
+        })
+    }
+
+    fn check_for_tenant(&mut self, to: Option<&str>, rate: u32) -> ApiResult<()> {
+        if to.is_none() {
+            return Err(ApiError::forbidden(
+                "to",
+                "a tenant token must name one of the tenant's destinations",
+            ));
+        }
+        if !(1..=RATE).contains(&rate) {
+            return Err(ApiError::forbidden(
+                "rate",
+                format!("a tenant token may set 1 to {RATE}"),
+            ));
+        }
+        let unfinished = self.store.unfinished_replays()?;
+        let own = unfinished
+            .iter()
+            .filter(|job| self.is_visible(job) && job.cancelled.is_none());
+        if own.count() >= MAX_UNFINISHED {
+            return Err(ApiError::conflict(format!(
+                "a tenant can have at most {MAX_UNFINISHED} unfinished replays\nhint: wait for one, or cancel it"
+            )));
+        }
+        Ok(())
+    }
+
+    pub fn preview(&mut self, request: &ReplayRequest) -> ApiResult<ReplayPreview> {
+        let (filter, started) = (request.selection(), Instant::now());
+        let (mut events, mut with_body, mut after) = (0, 0, None);
+        loop {
+            let page = self
+                .store
+                .search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
+            (events, after) = (events + keys.len() as u64, page.next);
+            with_body += self.store.count_payloads(&keys)? as u64;
+            if after.is_none() || started.elapsed() >= COUNTING {
+                return Ok(ReplayPreview {
+                    events,
+                    without_body: events - with_body,
+                    is_complete: after.is_none(),
+                    gaps: self.gaps(&request.filter)?,
+                });
+            }
+        }
+    }
+
+    pub fn create(&mut self, request: &ReplayRequest) -> ApiResult<Replay> {
+        let id = self.store.create_replay(request, self.now)?;
+        self.get(id)
+    }
+
+    /// Returns up to `limit` jobs whose ids are below `before`, newest first.
+    pub fn list(&mut self, mut before: u64, limit: usize) -> ApiResult<Vec<Replay>> {
+        let mut found = Vec::new();
+        while found.len() < limit {
+            let page = self
+                .store
+                .tenant_replays(&self.scope.tenant, before, MAX_PAGE as u64)?;
+            let next = page.get(MAX_PAGE - 1).map(|last| last.id);
+            let visible = page.into_iter().filter(|job| self.is_visible(job));
+            found.extend(visible.map(|job| Replay::of(job, self.now)));
+            let Some(next) = next else { break };
+            before = next;
+        }
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    fn find(&mut self, id: u64) -> ApiResult<history::Replay> {
+        let job = self.store.replay(id)?.filter(|job| self.is_visible(job));
+        job.ok_or_else(|| ApiError::not_found("replay"))
+    }
+
+    pub fn get(&mut self, id: u64) -> ApiResult<Replay> {
+        let (job, visible) = (self.find(id)?, self.scope.visible());
+        let failures = self.store.replay_failures(id, MAX_FAILURES)?.into_iter();
+        let failures = failures.map(|failure| ReplayFailure {
+            destination: failure.destination,
+            event: Event::of(failure.event, visible.as_deref()),
+            attempt: failure
+                .attempt
+                .map(|entry| TimelineEntry::of(entry, self.scope)),
+        });
+        Ok(Replay {
+            failures: Some(failures.collect()),
+            gaps: Some(self.gaps(&job.request.filter.before(job.created_at))?),
+            ..Replay::of(job, self.now)
+        })
+    }
+
+    /// Cancels a job, unless it has ended. Returns whether it had not.
+    pub fn cancel(&mut self, id: u64, is_dry_run: bool) -> ApiResult<bool> {
+        let is_changed = !self.find(id)?.state(self.now).has_ended() && !is_dry_run;
+        if is_changed {
+            self.store
+                .cancel_replay(id, &self.scope.signature(None)?.0, self.now)?;
+        }
+        Ok(is_changed)
+    }
+}

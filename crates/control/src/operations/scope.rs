@@ -1,0 +1,118 @@
+//! Decides which of a tenant's events, attempts and destinations a token sees.
+
+use std::sync::Arc;
+
+use super::Control;
+use super::call::ManagedBy;
+use crate::access::{Actor, Role};
+use crate::host::ControlSettings;
+use crate::model::document::{TenantConfig, TenantDocument};
+use crate::problem::{ApiError, ApiResult};
+
+/// The maximum length of the reason for an operation.
+const MAX_REASON: usize = 500;
+
+/// An existing tenant, as one token sees it.
+pub(crate) struct TenantScope {
+    pub actor: Actor,
+    pub tenant: String,
+    /// The tenant's destinations, as `TENANT/NAME`.
+    pub destinations: Vec<String>,
+    document: TenantDocument,
+    managed_by: ManagedBy,
+    settings: Arc<ControlSettings>,
+}
+
+impl Control {
+    pub fn scope(&self, actor: Actor, tenant: String) -> ApiResult<TenantScope> {
+        let ((document, managed_by), settings) = (self.document(&tenant)?, self.host.settings());
+        let names = document
+            .destinations
+            .keys()
+            .map(|name| format!("{tenant}/{name}"));
+        Ok(TenantScope {
+            // The name of a global destination may contain a slash.
+            destinations: names
+                .filter(|name| !settings.global_destinations.contains(name))
+                .collect(),
+            actor,
+            tenant,
+            document,
+            managed_by,
+            settings,
+        })
+    }
+}
+
+impl TenantScope {
+    /// Returns whether the token sees only the tenant's own destinations.
+    pub fn is_restricted(&self) -> bool {
+        self.actor.role == Role::Tenant
+    }
+
+    /// Returns the destinations that the token sees, unless it sees all of them. They include the backlog in which the events
+    /// of a paused tenant wait.
+    pub fn visible(&self) -> Option<Vec<String>> {
+        let all = self
+            .destinations
+            .iter()
+            .cloned()
+            .chain([format!("{}/(held)", self.tenant)]);
+        self.is_restricted().then(|| all.collect())
+    }
+
+    /// Returns the full name of one of the tenant's destinations, which may be given without the tenant.
+    pub fn own_destination(&self, name: &str) -> Option<String> {
+        let names = [format!("{}/{name}", self.tenant), name.to_owned()];
+        names
+            .into_iter()
+            .find(|name| self.destinations.contains(name))
+    }
+
+    /// Like [`Self::own_destination`], for the value of a field. Only a tenant token cannot name any other destination.
+    pub fn named_destination(&self, field: &str, name: &str) -> ApiResult<String> {
+        let other = || (!self.is_restricted()).then(|| name.trim().to_owned());
+        self.own_destination(name.trim())
+            .or_else(other)
+            .ok_or_else(|| ApiError::invalid(field, "the tenant has no such destination"))
+    }
+
+    /// Returns whether the tenant's events can be sent to a destination with this full name.
+    pub fn can_reach(&self, name: &String) -> bool {
+        self.destinations.contains(name) || self.settings.global_destinations.contains(name)
+    }
+
+    /// Returns the tenant's settings, unless the file defines it.
+    pub fn config(&self) -> Option<TenantConfig> {
+        (self.managed_by == ManagedBy::Api).then(|| self.document.to_config(&self.tenant))
+    }
+
+    /// Returns the author and the reason of an operation, for the records of other stores.
+    pub fn signature(&self, reason: Option<String>) -> ApiResult<(String, String)> {
+        let reason = reason.unwrap_or_default();
+        if reason.len() > MAX_REASON || reason.contains(char::is_control) {
+            let message = format!("the value must be one line of at most {MAX_REASON} bytes");
+            return Err(ApiError::invalid("reason", message));
+        }
+        Ok((
+            format!("{} (token {})", self.actor.name, self.actor.id),
+            reason,
+        ))
+    }
+}
+
+/// Fails if a value to search for is too long, or contains a character that PostgreSQL rejects.
+pub(crate) fn check_terms<const N: usize>(terms: [(&str, &Option<String>); N]) -> ApiResult<()> {
+    const MAX_TERM: usize = 1024;
+    let is_invalid = |text: &String| text.len() > MAX_TERM || text.contains('\0');
+    match terms
+        .iter()
+        .find(|(_, text)| text.as_ref().is_some_and(is_invalid))
+    {
+        Some((field, _)) => Err(ApiError::invalid(
+            field,
+            format!("the value must have at most {MAX_TERM} bytes, and no NUL character"),
+        )),
+        None => Ok(()),
+    }
+}

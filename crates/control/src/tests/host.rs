@@ -1,0 +1,141 @@
+//! A host that accepts any settings and delivers nothing. The end-to-end tests cover the real one.
+
+use hookgate_config::problem::{KeyPath, Problem};
+
+use super::*;
+
+/// A tenant as a host has applied it.
+#[derive(Debug, Clone)]
+pub(super) struct Applied {
+    pub state: TenantState,
+    pub section: toml::Value,
+    pub secrets: Vec<String>,
+    /// The content of each plugin at that time.
+    pub plugins: BTreeMap<String, String>,
+}
+
+pub(super) struct TestHost {
+    pub settings: Mutex<Arc<ControlSettings>>,
+    pub tenants: Mutex<BTreeMap<String, Applied>>,
+    pub history: Location,
+    pub plugins: Mutex<BTreeMap<String, String>>,
+    /// A plugin cannot be loaded while a test holds this.
+    pub compiler: Mutex<()>,
+}
+
+impl Host for TestHost {
+    fn settings(&self) -> Arc<ControlSettings> {
+        Arc::clone(&self.settings.lock().unwrap())
+    }
+
+    fn ingress_url(&self) -> String {
+        "https://hooks.example.com".into()
+    }
+
+    fn history(&self) -> (u64, Option<Location>) {
+        (0, Some(self.history.clone()))
+    }
+
+    fn providers(&self) -> Vec<Provider> {
+        vec![Provider {
+            name: "x".into(),
+            ..Provider::default()
+        }]
+    }
+
+    fn validate(&self, _: &TenantConfig) -> Validation {
+        Validation {
+            problems: Vec::new(),
+            claim_ttl: HOUR,
+        }
+    }
+
+    fn apply(&self, TenantChange { config, state, .. }: TenantChange) {
+        let mut tenants = self.tenants.lock().unwrap();
+        let Some(state) = state else {
+            return drop(tenants.remove(&config.name));
+        };
+        let section = config.text.parse::<toml::Table>().unwrap()["tenants"][&config.name].clone();
+        let secrets = config
+            .secrets
+            .iter()
+            .map(|secret| secret.to_string())
+            .collect();
+        tenants.insert(
+            config.name,
+            Applied {
+                state,
+                section,
+                secrets,
+                plugins: self.plugins.lock().unwrap().clone(),
+            },
+        );
+    }
+}
+
+/// A plugin is any text. `invalid` is rejected, `breaking` breaks every source, and `unloadable` passes only the check.
+impl PluginHost for TestHost {
+    fn runs_plugins(&self) -> bool {
+        true
+    }
+
+    fn stage_plugin(&self, _: &str, content: Option<&[u8]>) -> Result<StagedPlugin<'_>, String> {
+        if content == Some(b"invalid") {
+            return Err("this is no plugin".into());
+        }
+        let breaks = content.is_none_or(|content| content == b"breaking");
+        Ok(StagedPlugin {
+            version: "1".into(),
+            base: None,
+            validate: Box::new(move |config| {
+                let problem = Problem::error(
+                    KeyPath::new(&["tenants", &config.name, "sources", "gh"]),
+                    "broken",
+                );
+                Vec::from_iter(breaks.then_some(problem))
+            }),
+        })
+    }
+
+    fn withhold_plugin(&self, name: &str) {
+        self.plugins
+            .lock()
+            .unwrap()
+            .entry(name.into())
+            .or_insert("withheld".into());
+    }
+
+    fn load_plugin(&self, name: &str, content: Option<&[u8]>) -> Result<(), String> {
+        let _compiling = self.compiler.lock().unwrap();
+        let mut plugins = self.plugins.lock().unwrap();
+        match content {
+            Some(b"unloadable") => return Err("too large for this gateway".into()),
+            Some(content) => plugins.insert(name.into(), String::from_utf8_lossy(content).into()),
+            None => plugins.remove(name),
+        };
+        Ok(())
+    }
+}
+
+#[async_trait::async_trait]
+impl DeliveryHost for TestHost {
+    async fn destination_status(&self, _: &str) -> Result<DestinationStatus, DeliveryError> {
+        Ok(DestinationStatus::default())
+    }
+
+    async fn set_paused(&self, _: &str, _: bool) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+
+    async fn test_destination(
+        &self,
+        _: &str,
+        _: Option<TenantConfig>,
+    ) -> Result<TestResult, DeliveryError> {
+        Ok(TestResult::default())
+    }
+
+    async fn parked(&self, _: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+        Ok(ParkedPage::default())
+    }
+}

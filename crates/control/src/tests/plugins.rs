@@ -1,0 +1,144 @@
+//! Tests how uploaded plugins are stored, rolled back, and loaded by other processes.
+
+use super::*;
+
+impl Process {
+    #[track_caller]
+    fn upload(&self, target: &str, content: &str, status: u16) -> Value {
+        let reply = self.send(
+            ADMIN,
+            &format!("PUT plugins/{target}"),
+            &[],
+            content.to_owned(),
+        );
+        assert_eq!(reply.status, status, "{}", reply.body);
+        reply.body
+    }
+
+    /// Returns the content of the plugin `github` with which the tenant `acme` runs, once all plugins are loaded.
+    fn plugin_in_use(&self) -> Option<String> {
+        self.runtime
+            .block_on(self.follower.check(Awaited::AllPlugins));
+        self.applied("acme").unwrap().plugins.remove("github")
+    }
+
+    fn with_source(self) -> Self {
+        self.tenant("acme");
+        self.admin("PUT tenants/acme/sources/gh", &source("a"), 201);
+        self
+    }
+}
+
+contract! {
+    fn an_upload_reaches_other_processes_and_can_be_rolled_back(site) {
+        let (writer, reader) = (site.start().with_source(), site.start_with("reader", &[KEY]));
+        let large = "x".repeat((2 << 20) + 1);
+        let first = writer.upload("github", &large, 201)["versions"][0].clone();
+        assert_eq!(first["size"], large.len());
+        writer.admin("POST plugins/github/rollback", &json!({}), 409);
+        writer.upload("github?dry_run=true", "dry", 200);
+        assert!(reader.plugin_in_use() == Some(large.clone()));
+
+        let second = writer.upload("github", "abc", 200)["versions"][0]["digest"].clone();
+        assert_eq!(second, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+        assert_eq!(writer.upload("github", "abc", 200)["versions"].as_array().unwrap().len(), 2);
+        assert_eq!(reader.plugin_in_use().unwrap(), "abc");
+
+        assert_eq!(writer.admin("POST plugins/github/rollback", &json!({}), 200)["versions"][0], first);
+        assert!(reader.plugin_in_use() == Some(large));
+        writer.admin("POST plugins/github/rollback", &json!({ "digest": second }), 200);
+        assert_eq!(reader.plugin_in_use().unwrap(), "abc");
+        assert_eq!(writer.admin("POST plugins/github/rollback", &json!({ "digest": "0" }), 422)["errors"][0]["field"], "digest");
+        assert_eq!(writer.send(ADMIN, "PUT plugins/github", &[("if-match", "\"stale\"")], "new").status, 412);
+        assert_eq!(column(&writer.get("audit"), "action")[..4], ["rollback", "rollback", "upload", "upload"]);
+    }
+
+    fn a_change_that_breaks_a_source_needs_force(site) {
+        let process = site.start().with_source();
+        process.upload("github", "invalid", 422);
+        process.upload("unused", "breaking", 201);
+        process.admin("DELETE plugins/unused", &json!({}), 204);
+        process.upload("github", "good", 201);
+        assert_eq!(process.upload("github", "breaking", 409)["errors"][0]["field"], "tenants.acme.sources.gh");
+        process.admin("DELETE plugins/github", &json!({}), 409);
+        assert_eq!(process.plugin_in_use().unwrap(), "good");
+
+        assert_eq!(process.upload("github?force=true", "breaking", 200)["warnings"][0]["message"], "broken");
+        process.admin("DELETE plugins/github?force=true", &json!({}), 204);
+        assert_eq!(process.plugin_in_use(), None);
+        assert!(site.store().execute("SELECT part FROM {plugin_parts}").is_empty());
+    }
+
+    fn ten_versions_are_kept(site) {
+        let process = site.start();
+        for n in 0..12 {
+            process.upload("x", &n.to_string(), if n == 0 { 201 } else { 200 });
+        }
+        assert_eq!(process.get("plugins")["items"][0]["versions"].as_array().unwrap().len(), 10);
+        assert_eq!(site.store().execute("SELECT part FROM {plugin_parts}").len(), 10);
+    }
+
+    fn compiling_delays_only_the_tenants_that_begin_to_use_the_plugin(site) {
+        let (writer, reader) = (site.start(), site.start_with("reader", &[KEY]));
+        let compiling = reader.host.compiler.lock().unwrap();
+        writer.upload("github", "slow", 201);
+        let writer = writer.with_source();
+        writer.tenant("other");
+        assert!(reader.applied("other").is_some());
+        assert!(reader.host.tenants.lock().unwrap().get("acme").is_none_or(|acme| acme.secrets.is_empty()));
+
+        let follower = reader.follower.clone();
+        let request = reader.runtime.spawn(async move { follower.refresh("acme").await });
+        reader.refresh("other");
+        assert!(!request.is_finished());
+        drop(compiling);
+        assert!(reader.runtime.block_on(request).unwrap());
+        assert_eq!(reader.host.tenants.lock().unwrap()["acme"].plugins["github"], "slow");
+
+        let _compiling = reader.host.compiler.lock().unwrap();
+        writer.upload("github", "slower", 200);
+        writer.admin("PUT tenants/acme/sources/gh", &source("b"), 200);
+        let changed = reader.applied("acme").unwrap();
+        assert_eq!((&*changed.secrets[0], &*changed.plugins["github"]), ("b", "slow"));
+    }
+
+    fn a_version_that_cannot_be_loaded_leaves_the_previous_one_and_is_reported(site) {
+        let process = site.start().with_source();
+        process.upload("github", "good", 201);
+        process.upload("github", "unloadable", 200);
+        assert_eq!(process.plugin_in_use().unwrap(), "good");
+        assert_eq!(process.follower.troubles(), ["loading the uploaded plugin `github` failed: too large for this gateway"]);
+        assert_eq!(process.metrics.failed_plugins.get(), 1);
+
+        process.admin("POST plugins/github/rollback", &json!({}), 200);
+        process.refresh("acme");
+        assert_eq!(process.follower.troubles(), [""; 0]);
+        site.store().execute("DELETE FROM {plugin_parts}");
+        let restarted = site.start_with("new", &[KEY]);
+        assert_eq!(restarted.plugin_in_use().unwrap(), "withheld");
+        assert!(restarted.follower.troubles()[0].contains("does not have the digest"));
+    }
+}
+
+#[test]
+fn a_process_starts_with_the_plugins_of_its_snapshot() {
+    let site = Site::postgres();
+    let first = site.start().with_source();
+    first.upload("github", "old", 201);
+    first.upload("github", "new", 200);
+    first.refresh("acme");
+    drop(first);
+    site.is_down.store(true, SeqCst);
+    let restarted = site.start();
+    assert_eq!(
+        restarted.host.tenants.lock().unwrap()["acme"].plugins["github"],
+        "new"
+    );
+}
+
+#[test]
+fn a_file_beyond_the_limit_is_rejected() {
+    let site = Site::sqlite();
+    let error = site.start().upload("x", &"x".repeat((64 << 20) + 1), 413);
+    assert_eq!(error["detail"], "the body must be at most 64 MiB");
+}

@@ -1,0 +1,93 @@
+//! Tests which replay jobs and rejections a token may create and see. No worker runs the jobs here.
+
+use super::*;
+
+fn ids(list: &Value) -> Vec<u64> {
+    let items = list["items"].as_array().unwrap().iter();
+    items.map(|job| job["id"].as_u64().unwrap()).collect()
+}
+
+/// Creates a tenant with the destination `app`, and returns its token.
+fn with_destination(process: &Process, tenant: &str) -> String {
+    let token = process.tenant(tenant);
+    process.admin(
+        &format!("PUT tenants/{tenant}/destinations/app"),
+        &json!({}),
+        201,
+    );
+    token
+}
+
+contract! {
+    fn a_tenant_token_replays_only_to_its_own_destinations_and_within_limits(site) {
+        let (process, _) = (site.start(), site.create_history());
+        let (token, _) = (with_destination(&process, "acme"), with_destination(&process, "other"));
+        // The file has a global destination named `acme/global`.
+        process.admin("PUT tenants/acme/destinations/global", &json!({}), 201);
+        let create = "POST tenants/acme/replays";
+        for (body, status, field) in [
+            (json!({ "filter": {} }), 403, "to"),
+            (json!({ "filter": {}, "to": "archive" }), 422, "to"),
+            (json!({ "filter": {}, "to": "global" }), 422, "to"),
+            (json!({ "filter": {}, "to": "other/app" }), 422, "to"),
+            (json!({ "filter": { "destination": "archive" }, "to": "app" }), 422, "destination"),
+            (json!({ "filter": { "tenant": "other" }, "to": "app" }), 422, "filter.tenant"),
+            (json!({ "filter": {}, "to": "app", "rate": 0 }), 403, "rate"),
+            (json!({ "filter": {}, "to": "app", "rate": 101 }), 403, "rate"),
+            (json!({ "filter": {}, "to": "app", "reason": "a\nb" }), 422, "reason"),
+            (json!({ "to": "app" }), 422, "filter"),
+        ] {
+            assert_eq!(process.expect(&token, create, &body, status)["errors"][0]["field"], field, "{body}");
+        }
+        process.admin(create, &json!({ "filter": {}, "to": "other/app" }), 422);
+        process.admin(create, &json!({ "filter": {}, "to": "archive", "rate": 0 }), 201);
+
+        let own = json!({ "filter": { "destination": "app" } });
+        for _ in 0..3 {
+            assert_eq!(process.expect(&token, create, &own, 201)["to"], "acme/app");
+        }
+        process.expect(&token, create, &own, 409);
+        assert_eq!(process.expect(&token, "POST tenants/acme/replays/2/cancel", &json!({}), 200)["state"], "cancelled");
+        process.expect(&token, create, &own, 201);
+        assert_eq!(column(&process.get("audit"), "object")[..2], ["tenants/acme/replays/5", "tenants/acme/replays/2"]);
+    }
+
+    fn a_tenant_token_sees_only_the_jobs_of_its_tenants_tokens(site) {
+        let (process, _) = (site.start(), site.create_history());
+        let tokens = ["acme", "acme-2"].map(|tenant| with_destination(&process, tenant));
+        let job = json!({ "filter": {}, "to": "app" });
+        for (token, tenant) in [(&*tokens[0], "acme"), (ADMIN, "acme"), (&tokens[1], "acme-2"), (&tokens[0], "acme")] {
+            process.expect(token, &format!("POST tenants/{tenant}/replays"), &job, 201);
+        }
+        let list = |token, query| process.expect(token, &format!("GET tenants/acme/replays{query}"), &json!({}), 200);
+        assert_eq!(ids(&list(ADMIN, "")), [4, 2, 1]);
+        assert_eq!((ids(&list(&tokens[0], "?limit=1")), &list(&tokens[0], "?limit=1")["next"]), (vec![4], &json!("4")));
+        assert_eq!(ids(&list(&tokens[0], "?after=4")), [1]);
+        for line in ["GET tenants/acme/replays/2", "GET tenants/acme/replays/3", "POST tenants/acme/replays/2/cancel", "POST tenants/acme/replays/3/cancel"] {
+            process.expect(&tokens[0], line, &json!({}), 404);
+        }
+
+        // A later tenant of the same name must not inherit the jobs.
+        HistoryStore::open(&site.history()).unwrap().erase_tenant("acme", site.clock.wall_ms(), drop).unwrap();
+        assert_eq!(ids(&list(&tokens[0], "")), [0; 0]);
+        assert_eq!(column(&list(ADMIN, ""), "state"), ["cancelled", "waiting", "cancelled"]);
+    }
+
+    fn a_rejection_is_shown_to_its_tenant_without_internal_causes(site) {
+        let (process, delivery) = (site.start(), site.create_history());
+        let (token, other) = (process.tenant("acme"), process.tenant("acm"));
+        for path in ["rejections".into(), "rejections?source=x".into(), format!("deliveries/{delivery}")] {
+            let own = process.expect(&token, &format!("GET tenants/acme/{path}"), &json!({}), 200).to_string();
+            assert!(own.contains(&delivery) && !own.contains("internal"), "{own}");
+            assert!(process.get(&format!("tenants/acme/{path}")).to_string().contains("internal"));
+            let foreign = process.send(&other, &format!("GET tenants/acm/{path}"), &[], "").body;
+            assert!(foreign["status"] == 404 || foreign["items"] == json!([]), "{foreign}");
+        }
+        for query in ["source=y".into(), format!("after={delivery}")] {
+            assert_eq!(process.get(&format!("tenants/acme/rejections?{query}"))["items"], json!([]));
+        }
+        for (query, status, field) in [("sorce=x", 400, "sorce"), ("after=1", 400, "after"), ("limit=0", 400, "limit"), ("since=today", 400, "since"), ("field=a", 422, "field"), ("id=%00", 422, "id")] {
+            assert_eq!(process.admin(&format!("GET tenants/acme/events?{query}"), &json!({}), status)["errors"][0]["field"], field);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The plugins and presets that were uploaded through the management API. Only the API's tenants use them.
+//!
+//! An upload overrides the built-in provider of the same name, and a file in the plugin directory overrides both.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use hookgate_plugin_host::file::MAX_PRESET;
+use hookgate_plugin_host::preset::{Preset, PresetError};
+use hookgate_plugin_host::{Plugin as _, Sandbox, WasmPlugin, crypto};
+
+use super::registry::{FileDigest, LoadError, MAX_PRESETS, PinnedDigests, held_to};
+
+/// One uploaded file.
+pub struct Upload {
+    /// The file's SHA-256.
+    pub digest: FileDigest,
+    content: UploadContent,
+}
+
+enum UploadContent {
+    Component(Arc<WasmPlugin>),
+    /// A preset, the plugin to which it was last applied, and the result, which all sources share.
+    Preset(Preset, Mutex<Option<[Arc<WasmPlugin>; 2]>>),
+}
+
+impl Upload {
+    /// Compiles a component, or parses a preset. The error is a message for an operator.
+    pub fn read(sandbox: &Sandbox, bytes: &[u8]) -> Result<Self, String> {
+        let content = if bytes.starts_with(b"\0asm") {
+            UploadContent::Component(
+                sandbox
+                    .load(bytes)
+                    .map_err(|error| error.to_string())?
+                    .into(),
+            )
+        } else if bytes.is_empty() || bytes.len() as u64 > MAX_PRESET {
+            return Err(
+                "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n\
+                        hint: send the file unchanged, as `curl --upload-file` does"
+                    .into(),
+            );
+        } else {
+            let preset = Preset::parse(bytes).map_err(|error| error.to_string())?;
+            UploadContent::Preset(preset, Mutex::default())
+        };
+        Ok(Self {
+            digest: crypto::sha256(bytes),
+            content,
+        })
+    }
+
+    /// Returns the provider's name.
+    pub fn name(&self) -> &str {
+        match &self.content {
+            UploadContent::Component(plugin) => &plugin.manifest().name,
+            UploadContent::Preset(preset, _) => preset.name(),
+        }
+    }
+
+    /// For a preset, returns the name of the plugin on which it is based.
+    pub fn base(&self) -> Option<&str> {
+        match &self.content {
+            UploadContent::Component(_) => None,
+            UploadContent::Preset(preset, _) => Some(&preset.of),
+        }
+    }
+}
+
+/// The providers that exist without any upload.
+pub trait InstalledPlugins {
+    /// Returns whether a file in the plugin directory has this name.
+    fn has_file(&self, name: &str) -> bool;
+
+    /// Returns the provider from that file, or else the built-in one.
+    fn installed(&self, name: &str) -> Option<Arc<WasmPlugin>>;
+
+    /// Returns `plugins.pinned`.
+    fn pins(&self) -> &PinnedDigests;
+}
+
+/// The uploads that are in use, by name. `None` stands for one that could not be loaded.
+#[derive(Clone, Default)]
+pub struct Uploads(pub BTreeMap<String, Option<Arc<Upload>>>);
+
+impl Uploads {
+    /// Returns a copy in which one upload is replaced or removed.
+    #[must_use]
+    pub fn with(&self, name: &str, upload: Option<Arc<Upload>>) -> Self {
+        let mut all = self.0.clone();
+        all.remove(name);
+        all.extend(upload.map(|upload| (name.to_owned(), Some(upload))));
+        Self(all)
+    }
+
+    /// Returns the provider of an upload, or `None` if no upload applies to this name.
+    pub fn provider(
+        &self,
+        name: &str,
+        others: &impl InstalledPlugins,
+    ) -> Option<Result<Arc<WasmPlugin>, LoadError>> {
+        self.resolve(name, others, MAX_PRESETS)
+    }
+
+    fn resolve(
+        &self,
+        name: &str,
+        others: &impl InstalledPlugins,
+        presets: usize,
+    ) -> Option<Result<Arc<WasmPlugin>, LoadError>> {
+        let upload = self.0.get(name).filter(|_| !others.has_file(name))?;
+        let Some(upload) = upload else {
+            return Some(Err(LoadError::NotLoaded));
+        };
+        Some(held_to(others.pins(), name, upload.digest).and_then(|()| {
+            let (preset, applied) = match &upload.content {
+                UploadContent::Component(plugin) => return Ok(Arc::clone(plugin)),
+                UploadContent::Preset(preset, applied) => (preset, applied),
+            };
+            let missing = || PresetError::NoPlugin(preset.of.clone());
+            let presets = presets.checked_sub(1).ok_or_else(missing)?;
+            // A preset whose `of` is its own name extends the built-in provider that it overrides.
+            let uploaded = (preset.of != name).then(|| self.resolve(&preset.of, others, presets));
+            let base = match uploaded.flatten() {
+                Some(base) => base?,
+                None => others.installed(&preset.of).ok_or_else(missing)?,
+            };
+            let applied = &mut *applied.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some([_, plugin]) = applied
+                .as_ref()
+                .filter(|[known, _]| Arc::ptr_eq(known, &base))
+            {
+                return Ok(Arc::clone(plugin));
+            }
+            let plugin = Arc::new(base.with_manifest(preset.manifest(base.manifest())?));
+            *applied = Some([base, Arc::clone(&plugin)]);
+            Ok(plugin)
+        }))
+    }
+}

@@ -1,0 +1,180 @@
+//! Runs the management API's operations on destinations and parked keys. The worker may be another process, with which this
+//! one shares only the parking store.
+
+use std::sync::OnceLock;
+
+use async_trait::async_trait;
+use data_encoding::BASE64;
+use hookgate_consumer::event::Event;
+use hookgate_consumer::hosted::{ParkingHandle, SampleResult};
+use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
+use hookgate_consumer::parking::{self, KeyState, ParkingError};
+use hookgate_control::{
+    DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
+    ParkedPage, ParkedRequest, TenantConfig, TestResult, Timestamp,
+};
+use hookgate_process::clock::millis;
+
+use super::TenantHost;
+
+const NO_PARKING: &str = "this gateway cannot reach the workers' parking store\n\
+    hint: set `parking.table` or `parking.database` and restart it, or use the `hookgate` commands on a worker's machine";
+
+const UNTESTABLE: &str = "this is not an HTTP destination, or it is in the file and this gateway runs no worker\n\
+    hint: use `hookgate destinations test` or `hookgate check`";
+
+#[expect(clippy::needless_pass_by_value, reason = "the argument of `map_err`")]
+fn failed(error: ParkingError) -> DeliveryError {
+    DeliveryError::Store(error.to_string())
+}
+
+impl TenantHost {
+    fn parking(&self) -> Result<ParkingHandle, DeliveryError> {
+        let local = self
+            .worker
+            .upgrade()
+            .and_then(|slot| slot.get().map(ParkingHandle::of));
+        (local.or_else(|| self.remote_parking.clone()))
+            .ok_or(DeliveryError::Unsupported(NO_PARKING))
+    }
+}
+
+fn test_result(result: SampleResult) -> TestResult {
+    let (error, hint) = (result.failure)
+        .map(|failure| (failure.message, failure.hint.to_owned()))
+        .unzip();
+    TestResult {
+        delivered: error.is_none(),
+        status: result.status.map(u16::from),
+        latency_ms: millis(result.elapsed),
+        error,
+        hint,
+    }
+}
+
+fn parked_event(parking::ParkedEvent { event, failed, .. }: parking::ParkedEvent) -> ParkedEvent {
+    let body =
+        Event::read(&event.whole()).map(|received| String::from_utf8(received.body.into_owned()));
+    ParkedEvent {
+        id: event.id().to_owned(),
+        kind: event.kind().to_owned(),
+        destination: failed.as_ref().map(|failed| failed.destination.clone()),
+        attempts: failed.as_ref().map(|failed| failed.attempts),
+        error: failed.map(|failed| failed.error),
+        body_base64: body
+            .iter()
+            .find_map(|text| Some(BASE64.encode(text.as_ref().err()?.as_bytes()))),
+        body: body.ok().and_then(Result::ok),
+    }
+}
+
+fn parked_key(row: Row) -> ParkedKey {
+    let mut events: Vec<_> = row.all.into_iter().map(parked_event).collect();
+    if events.is_empty() {
+        events.push(ParkedEvent {
+            id: row.first,
+            kind: row.kind,
+            destination: row.destination,
+            error: row.error,
+            attempts: row.attempts,
+            ..ParkedEvent::default()
+        });
+    }
+    for event in &mut events {
+        event.destination.take_if(|name| name.is_empty());
+    }
+    ParkedKey {
+        key: row.key,
+        retrying: row.state == KeyState::Retry,
+        since: Timestamp(row.since),
+        count: row.events,
+        source: row.source.rsplit('/').next().unwrap_or_default().to_owned(),
+        events,
+    }
+}
+
+#[async_trait]
+impl DeliveryHost for TenantHost {
+    async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
+        let stored = self.parking()?.destination(name).await.map_err(failed)?;
+        Ok(DestinationStatus {
+            paused: stored.paused_since.is_some(),
+            paused_since: stored.paused_since.map(Timestamp),
+            backlog_events: stored.events,
+            backlog_since: stored.oldest.map(Timestamp),
+        })
+    }
+
+    async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError> {
+        match self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            Some(worker) => worker.set_paused(name, is_paused).await,
+            None => self.parking()?.set_paused(name, is_paused).await,
+        }
+        .map_err(failed)
+    }
+
+    async fn test_destination(
+        &self,
+        name: &str,
+        tenant: Option<TenantConfig>,
+    ) -> Result<TestResult, DeliveryError> {
+        let (context, slot) = (self.context.load_full(), self.worker.upgrade());
+        let result = match (tenant, slot.as_deref().and_then(OnceLock::get)) {
+            (Some(config), _) => {
+                // This reads the files that references name.
+                let plan = tokio::task::spawn_blocking(move || {
+                    let loaded = &context.active.loaded;
+                    loaded.tenant_plan(&config, &mut loaded.api_tenant(&config))
+                });
+                let plan = plan
+                    .await
+                    .map_err(|error| DeliveryError::Store(error.to_string()))?;
+                plan.test(name).await
+            }
+            (None, Some(worker)) => worker.test(name).await,
+            (None, None) => None,
+        };
+        result
+            .map(test_result)
+            .ok_or(DeliveryError::Unsupported(UNTESTABLE))
+    }
+
+    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+        let command = Command {
+            what: match request.action {
+                None if request.events == 0 => CommandKind::List,
+                None => CommandKind::Show,
+                Some(ParkedAction::Retry) => CommandKind::Retry,
+                Some(ParkedAction::Stop) => CommandKind::Stop,
+                Some(ParkedAction::Skip) => CommandKind::Skip,
+                Some(ParkedAction::Drop) => CommandKind::Drop,
+            },
+            which: KeyFilter {
+                key: request.key,
+                source: request.source,
+                kind: request.kind,
+                ..KeyFilter::default()
+            },
+            id: None,
+            after: request.after,
+            limit: Some(request.limit),
+            events: Some(request.events),
+            dry_run: request.is_dry_run,
+            rate: request.rate,
+            who: request.who,
+            reason: request.reason,
+        };
+        let (parking, history) = (self.parking()?, self.recorder().unwrap_or_default());
+        let run = parking.run_for_tenant(
+            command,
+            &request.tenant,
+            request.destinations.as_deref(),
+            history,
+        );
+        let report = run.await.map_err(failed)?;
+        Ok(ParkedPage {
+            items: report.keys.into_iter().map(parked_key).collect(),
+            next: report.next,
+        })
+    }
+}
