@@ -4,6 +4,7 @@
 //! the standard streams and exits the process.
 
 mod admin_client;
+mod api;
 mod backup;
 mod check;
 mod claims;
@@ -36,6 +37,7 @@ use std::path::PathBuf;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_process::log::LogFormat;
 
+use api::ApiCommand as _;
 use output::IgnoreBrokenPipe;
 
 pub use json_lines::{JsonLines, wants_json};
@@ -95,9 +97,21 @@ pub enum Command {
     /// Inspect, replay or drop parked events (events that failed permanently, and later events with the same key)
     #[command(subcommand, after_help = help::PARKED, mut_subcommands(|command| command.after_help(help::PARKED)))]
     Parked(worker::ParkedCommand),
-    /// List the destinations, or pause, resume or test one
-    #[command(subcommand, after_help = help::DESTINATIONS)]
+    /// List, create, pause or delete tenants, or set their limits, through the management API
+    #[command(subcommand, after_help = help::TENANTS, mut_subcommands(|command| command.after_help(help::TENANTS)))]
+    Tenants(api::tenants::TenantsCommand),
+    /// List, create, change or delete a tenant's sources through the management API
+    #[command(subcommand, after_help = help::SOURCES, mut_subcommands(|command| command.after_help(help::SOURCES)))]
+    Sources(api::objects::SourcesCommand),
+    /// List, pause, resume or test destinations, or create, change or delete a tenant's through the management API
+    #[command(subcommand, after_help = help::DESTINATIONS, mut_subcommands(|command| command.after_help(help::DESTINATIONS)))]
     Destinations(worker::DestinationsCommand),
+    /// List, create, change or delete a tenant's routes through the management API
+    #[command(subcommand, after_help = help::ROUTES, mut_subcommands(|command| command.after_help(help::ROUTES)))]
+    Routes(api::objects::RoutesCommand),
+    /// List, create or revoke the tokens of the management API
+    #[command(subcommand, after_help = help::TOKENS, mut_subcommands(|command| command.after_help(help::TOKENS)))]
+    Tokens(api::tokens::TokensCommand),
     /// Create Hookgate's tables in each PostgreSQL database, or upgrade them to this release's schema version
     #[command(after_help = help::MIGRATE)]
     Migrate(worker::MigrateCommand),
@@ -165,6 +179,10 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Serve(command) => serve::run(&command, out, err),
         Command::Parked(command) => worker::parked(&command, out, err),
         Command::Destinations(command) => worker::destinations(&command, out, err),
+        Command::Tenants(command) => command.run(out, err),
+        Command::Sources(command) => command.run(out, err),
+        Command::Routes(command) => command.run(out, err),
+        Command::Tokens(command) => command.run(out, err),
         Command::Migrate(command) => worker::migrate(&command, out, err),
         Command::Check(check) => check::run(&check, out),
         Command::Claims(command) => claims::run(&command, out, err),

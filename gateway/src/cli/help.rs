@@ -50,6 +50,7 @@ pub(super) const HEALTH: &str = "\
 Examples:
   hookgate health
   hookgate health --admin 127.0.0.1:9090 --json
+  hookgate health --live
 
 Exit codes:
   0  the gateway is ready (any remaining problems are listed on standard error)
@@ -96,6 +97,61 @@ Exit codes:
   1   failure, or events are still parked after a replay
   78  configuration error";
 
+pub(super) const TENANTS: &str = "\
+Examples:
+  hookgate tenants list
+  hookgate tenants create shop
+  hookgate tenants show shop --json
+  hookgate tenants limits shop rate=600/m max_body=256KiB
+  hookgate tenants pause shop --api https://hookgate.internal --token file:admin.key
+  hookgate tenants disable shop
+  hookgate tenants resume shop
+  hookgate tenants delete shop --yes
+
+Exit codes:
+  0   success
+  1   the API cannot be reached, or it rejected the request
+  78  configuration error";
+
+pub(super) const SOURCES: &str = "\
+Examples:
+  hookgate sources list shop
+  hookgate sources create shop/github plugin=github secrets.secret=file:github.key
+  hookgate sources show shop/github
+  hookgate sources update shop/github keep_signature=true max_age=
+  hookgate sources rotate shop/github env:NEW_SECRET --overlap 1h
+  hookgate sources delete shop/github
+
+Exit codes:
+  0   success
+  1   the API cannot be reached, or it rejected the request
+  78  configuration error";
+
+pub(super) const ROUTES: &str = "\
+Examples:
+  hookgate routes list shop
+  hookgate routes create shop/all to=app
+  hookgate routes show shop/all
+  hookgate routes update shop/all type=github.push to=app,audit
+  hookgate routes delete shop/all
+
+Exit codes:
+  0   success
+  1   the API cannot be reached, or it rejected the request
+  78  configuration error";
+
+pub(super) const TOKENS: &str = "\
+Examples:
+  hookgate tokens list
+  hookgate tokens create portal --tenant shop --expires-in 90days
+  hookgate tokens create dashboard --role viewer --json
+  hookgate tokens revoke 5f2b9c0e7a41d368
+
+Exit codes:
+  0   success
+  1   the API cannot be reached, or it rejected the request
+  78  configuration error";
+
 pub(super) const DESTINATIONS: &str = "\
 Examples:
   hookgate destinations list
@@ -103,10 +159,14 @@ Examples:
   hookgate destinations pause acme/app
   hookgate destinations resume acme/app
   hookgate destinations statements warehouse
+  hookgate destinations create shop/app url=https://shop.example.com/hooks secrets=file:app.key
+  hookgate destinations show shop/app
+  hookgate destinations update shop/app max_per_second=10
+  hookgate destinations delete shop/app
 
 Exit codes:
   0   success
-  1   the worker cannot be reached, the destination does not exist, or its test failed
+  1   the worker or the API cannot be reached, the destination does not exist, or its test failed
   78  configuration error";
 
 pub(super) const MIGRATE: &str = "\

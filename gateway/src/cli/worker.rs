@@ -10,8 +10,10 @@ use hookgate_consumer::worker::ParkingSettings;
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
 
-use super::admin_client::{running_config, running_history};
-use super::{CONFIG, OK, help};
+use super::admin_client::{self, running_config, running_history};
+use super::api::objects::{DESTINATIONS, ObjectCommand};
+use super::api::{self, ApiCommand as _, ApiOptions};
+use super::{CONFIG, OK};
 use crate::config::aws_environment::AwsEnvironment;
 use crate::config::{self, LoadedConfig, Problem, Problems};
 
@@ -37,19 +39,25 @@ pub enum ParkedCommand {
 #[derive(Debug, Subcommand)]
 pub enum DestinationsCommand {
     /// List the running worker's destinations and their states: active, circuit-open or paused
-    #[command(after_help = help::DESTINATIONS)]
-    List(WorkerConfig),
+    List {
+        /// List this tenant's destinations and their URLs through the management API instead
+        #[arg(value_parser = api::name)]
+        tenant: Option<String>,
+        #[command(flatten)]
+        options: ApiOptions,
+        #[command(flatten)]
+        file: WorkerConfig,
+    },
+    /// The subcommands that all objects of the management API have
+    #[command(flatten)]
+    Object(ObjectCommand),
     /// Pause deliveries to a destination, for all workers and across restarts. Its events wait in its backlog
-    #[command(after_help = help::DESTINATIONS)]
-    Pause(NamedDestination),
+    Pause(DestinationAction),
     /// Resume deliveries to a destination that is paused or whose circuit breaker is open
-    #[command(after_help = help::DESTINATIONS)]
-    Resume(NamedDestination),
-    /// Send a sample event of type hookgate.test to an HTTP destination, and explain a failure. Nothing needs to run
-    #[command(after_help = help::DESTINATIONS)]
-    Test(NamedDestination),
+    Resume(DestinationAction),
+    /// Send a sample event of type hookgate.test to an HTTP destination, and explain a failure. For one in the file, nothing needs to run
+    Test(DestinationAction),
     /// Print the CREATE TABLE and MERGE statements of a destination that has `merge`
-    #[command(after_help = help::DESTINATIONS)]
     Statements(NamedDestination),
 }
 
@@ -60,6 +68,15 @@ pub struct NamedDestination {
     name: String,
     #[command(flatten)]
     file: WorkerConfig,
+}
+
+/// The arguments of a command for one destination, which the management API may define.
+#[derive(Debug, Args)]
+pub struct DestinationAction {
+    #[command(flatten)]
+    named: NamedDestination,
+    #[command(flatten)]
+    options: ApiOptions,
 }
 
 /// The arguments of `migrate`.
@@ -181,20 +198,43 @@ pub(super) fn destinations(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> u8 {
+    let (action, DestinationAction { named, options }) = match command {
+        DestinationsCommand::List {
+            tenant,
+            options,
+            file,
+        } if tenant.is_some() || options.is_explicit() => {
+            let listed = api::destinations::list(tenant.as_deref(), options, &file.config, out);
+            return admin_client::exit_code(listed, err);
+        }
+        DestinationsCommand::List { file, .. } => return exit_code(commands::list(file, out), err),
+        DestinationsCommand::Object(command) => return (command, DESTINATIONS).run(out, err),
+        DestinationsCommand::Statements(NamedDestination { name, file }) => {
+            return exit_code(
+                file.plan()
+                    .and_then(|plan| commands::statements(&plan, name, out)),
+                err,
+            );
+        }
+        DestinationsCommand::Pause(arguments) => ("pause", arguments),
+        DestinationsCommand::Resume(arguments) => ("resume", arguments),
+        DestinationsCommand::Test(arguments) => ("test", arguments),
+    };
+    let NamedDestination { name, file } = named;
+    if api::destinations::needs_api(name, options, &file.config) {
+        let result = api::destinations::run(action, name, options, &file.config, out);
+        return admin_client::exit_code(result, err);
+    }
     let result = match command {
-        DestinationsCommand::List(file) => commands::list(file, out),
-        DestinationsCommand::Pause(NamedDestination { name, file }) => {
-            commands::set_paused(file, name, true, out)
-        }
-        DestinationsCommand::Resume(NamedDestination { name, file }) => {
-            commands::set_paused(file, name, false, out)
-        }
-        DestinationsCommand::Test(NamedDestination { name, file }) => file
+        DestinationsCommand::Test(_) => file
             .plan()
             .and_then(|plan| commands::test_destination(&plan, name, out)),
-        DestinationsCommand::Statements(NamedDestination { name, file }) => file
-            .plan()
-            .and_then(|plan| commands::statements(&plan, name, out)),
+        _ => commands::set_paused(
+            file,
+            name,
+            matches!(command, DestinationsCommand::Pause(_)),
+            out,
+        ),
     };
     exit_code(result, err)
 }

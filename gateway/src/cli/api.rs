@@ -1,0 +1,81 @@
+//! `hookgate tenants`, `sources`, `routes` and `tokens`, and the parts of `destinations` that call the management API.
+
+mod client;
+pub(super) mod destinations;
+pub(super) mod objects;
+mod print;
+mod settings;
+pub(super) mod tenants;
+pub(super) mod tokens;
+
+use std::io::Write;
+
+use super::ConfigFile;
+use super::admin_client::{AdminClientError, exit_code};
+use client::ApiClient;
+pub(super) use client::ApiOptions;
+
+/// A subcommand with the options that locate the API.
+#[derive(Debug, clap::Args)]
+pub struct ApiArgs {
+    #[command(flatten)]
+    options: ApiOptions,
+    #[command(flatten)]
+    file: ConfigFile,
+}
+
+impl ApiArgs {
+    fn connect(&self) -> Result<ApiClient, AdminClientError> {
+        self.options.connect(&self.file.config)
+    }
+}
+
+/// A command that calls the API.
+pub(super) trait ApiCommand {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError>;
+
+    /// Runs the command and returns its exit code.
+    fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+        exit_code(self.call(out, err), err)
+    }
+}
+
+/// Parses a name, which becomes a segment of a path.
+pub(super) fn name(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    (!text.is_empty() && text.bytes().all(is_valid))
+        .then(|| text.to_owned())
+        .ok_or("a name consists of letters, digits and hyphens")
+}
+
+/// An object of a tenant.
+#[derive(Debug, Clone)]
+pub struct ObjectName {
+    tenant: String,
+    name: String,
+}
+
+impl std::str::FromStr for ObjectName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (tenant, own) = text.split_once('/').ok_or("write it as TENANT/NAME")?;
+        Ok(Self {
+            tenant: name(tenant)?,
+            name: name(own)?,
+        })
+    }
+}
+
+impl std::fmt::Display for ObjectName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.tenant, self.name)
+    }
+}
+
+impl ObjectName {
+    fn path(&self, collection: &str) -> String {
+        format!("tenants/{}/{collection}/{}", self.tenant, self.name)
+    }
+}

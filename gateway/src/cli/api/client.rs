@@ -1,0 +1,257 @@
+//! Locates the management API, and sends requests to it.
+
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use hookgate_message::escape;
+use hookgate_net::address::connectable;
+use hookgate_net::tls::server::own_certificate;
+use hookgate_process::admin::AdminToken;
+use http::{HeaderName, HeaderValue, Method, Request, header};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::cli::admin_client::{AdminClientError, running_config, runtime};
+use crate::config::api::read_token;
+use crate::config::secret::{Environment, ProcessEnvironment, SecretRef};
+use crate::http::client::{Endpoint, ListenerKind, send_to};
+
+const URL_VARIABLE: &str = "HOOKGATE_API_URL";
+const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";
+
+/// The time that one request may take. A test of a destination includes that destination's timeout.
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+type Result<T> = std::result::Result<T, AdminClientError>;
+
+/// The options of all commands that call the API.
+#[derive(Debug, clap::Args)]
+pub struct ApiOptions {
+    /// The URL of the management API [default: $HOOKGATE_API_URL, or else the address in the configuration]
+    #[arg(long, value_name = "URL")]
+    api: Option<String>,
+    /// The API's token, as env:NAME or file:PATH [default: $HOOKGATE_API_TOKEN, or else the configuration's admin token]
+    #[arg(long, value_name = "WHERE")]
+    token: Option<String>,
+    /// Print the API's response as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) struct ApiClient {
+    endpoint: Endpoint,
+    /// The path up to and including `/api/v1`.
+    base: String,
+    token: AdminToken,
+    runtime: Runtime,
+    json: bool,
+}
+
+/// A successful response.
+pub(super) struct ApiResponse {
+    pub body: Value,
+    pub etag: Option<HeaderValue>,
+}
+
+fn token(reference: &SecretRef, environment: &impl Environment) -> Result<AdminToken> {
+    let read = read_token(reference, environment);
+    read.map(|(token, _)| token).map_err(|error| {
+        AdminClientError::Absent(format!("the API's token cannot be used: {error}"))
+    })
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name)
+        .ok()
+        .filter(|value| !value.trim().is_empty())
+}
+
+impl ApiOptions {
+    pub(super) fn url(&self) -> Option<String> {
+        self.api.clone().or_else(|| variable(URL_VARIABLE))
+    }
+
+    /// Returns whether the command line asks for the API.
+    pub(in crate::cli) fn is_explicit(&self) -> bool {
+        self.api.is_some() || self.token.is_some() || self.json
+    }
+
+    fn given_token(&self) -> Result<Option<AdminToken>> {
+        // The error does not quote the argument, which may be the token itself.
+        let neither =
+            || AdminClientError::Absent("`--token` is neither env:NAME nor file:PATH".into());
+        let reference = match &self.token {
+            Some(text) => Some(SecretRef::parse(text).ok_or_else(neither)?),
+            None => variable(TOKEN_VARIABLE).map(|_| SecretRef::Env(TOKEN_VARIABLE.into())),
+        };
+        let read = reference.map(|reference| token(&reference, &ProcessEnvironment));
+        read.transpose()
+    }
+
+    /// The configuration's token is sent only to the configuration's address.
+    pub(super) fn connect(&self, config: &Path) -> Result<ApiClient> {
+        let mut found = self.given_token()?;
+        let (url, certificate) = if let Some(url) = self.url() {
+            (url, None)
+        } else {
+            let (loaded, mut fetched) = running_config(config).map_err(AdminClientError::Config)?;
+            let api = loaded
+                .settings
+                .api
+                .as_ref()
+                .filter(|api| api.listen.port() != 0);
+            let api = api.ok_or_else(|| {
+                AdminClientError::Absent(format!(
+                    "{} has no [api] section with a fixed port\nhint: add one and restart the gateway, or pass `--api URL`",
+                    config.display()
+                ))
+            })?;
+            if let Some(reference) = api.admin_token().filter(|_| found.is_none()) {
+                fetched.fetch_secrets(&loaded.settings, [reference]);
+                found = Some(token(reference, &fetched)?);
+            }
+            let certificate = api.tls.as_ref().map(own_certificate).transpose();
+            let certificate =
+                certificate.map_err(|error| AdminClientError::Absent(error.to_string()))?;
+            let scheme = if certificate.is_some() {
+                "https"
+            } else {
+                "http"
+            };
+            (
+                format!("{scheme}://{}", connectable(api.listen)),
+                certificate,
+            )
+        };
+        let (endpoint, path) = Endpoint::of_url(&url, certificate).map_err(|error| {
+            AdminClientError::Absent(format!("the URL of the API cannot be used: {error}"))
+        })?;
+        let missing = || {
+            AdminClientError::Absent(format!(
+                "the API needs a token\nhint: pass `--token file:PATH`, or set {TOKEN_VARIABLE}"
+            ))
+        };
+        Ok(ApiClient {
+            endpoint,
+            base: format!(
+                "{}/api/v1",
+                path.trim_end_matches('/').trim_end_matches("/api/v1")
+            ),
+            token: found.ok_or_else(missing)?,
+            runtime: runtime()?,
+            json: self.json,
+        })
+    }
+}
+
+/// Describes an error response, with each of its fields and hints.
+fn describe(problem: &Value) -> Option<String> {
+    let line = |field: Option<&str>, message: &Value, hint: &Value| {
+        let field = field.map(|field| format!("{field}: ")).unwrap_or_default();
+        let hint = hint.as_str().map(|hint| format!("\nhint: {hint}"));
+        Some(format!(
+            "{field}{}{}",
+            message.as_str()?,
+            hint.unwrap_or_default()
+        ))
+    };
+    let errors = problem["errors"].as_array()?.iter();
+    let lines: Vec<_> = errors
+        .filter_map(|error| line(error["field"].as_str(), &error["message"], &error["hint"]))
+        .collect();
+    match lines.is_empty() {
+        true => line(None, &problem["detail"], &problem["hint"]),
+        false => Some(lines.join("\nerror: ")),
+    }
+}
+
+impl ApiClient {
+    /// Sends a request. `path` follows `/api/v1/`. A response without a 2xx status is an error.
+    pub fn send(
+        &self,
+        method: Method,
+        path: &str,
+        precondition: Option<(HeaderName, HeaderValue)>,
+        body: &Value,
+    ) -> Result<ApiResponse> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("{}/{path}", self.base))
+            .header(header::HOST, self.endpoint.authority.as_str())
+            .header(header::AUTHORIZATION, self.token.authorization())
+            .header(header::CONTENT_TYPE, "application/json");
+        if let Some((name, value)) = precondition {
+            request = request.header(name, value);
+        }
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        let sent = send_to(ListenerKind::Api, &self.endpoint, request, body.into());
+        let response = self
+            .runtime
+            .block_on(async { tokio::time::timeout(TIMEOUT, sent).await });
+        let response = response.map_err(|_| {
+            AdminClientError::Absent("the API did not respond within 2 minutes".into())
+        })??;
+        let body = match response.status.as_u16() {
+            204 => Some(json!({})),
+            _ => serde_json::from_slice(&response.body).ok(),
+        };
+        match body {
+            Some(body) if response.status.is_success() => Ok(ApiResponse {
+                body,
+                etag: response.headers.get(header::ETAG).cloned(),
+            }),
+            body => Err(AdminClientError::Absent(
+                body.as_ref().and_then(describe).map_or_else(
+                    || {
+                        format!(
+                            "{} responded with {}, but not as the management API does",
+                            self.endpoint, response.status
+                        )
+                    },
+                    |text| escape::lines(&text),
+                ),
+            )),
+        }
+    }
+
+    /// Like [`Self::send`], without a precondition. Returns the body.
+    pub fn call(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
+        Ok(self.send(method, path, None, body)?.body)
+    }
+
+    pub fn get(&self, path: &str) -> Result<Value> {
+        self.call(Method::GET, path, &Value::Null)
+    }
+
+    /// Reads all pages of a list. `filter` is a query parameter.
+    pub fn list(&self, path: &str, filter: Option<String>) -> Result<Value> {
+        let filter = filter.map(|pair| format!("&{pair}")).unwrap_or_default();
+        let (mut items, mut after) = (Vec::new(), String::new());
+        loop {
+            let mut page = self.get(&format!("{path}?limit=1000{filter}{after}"))?;
+            items.append(page["items"].as_array_mut().unwrap_or(&mut Vec::new()));
+            match page["next"].as_str() {
+                Some(next) => after = format!("&after={next}"),
+                None => return Ok(json!({ "items": items })),
+            }
+        }
+    }
+
+    /// Prints a response as JSON, or else with `as_text`.
+    pub fn print(
+        &self,
+        body: &Value,
+        out: &mut dyn Write,
+        as_text: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
+    ) -> Result<()> {
+        Ok(match self.json {
+            true => writeln!(out, "{}", escape::lines(&format!("{body:#}"))),
+            false => as_text(out),
+        }?)
+    }
+}

@@ -1,0 +1,77 @@
+//! Lists, pauses, resumes and tests a tenant's destinations through the management API.
+
+use std::io::Write;
+use std::path::Path;
+
+use http::Method;
+use serde_json::Value;
+
+use super::objects::DESTINATIONS;
+use super::{ApiOptions, ObjectName, print};
+use crate::cli::admin_client::{AdminClientError, running_config};
+
+/// Returns whether a command for the destination `name` must call the API, because the user has asked for that or because
+/// only the API can know the name.
+pub(in crate::cli) fn needs_api(name: &str, options: &ApiOptions, config: &Path) -> bool {
+    let is_unknown = || {
+        running_config(config).is_ok_and(|(loaded, _)| {
+            let (api, names) = (
+                loaded.settings.api.as_ref(),
+                loaded.settings.worker.sections.destination_names(),
+            );
+            api.is_some_and(|api| api.listen.port() != 0 && api.admin_token().is_some())
+                && names.iter().all(|known| known != name)
+        })
+    };
+    options.is_explicit() || (name.contains('/') && (options.url().is_some() || is_unknown()))
+}
+
+pub(in crate::cli) fn list(
+    tenant: Option<&str>,
+    options: &ApiOptions,
+    config: &Path,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let missing = "`--json`, `--api` and `--token` apply only to the destinations of one tenant\nhint: run `hookgate destinations list TENANT`";
+    let tenant = tenant.ok_or_else(|| AdminClientError::Absent(missing.into()))?;
+    DESTINATIONS.list(&options.connect(config)?, tenant, out)
+}
+
+/// `action` is `pause`, `resume` or `test`.
+pub(in crate::cli) fn run(
+    action: &str,
+    name: &str,
+    options: &ApiOptions,
+    config: &Path,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let object: ObjectName = name.parse().map_err(|_| {
+        AdminClientError::Absent("`--json`, `--api` and `--token` apply only to a tenant's destination\nhint: write the name as TENANT/NAME".into())
+    })?;
+    let client = options.connect(config)?;
+    let body = client.call(
+        Method::POST,
+        &format!("{}/{action}", object.path("destinations")),
+        &Value::Null,
+    )?;
+    let text = |field| print::text(&body[field]);
+    client.print(&body, out, |out| {
+        match (body["paused"].as_bool(), body["delivered"].as_bool()) {
+            (Some(is_paused), _) => writeln!(
+                out,
+                "{object}  {}",
+                if is_paused { "paused" } else { "active" }
+            ),
+            (_, Some(true)) => writeln!(out, "ok: {} in {} ms", text("status"), text("latency_ms")),
+            _ => Ok(()),
+        }
+    })?;
+    match body.get("error") {
+        Some(_) => Err(AdminClientError::Absent(format!(
+            "{}\nhint: {}",
+            text("error"),
+            text("hint")
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,257 @@
+//! `hookgate sources` and `hookgate routes`, and the subcommands that they share with `hookgate destinations`.
+
+use std::io::Write;
+
+use clap::Subcommand;
+use http::{HeaderValue, Method, header};
+use serde_json::{Value, json};
+
+use super::client::ApiClient;
+use super::settings::{SettingsArgs, read_secret};
+use super::{ApiArgs, ApiCommand, ObjectName, name, print};
+use crate::cli::admin_client::AdminClientError;
+
+/// A kind of object that tenants have.
+#[derive(Clone, Copy)]
+pub(in crate::cli) struct ObjectKind {
+    noun: &'static str,
+    /// The name of its settings in the OpenAPI document.
+    schema: &'static str,
+    /// The columns of a list after the name, each with a title and a JSON pointer.
+    columns: [(&'static str, &'static str); 3],
+}
+
+const MANAGED_BY: (&str, &str) = ("MANAGED BY", "/managed_by");
+
+const SOURCES: ObjectKind = ObjectKind {
+    noun: "source",
+    schema: "SourceSettings",
+    columns: [("PLUGIN", "/settings/plugin"), ("URL", "/url"), MANAGED_BY],
+};
+
+pub(in crate::cli) const DESTINATIONS: ObjectKind = ObjectKind {
+    noun: "destination",
+    schema: "DestinationSettings",
+    columns: [
+        ("URL", "/settings/url"),
+        ("REQUEST", "/settings/request"),
+        MANAGED_BY,
+    ],
+};
+
+const ROUTES: ObjectKind = ObjectKind {
+    noun: "route",
+    schema: "RouteSettings",
+    columns: [
+        ("SOURCE", "/settings/source"),
+        ("TYPE", "/settings/type"),
+        ("TO", "/settings/to"),
+    ],
+};
+
+/// The subcommands for one object of a tenant.
+#[derive(Debug, Subcommand)]
+pub enum ObjectCommand {
+    /// Print the settings of a tenant's object, without the values of its secrets
+    Show(NamedObject),
+    /// Create an object for a tenant of the management API
+    Create(ObjectChange),
+    /// Change the given settings of an object, and keep the others
+    Update(ObjectChange),
+    /// Delete an object
+    Delete(NamedObject),
+}
+
+/// The arguments of a command for one object.
+#[derive(Debug, clap::Args)]
+pub struct NamedObject {
+    /// The object's tenant and name
+    #[arg(value_name = "TENANT/NAME")]
+    object: ObjectName,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+/// The arguments of `create` and `update`.
+#[derive(Debug, clap::Args)]
+pub struct ObjectChange {
+    #[command(flatten)]
+    named: NamedObject,
+    #[command(flatten)]
+    settings: SettingsArgs,
+}
+
+/// The arguments of a command for one tenant.
+#[derive(Debug, clap::Args)]
+pub struct NamedTenant {
+    /// The tenant's name
+    #[arg(value_parser = name)]
+    pub(super) tenant: String,
+    #[command(flatten)]
+    pub(super) api: ApiArgs,
+}
+
+/// The subcommands of `sources`.
+#[derive(Debug, Subcommand)]
+pub enum SourcesCommand {
+    /// List a tenant's sources, with the URLs to give their providers
+    List(NamedTenant),
+    /// The subcommands that all objects have
+    #[command(flatten)]
+    Object(ObjectCommand),
+    /// Give one of a source's secrets a new value, and accept the previous values for some time
+    Rotate {
+        #[command(flatten)]
+        named: NamedObject,
+        /// The new value, as env:NAME or file:PATH
+        #[arg(value_name = "WHERE")]
+        value: String,
+        /// The secret's name
+        #[arg(long, value_name = "NAME", default_value = "secret", value_parser = name)]
+        secret: String,
+        /// How long the previous values are still accepted
+        #[arg(long, value_name = "DURATION", default_value = "24h")]
+        overlap: String,
+    },
+}
+
+/// The subcommands of `routes`.
+#[derive(Debug, Subcommand)]
+pub enum RoutesCommand {
+    /// List a tenant's routes
+    List(NamedTenant),
+    /// The subcommands that all objects have
+    #[command(flatten)]
+    Object(ObjectCommand),
+}
+
+/// Reads the settings at `path`, changes them, and writes them unless somebody else has changed them meanwhile.
+pub(super) fn update(
+    client: &ApiClient,
+    path: &str,
+    schema: &str,
+    change: &SettingsArgs,
+) -> Result<Value, AdminClientError> {
+    let mut current = client.send(Method::GET, path, None, &Value::Null)?;
+    let settings = change.apply(schema, current.body["settings"].take())?;
+    let (target, precondition) = (
+        format!("{path}{}", change.query()),
+        current.etag.map(|etag| (header::IF_MATCH, etag)),
+    );
+    Ok(client
+        .send(Method::PUT, &target, precondition, &settings)?
+        .body)
+}
+
+/// Creates the object at `path`, unless it exists.
+pub(super) fn create(
+    client: &ApiClient,
+    path: &str,
+    settings: &Value,
+) -> Result<Value, AdminClientError> {
+    let precondition = (header::IF_NONE_MATCH, HeaderValue::from_static("*"));
+    Ok(client
+        .send(Method::PUT, path, Some(precondition), settings)?
+        .body)
+}
+
+impl ObjectKind {
+    pub(super) fn list(
+        self,
+        client: &ApiClient,
+        tenant: &str,
+        out: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let body = client.get(&format!("tenants/{tenant}/{}s", self.noun))?;
+        let columns = [
+            ("NAME", "/name"),
+            self.columns[0],
+            self.columns[1],
+            self.columns[2],
+        ];
+        client.print(&body, out, |out| {
+            print::list(&body, self.noun, columns, out)
+        })
+    }
+}
+
+impl ApiCommand for (&ObjectCommand, ObjectKind) {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        let (command, ObjectKind { noun, schema, .. }) = *self;
+        let (NamedObject { object, api }, is_dry_run) = match command {
+            ObjectCommand::Show(named) | ObjectCommand::Delete(named) => (named, false),
+            ObjectCommand::Create(change) | ObjectCommand::Update(change) => {
+                (&change.named, change.settings.dry_run)
+            }
+        };
+        let (client, path) = (api.connect()?, object.path(&format!("{noun}s")));
+        let (body, verb) = match command {
+            ObjectCommand::Show(_) => (client.get(&path)?, None),
+            ObjectCommand::Create(ObjectChange { settings, .. }) => {
+                let target = format!("{path}{}", settings.query());
+                (
+                    create(&client, &target, &settings.apply(schema, json!({}))?)?,
+                    Some("created"),
+                )
+            }
+            ObjectCommand::Update(change) => (
+                update(&client, &path, schema, &change.settings)?,
+                Some("updated"),
+            ),
+            ObjectCommand::Delete(_) => (
+                client.call(Method::DELETE, &path, &Value::Null)?,
+                Some("deleted"),
+            ),
+        };
+        client.print(&body, out, |out| {
+            match verb {
+                Some(verb) if is_dry_run => writeln!(out, "would have {verb} the {noun} {object}")?,
+                Some(verb) => writeln!(out, "{verb} the {noun} {object}")?,
+                None => print::fields("", &body["settings"], out)?,
+            }
+            if let Some(url) = body.get("url") {
+                writeln!(out, "give the provider this URL: {}", print::text(url))?;
+            }
+            print::warnings(&body, err)
+        })
+    }
+}
+
+impl ApiCommand for SourcesCommand {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        match self {
+            Self::List(named) => SOURCES.list(&named.api.connect()?, &named.tenant, out),
+            Self::Object(command) => (command, SOURCES).call(out, err),
+            Self::Rotate {
+                named,
+                value,
+                secret,
+                overlap,
+            } => {
+                let (client, value) = (
+                    named.api.connect()?,
+                    read_secret(value).map_err(AdminClientError::Absent)?,
+                );
+                let path = format!("{}/secrets/{secret}", named.object.path("sources"));
+                let body = client.call(
+                    Method::PUT,
+                    &path,
+                    &json!({ "value": value, "overlap": overlap }),
+                )?;
+                client.print(&body, out, |out| {
+                    print::fields("secrets.", &body["settings"]["secrets"], out)?;
+                    print::warnings(&body, err)
+                })
+            }
+        }
+    }
+}
+
+impl ApiCommand for RoutesCommand {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        match self {
+            Self::List(named) => ROUTES.list(&named.api.connect()?, &named.tenant, out),
+            Self::Object(command) => (command, ROUTES).call(out, err),
+        }
+    }
+}

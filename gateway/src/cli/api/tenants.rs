@@ -1,0 +1,127 @@
+//! `hookgate tenants`: creates, lists, pauses and deletes tenants, and sets their limits.
+
+use std::io::Write;
+
+use clap::Subcommand;
+use http::{HeaderValue, Method, header};
+use serde_json::{Value, json};
+
+use super::objects::{NamedTenant, create, update};
+use super::settings::SettingsArgs;
+use super::{ApiArgs, ApiCommand, print};
+use crate::cli::admin_client::AdminClientError;
+
+/// The subcommands of `tenants`.
+#[derive(Debug, Subcommand)]
+pub enum TenantsCommand {
+    /// List the tenants of the management API and of the configuration file
+    List(ApiArgs),
+    /// Print a tenant's state
+    Show(NamedTenant),
+    /// Create a tenant
+    Create(NamedTenant),
+    /// Keep accepting a tenant's events, but stop delivering them
+    Pause(NamedTenant),
+    /// Respond to a tenant's deliveries with 404, stop delivering its events, and reject its tokens
+    Disable(NamedTenant),
+    /// Make a paused or disabled tenant active again
+    Resume(NamedTenant),
+    /// Delete a tenant with its settings, secrets, tokens, events and history. This cannot be undone
+    Delete {
+        #[command(flatten)]
+        named: NamedTenant,
+        /// Confirm the deletion
+        #[arg(long, required = true)]
+        yes: bool,
+    },
+    /// Print a tenant's own limits, or change them
+    Limits {
+        #[command(flatten)]
+        named: NamedTenant,
+        #[command(flatten)]
+        settings: SettingsArgs,
+    },
+}
+
+fn set_state(
+    named: &NamedTenant,
+    state: &str,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let (client, path) = (named.api.connect()?, format!("tenants/{}", named.tenant));
+    // A misspelled name must not create a tenant.
+    client.get(&path)?;
+    let exists = (header::IF_MATCH, HeaderValue::from_static("*"));
+    let body = client
+        .send(Method::PUT, &path, Some(exists), &json!({ "state": state }))?
+        .body;
+    client.print(&body, out, |out| print_state(&body, out))
+}
+
+fn print_state(tenant: &Value, out: &mut dyn Write) -> std::io::Result<()> {
+    writeln!(
+        out,
+        "{}  {}",
+        print::text(&tenant["name"]),
+        print::text(&tenant["state"])
+    )
+}
+
+impl ApiCommand for TenantsCommand {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        let locate = |named: &NamedTenant| {
+            named
+                .api
+                .connect()
+                .map(|client| (client, format!("tenants/{}", named.tenant)))
+        };
+        match self {
+            Self::List(api) => {
+                let client = api.connect()?;
+                let body = client.list("tenants", None)?;
+                let columns = [
+                    ("NAME", "/name"),
+                    ("STATE", "/state"),
+                    ("MANAGED BY", "/managed_by"),
+                    ("UPDATED", "/updated_at"),
+                ];
+                client.print(&body, out, |out| print::list(&body, "tenant", columns, out))
+            }
+            Self::Show(named) => {
+                let (client, path) = locate(named)?;
+                let body = client.get(&path)?;
+                client.print(&body, out, |out| print::fields("", &body, out))
+            }
+            Self::Create(named) => {
+                let (client, path) = locate(named)?;
+                let body = create(&client, &path, &json!({}))?;
+                client.print(&body, out, |out| print_state(&body, out))
+            }
+            Self::Pause(named) => set_state(named, "paused", out),
+            Self::Disable(named) => set_state(named, "disabled", out),
+            Self::Resume(named) => set_state(named, "active", out),
+            Self::Delete { named, .. } => {
+                let (client, path) = locate(named)?;
+                let body = client.call(Method::DELETE, &path, &Value::Null)?;
+                client.print(&body, out, |out| print_state(&body, out))
+            }
+            Self::Limits { named, settings } => {
+                let (client, path) = locate(named)?;
+                let body = match settings.is_empty() {
+                    true => client.get(&format!("{path}/limits"))?,
+                    false => update(&client, &format!("{path}/limits"), "Limits", settings)?,
+                };
+                client.print(&body, out, |out| {
+                    print::fields("", &body["settings"], out)?;
+                    let verb = if settings.dry_run {
+                        "would come"
+                    } else {
+                        "come"
+                    };
+                    writeln!(out, "any other limits {verb} from [limits]")?;
+                    print::warnings(&body, err)
+                })
+            }
+        }
+    }
+}
