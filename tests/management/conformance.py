@@ -1,14 +1,17 @@
 """Sends requests that Schemathesis generates from the gateway's OpenAPI document, and checks every response against it.
 
-Usage: ADMIN_TOKEN=TOKEN conformance.py GATEWAY_URL [SEED]
+Usage: ADMIN_TOKEN=TOKEN conformance.py GATEWAY_URL APPLICATION_URL [SEED]
 
-Only the management API is called. No event is posted, so the gateway never calls a generated destination URL.
+The gateway needs a history. It accepts no event, and each operation starts with a new destination at APPLICATION_URL, so it
+never calls a generated URL.
 Hypothesis writes caches to the current directory.
 """
 
+import json
 import os
 import random
 import sys
+import time
 from collections import Counter
 from typing import Any
 
@@ -44,6 +47,8 @@ TENANT = "/api/v1/tenants/{tenant}"
 SOURCE = TENANT + "/sources/{name}"
 DESTINATION = TENANT + "/destinations/{name}"
 ROUTE = TENANT + "/routes/{name}"
+REPLAYS = TENANT + "/replays"
+PLUGIN = "/api/v1/plugins/{plugin}"
 TOKENS = "/api/v1/tokens"
 
 # The name of the provider, and of the source, destination and route that exist beforehand.
@@ -52,13 +57,20 @@ NAME = "github"
 # A body that the gateway accepts, for each path that takes one.
 ACCEPTED_BODIES: dict[str, dict[str, Any]] = {
     TENANT: {},
-    DESTINATION: {"url": "https://application.invalid/"},
+    DESTINATION: {"url": sys.argv[2], "allow_private": True},
     ROUTE: {"to": [NAME]},
     SOURCE: {"plugin": NAME, "secrets": {"secret": ["the secret of the GitHub webhook"]}},
     SOURCE + "/secrets/{secret}": {"value": "the next secret of the webhook", "overlap": "1h"},
     TENANT + "/limits": {},
+    TENANT + "/parked": {"action": "retry", "filter": {}},
+    REPLAYS: {"filter": {}},
+    PLUGIN + "/rollback": {},
     TOKENS: {"name": "auditor", "role": "viewer"},
 }
+
+
+def preset(version: int) -> dict[str, Any]:
+    return {"v": 1, "name": "shop", "version": str(version), "of": "hmac", "options": {"header": "X-Signature"}}
 
 
 class ConformanceTest:
@@ -73,7 +85,7 @@ class ConformanceTest:
         self.session.trust_env = False
         self.session.headers["Authorization"] = f"Bearer {os.environ['ADMIN_TOKEN']}"
         self.tenants = 0
-        self.existing = {"name": NAME, "secret": "secret"}
+        self.existing = {"name": NAME, "secret": "secret", "plugin": "shop"}
         self.statuses: dict[str, Counter[int]] = {}
         self.failures: dict[tuple[str, str], str] = {}
 
@@ -91,9 +103,25 @@ class ConformanceTest:
         for path in (TENANT, DESTINATION, ROUTE, SOURCE):
             self.request("PUT", path, ACCEPTED_BODIES[path])
         self.existing["id"] = self.request("POST", TOKENS, ACCEPTED_BODIES[TOKENS])["token"]["id"]
+        if "{replay}" in operation.path:
+            self.existing["replay"] = self.request("POST", REPLAYS, ACCEPTED_BODIES[REPLAYS])["id"]
+        if "{plugin}" in operation.path:
+            for version in (1, 2):
+                self.request("PUT", PLUGIN, preset(version))
+        if "{delivery}" in operation.path:
+            self.existing["delivery"] = self.rejected_delivery()
         # A destination cannot be deleted while a route names it, so most tenants of that operation have no route.
         if operation.label == f"DELETE {DESTINATION}" and self.random.random() < 0.8:
             self.request("DELETE", ROUTE)
+
+    def rejected_delivery(self) -> str:
+        """Posts a request without a signature, and returns its id when the history has it."""
+        self.session.post(self.request("GET", SOURCE)["url"], timeout=TIMEOUT_SECONDS, headers={"Authorization": None})
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while not (rejections := self.request("GET", TENANT + "/rejections")["items"]):
+            assert time.monotonic() < deadline, "the rejection was not recorded"
+            time.sleep(0.05)
+        return str(rejections[0]["delivery"])
 
     def steer(self, case: Case) -> None:
         """Changes most requests so that they reach the handler. Generated names, cursors and ETags almost never match."""
@@ -113,7 +141,10 @@ class ConformanceTest:
         if "tenant" in case.query and self.random.random() < 0.8:
             case.query["tenant"] = self.existing["tenant"]
         # A body with many generated fields is almost always rejected, so add only a few of them to an accepted body.
-        if isinstance(case.body, dict) and self.random.random() < 0.7:
+        if case.path == PLUGIN:
+            if case.method == "PUT" and self.random.random() < 0.5:
+                case.body = json.dumps(preset(self.random.randint(1, 20))).encode()
+        elif isinstance(case.body, dict) and self.random.random() < 0.7:
             names = self.random.sample(sorted(case.body), min(len(case.body), self.random.randint(0, 2)))
             case.body = ACCEPTED_BODIES[case.path] | {name: case.body[name] for name in names}
 
@@ -170,7 +201,7 @@ class ConformanceTest:
 
 
 def main() -> None:
-    test = ConformanceTest(sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else DEFAULT_SEED)
+    test = ConformanceTest(sys.argv[1], int(sys.argv[3]) if len(sys.argv) > 3 else DEFAULT_SEED)
     schema = schemathesis.openapi.from_dict(test.request("GET", "/api/v1/openapi.json"))
     # Otherwise many of the invalid requests would only lack the token.
     schema.config.generation.update(with_security_parameters=False)

@@ -335,6 +335,23 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
     assert!(output.status.success(), "{output:?}");
     until("the event arrives", async || shell.application.calls() > 0).await;
     shell.assert_one_event_from("globex/github");
+
+    let function = script.lines().next().expect("the function `api`");
+    let operations = blocks(
+        include_str!("../../../docs/guides/tenant-operations.md"),
+        "sh",
+    );
+    shell.write(
+        "operate.sh",
+        &format!("{function}\n{}", operations.concat()),
+    );
+    let mut command = shell.command("bash -eu operate.sh");
+    let output = command
+        .env("NO_PROXY", "*")
+        .output()
+        .await
+        .expect("bash runs");
+    assert!(output.status.success(), "{output:?}");
     shell.stop().await;
 }
 

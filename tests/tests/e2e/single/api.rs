@@ -1,7 +1,10 @@
 //! Tests tenants that the management API defines, in the real program. This file contains the shared setup.
 
+mod commands;
 mod configuration;
 mod fleet;
+mod operations;
+mod plugins;
 mod schema;
 mod states;
 
@@ -26,6 +29,19 @@ fn site_with(sections: &str) -> Site {
     site
 }
 
+/// Returns the keys that put the control store in PostgreSQL.
+fn shared(url: &str) -> String {
+    format!("database = 'main'\n[databases.main]\nurl = '{url}'\n")
+}
+
+/// Returns the sections that send all events to the global destination `archive`.
+fn global(application: &Application) -> String {
+    format!(
+        "[destinations.archive]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['archive']\n",
+        application.url
+    )
+}
+
 /// A client with the admin token.
 #[derive(Clone, Copy)]
 struct Client(SocketAddr);
@@ -37,12 +53,18 @@ impl Client {
 
     /// Sends a request such as `GET tenants`, expects a status, and returns the body.
     async fn expect(self, line: &str, body: Value, status: u16) -> Value {
+        self.send(ADMIN, line, body.to_string().into(), status)
+            .await
+    }
+
+    /// Like [`Self::expect`], with any token and any body.
+    async fn send(self, token: &str, line: &str, body: Vec<u8>, status: u16) -> Value {
         let (method, path) = line.split_once(' ').unwrap();
         let request = Signed {
             method: method.into(),
             target: format!("/api/v1/{path}"),
-            headers: vec![("authorization".into(), format!("Bearer {ADMIN}"))],
-            body: body.to_string().into(),
+            headers: vec![("authorization".into(), format!("Bearer {token}"))],
+            body: body.into(),
         };
         let answer = Connection::to(self.0).deliver(&request).await.unwrap();
         let body = serde_json::from_slice(&answer.body).unwrap_or_default();

@@ -5,10 +5,6 @@ use hookgate_tests::worker::Worker;
 
 use super::*;
 
-fn shared(url: &str) -> String {
-    format!("database = 'main'\n[databases.main]\nurl = '{url}'\n")
-}
-
 /// Creates tenants at one of two gateways, and sends an event to both as soon as the last `PUT` has returned.
 async fn events_follow_their_sources_at_once(rounds: usize) {
     let (application, database) = (

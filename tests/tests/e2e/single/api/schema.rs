@@ -59,7 +59,14 @@ async fn a_generated_client_onboards_a_tenant_whose_events_are_delivered() {
 
 #[tokio::test]
 async fn generated_requests_get_no_server_error_and_no_response_outside_the_schema() {
-    let site = site_with("");
+    let (application, site) = (Application::start().await, site_with("[history]\n"));
     let gateway = site.serve().await;
-    run_script(&site, &gateway, "conformance.py", &[]).await;
+    site.finds("", &[]).await;
+    run_script(
+        &site,
+        &gateway,
+        "conformance.py",
+        &[application.url.as_str()],
+    )
+    .await;
 }

@@ -2,13 +2,6 @@
 
 use super::*;
 
-fn global(application: &Application) -> String {
-    format!(
-        "[destinations.archive]\nurl = '{}'\nallow_private = true\n[[routes]]\nto = ['archive']\n",
-        application.url
-    )
-}
-
 #[tokio::test]
 async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() {
     let (own, other, archive) = (
@@ -109,4 +102,30 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
     application.receives(&["other a1"]).await;
     archive.receives(&["other a1"]).await;
     assert!(!site.run("parked list", 0).await.contains("acme"));
+}
+
+#[tokio::test]
+async fn the_time_of_a_pause_does_not_count_for_max_age() {
+    let (application, max_age) = (
+        Application::start().await,
+        std::time::Duration::from_secs(20),
+    );
+    let mut site = site_with("");
+    site.head += "max_age = '20s'\n";
+    site.configure(API);
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    application.mock.refuse("/acme/orders a1", 503);
+    client.onboard("acme", &application).await;
+    send(&gateway, "acme", "a1").await;
+    dequeued(&gateway).await;
+    client.set_state("acme", "paused").await;
+    tokio::time::sleep(max_age).await;
+
+    let failures = || site.log().matches("an attempt failed").count();
+    let before = failures();
+    client.set_state("acme", "active").await;
+    until("another attempt fails", async || failures() > before).await;
+    application.mock.heal();
+    application.receives(&["acme a1"]).await;
 }

@@ -1,0 +1,131 @@
+//! Tests the commands that call the management API.
+
+use super::*;
+
+/// Commands, each with its exit code and a part of its output.
+const COMMANDS: &str = r#"
+    1 | tenants pause acme | there is no such tenant
+    0 | tenants create acme | acme  active
+    1 | tenants create acme | already exists
+    1 | routes create acme/all to=app | error: to
+    0 | destinations create acme/app url=URL allow_private=true | created the destination acme/app
+    0 | routes create acme/all to=app --dry-run | would have created
+    0 | routes create acme/all to=app | created the route
+    1 | sources create acme/orders plugin=githb | hint: did you mean `github`?
+    0 | sources create acme/orders --file orders.json secrets.secret=env:SECRET | /in/acme/orders
+    0 | sources update acme/orders keep_signature=true | updated the source
+    0 | sources rotate acme/orders file:next.key | (secret until
+    0 | sources show acme/orders | options.header = X-Orders-Signature
+    0 | sources list acme | 1 source
+    0 | routes list acme | all   -       -     app
+    0 | destinations list acme | URL
+    1 | destinations delete acme/app | the route `all` uses this destination
+    0 | destinations test acme/app | ok: 20
+    0 | destinations pause acme/app | acme/app  paused
+    0 | destinations resume acme/app --json | "paused": false
+    0 | tenants limits acme rate=600/m burst=10 | burst = 10
+    0 | tenants limits acme burst= | rate = 600/m
+    0 | tenants pause acme | acme  paused
+    0 | tenants resume acme | acme  active
+    2 | tenants delete acme | --yes"#;
+
+/// Starts a gateway whose API has a fixed port, which the commands find in the file. It uses TLS.
+async fn start() -> (Site, Gateway) {
+    let (site, made) = (
+        site_with(""),
+        rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(),
+    );
+    site.write("api.pem", &made.cert.pem());
+    site.write("api.key", &made.signing_key.serialize_pem());
+    site.write("admin.key", &format!("\u{feff}{ADMIN}\r\n"));
+    let api = API.replace(":0'", &format!(":{}'", world::port()));
+    site.configure(&format!(
+        "{api}tls_certificate = 'api.pem'\ntls_key = 'api.key'\n"
+    ));
+    let gateway = site.serve().await;
+    (site, gateway)
+}
+
+#[tokio::test]
+async fn commands_onboard_change_and_delete_a_tenant() {
+    let (application, (site, gateway)) = (Application::start().await, start().await);
+    site.write("next.key", "the next secret of the provider\r\n");
+    site.write(
+        "orders.json",
+        &format!("\u{feff}{:#}", orders()).replace('\n', "\r\n"),
+    );
+    for line in COMMANDS.trim().replace("URL", &application.url).lines() {
+        let fields: Vec<_> = line.split(" | ").map(str::trim).collect();
+        let (code, command, expected) = (fields[0].parse().unwrap(), fields[1], fields[2]);
+        let printed = site.run(command, code).await;
+        assert_contains(&printed, expected);
+        assert!(!printed.contains("secret of the provider"), "{printed}");
+    }
+    assert_eq!(
+        site.json("tenants limits acme").await["settings"],
+        json!({ "rate": "600/m" })
+    );
+    assert_eq!(site.json("tenants list").await["items"][0]["name"], "acme");
+    for (secret, id) in [(SECRET, "a1"), ("the next secret of the provider", "a2")] {
+        assert_eq!(status(&gateway, "acme/orders", secret, id).await, 202);
+    }
+    until("the test and the events arrive", async || {
+        application.mock.calls() == 3
+    })
+    .await;
+    assert_contains(
+        &site.run("tenants delete acme --yes", 0).await,
+        "acme  deleting",
+    );
+}
+
+#[tokio::test]
+async fn another_address_gets_only_the_token_that_is_given_for_it() {
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let api = format!("--api http://{}/api/v1/", gateway.api.unwrap());
+    assert_contains(
+        &site.run("tenants list", 1).await,
+        "no [api] section with a fixed port",
+    );
+    assert_contains(
+        &site.run(&format!("tenants list {api}"), 1).await,
+        "the API needs a token",
+    );
+    assert!(
+        !site
+            .run(&format!("tenants list {api} --token {ADMIN}"), 1)
+            .await
+            .contains(ADMIN)
+    );
+
+    let admin = format!("{api} --token file:admin.key");
+    site.run(&format!("tenants create acme {admin}"), 0).await;
+    let created = site
+        .json(&format!(
+            "tokens create portal --tenant acme --expires-in 1h {admin}"
+        ))
+        .await;
+    site.write("tenant.key", created["secret"].as_str().unwrap());
+    let tenant = format!("{api} --token file:tenant.key");
+    assert_contains(
+        &site.run(&format!("tenants show acme {tenant}"), 0).await,
+        "state = active",
+    );
+    assert_contains(
+        &site.run(&format!("tokens list {tenant}"), 1).await,
+        "may not do this",
+    );
+    let id = created["token"]["id"].as_str().unwrap();
+    assert_contains(
+        &site
+            .run(&format!("tokens list --tenant acme {admin}"), 0)
+            .await,
+        id,
+    );
+    site.run(&format!("tokens revoke {id} {admin}"), 0).await;
+    assert_contains(
+        &site.run(&format!("tenants show acme {tenant}"), 1).await,
+        "revoked",
+    );
+}
