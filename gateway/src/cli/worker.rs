@@ -221,22 +221,25 @@ pub(super) fn destinations(
         DestinationsCommand::Test(arguments) => ("test", arguments),
     };
     let NamedDestination { name, file } = named;
-    if api::destinations::needs_api(name, options, &file.config) {
-        let result = api::destinations::run(action, name, options, &file.config, out);
-        return admin_client::exit_code(result, err);
+    if !api::destinations::is_requested(name, options) {
+        // A worker on this machine knows the API's destinations too, and needs no token of the API.
+        let result = match command {
+            DestinationsCommand::Test(_) => file
+                .plan()
+                .and_then(|plan| commands::test_destination(&plan, name, out)),
+            _ => commands::set_paused(
+                file,
+                name,
+                matches!(command, DestinationsCommand::Pause(_)),
+                out,
+            ),
+        };
+        if result.is_ok() || !api::destinations::may_be_in_api(name, &file.config) {
+            return exit_code(result, err);
+        }
     }
-    let result = match command {
-        DestinationsCommand::Test(_) => file
-            .plan()
-            .and_then(|plan| commands::test_destination(&plan, name, out)),
-        _ => commands::set_paused(
-            file,
-            name,
-            matches!(command, DestinationsCommand::Pause(_)),
-            out,
-        ),
-    };
-    exit_code(result, err)
+    let result = api::destinations::run(action, name, options, &file.config, out);
+    admin_client::exit_code(result, err)
 }
 
 pub(super) fn migrate(command: &MigrateCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {

@@ -11,6 +11,8 @@ use hookgate_plugin_host::{Plugin as _, Sandbox, WasmPlugin, crypto};
 
 use super::registry::{FileDigest, LoadError, MAX_PRESETS, PinnedDigests, held_to};
 
+const UNCHANGED: &str = "hint: send the file unchanged, as `curl --upload-file` does";
+
 /// One uploaded file.
 pub struct Upload {
     /// The file's SHA-256.
@@ -35,13 +37,16 @@ impl Upload {
                     .into(),
             )
         } else if bytes.is_empty() || bytes.len() as u64 > MAX_PRESET {
-            return Err(
-                "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n\
-                        hint: send the file unchanged, as `curl --upload-file` does"
-                    .into(),
-            );
+            return Err(format!(
+                "the body is neither a WebAssembly component nor a preset of at most 1 MiB\n{UNCHANGED}"
+            ));
         } else {
-            let preset = Preset::parse(bytes).map_err(|error| error.to_string())?;
+            let preset = Preset::parse(bytes).map_err(|error| match error {
+                PresetError::Encoding(_) => format!(
+                    "the body is not a WebAssembly component, and as a preset, {error}\n{UNCHANGED}"
+                ),
+                error => error.to_string(),
+            })?;
             UploadContent::Preset(preset, Mutex::default())
         };
         Ok(Self {

@@ -148,6 +148,8 @@ impl ApiOptions {
 /// Describes an error response, with each of its fields and hints.
 fn describe(problem: &Value) -> Option<String> {
     let line = |field: Option<&str>, message: &Value, hint: &Value| {
+        // The user has not set the preconditions.
+        let field = field.filter(|field| !field.starts_with("If-"));
         let field = field.map(|field| format!("{field}: ")).unwrap_or_default();
         let hint = hint.as_str().map(|hint| format!("\nhint: {hint}"));
         Some(format!(

@@ -10,11 +10,15 @@ use super::objects::DESTINATIONS;
 use super::{ApiOptions, ObjectName, print};
 use crate::cli::admin_client::{AdminClientError, running_config};
 
-/// Returns whether a command for the destination `name` must call the API, because the user has asked for that or because
-/// only the API can know the name.
-pub(in crate::cli) fn needs_api(name: &str, options: &ApiOptions, config: &Path) -> bool {
-    let is_unknown = || {
-        running_config(config).is_ok_and(|(loaded, _)| {
+/// Returns whether the user has asked for the API, in a command for the destination `name`.
+pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions) -> bool {
+    options.is_explicit() || (name.contains('/') && options.url().is_some())
+}
+
+/// Returns whether the file lacks the destination `name`, but has the address and a token of an API that may have it.
+pub(in crate::cli) fn may_be_in_api(name: &str, config: &Path) -> bool {
+    name.contains('/')
+        && running_config(config).is_ok_and(|(loaded, _)| {
             let (api, names) = (
                 loaded.settings.api.as_ref(),
                 loaded.settings.worker.sections.destination_names(),
@@ -22,8 +26,6 @@ pub(in crate::cli) fn needs_api(name: &str, options: &ApiOptions, config: &Path)
             api.is_some_and(|api| api.listen.port() != 0 && api.admin_token().is_some())
                 && names.iter().all(|known| known != name)
         })
-    };
-    options.is_explicit() || (name.contains('/') && (options.url().is_some() || is_unknown()))
 }
 
 pub(in crate::cli) fn list(

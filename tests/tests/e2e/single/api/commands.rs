@@ -6,7 +6,7 @@ use super::*;
 const COMMANDS: &str = r#"
     1 | tenants pause acme | there is no such tenant
     0 | tenants create acme | acme  active
-    1 | tenants create acme | already exists
+    1 | tenants create acme | error: the object already exists
     1 | routes create acme/all to=app | error: to
     0 | destinations create acme/app url=URL allow_private=true | created the destination acme/app
     0 | routes create acme/all to=app --dry-run | would have created
