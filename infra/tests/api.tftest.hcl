@@ -104,7 +104,7 @@ run "gateways_and_workers_share_one_configuration" {
   }
 
   assert {
-    condition     = output.api_url == "https://${output.api_load_balancer.dns_name}/api/v1" && length([for name in keys(output.alarm_names) : name if strcontains(name, "control")]) == 7
+    condition     = output.api_url == "https://${output.api_load_balancer.dns_name}/api/v1" && length([for name in keys(output.alarm_names) : name if strcontains(name, "control")]) == 8
     error_message = jsonencode([output.api_url, output.alarm_names])
   }
 }

@@ -232,6 +232,14 @@ locals {
       expression = "stale"
       metrics    = { stale = [var.metrics_namespace, "hookgate_control_snapshot_stale", "Maximum", local.service] }
     }
+    control-plugins-failed = {
+      what       = "A gateway cannot load an uploaded plugin. Its sources use the previous version, or respond with 503."
+      above      = 0
+      minutes    = 3
+      missing    = "notBreaching"
+      expression = "plugins"
+      metrics    = { plugins = [var.metrics_namespace, "hookgate_control_plugins_failed", "Maximum", local.service] }
+    }
     control-tenants-deleting = {
       what       = "The data of deleted tenants has been waiting for removal for an hour."
       above      = 0

@@ -41,6 +41,7 @@ locals {
       "hookgate_control_snapshot_stale",
       "hookgate_control_tenants_unreadable",
       "hookgate_control_tenants_deleting",
+      "hookgate_control_plugins_failed",
     ]
   }
 
