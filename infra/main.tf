@@ -59,7 +59,8 @@ locals {
       for name in names : lookup(var.secret_arns, name, "arn:aws:secretsmanager:${local.region}:123456789012:secret:${var.name}/${name}-123456")
     ])))
   }
-  needed_by_worker = flatten(module.worker[*].needed_variables)
+  # `[*]` would wait for the whole module, so that an error in the gateways' configuration would hide these checks.
+  needed_by_worker = var.worker == null ? [] : module.worker[0].needed_variables
 }
 
 module "key" {
