@@ -18,7 +18,6 @@ import urllib.request
 from pathlib import Path
 
 import yaml
-
 from deployment import environment_of, scrape, until
 from stand_in import StandIn
 
@@ -36,9 +35,18 @@ class Destination(http.server.BaseHTTPRequestHandler):
         pass
 
 
+def terraform_variable(name):
+    return os.environ[f"TF_VAR_{name}"]
+
+
 def start(arguments, environment, health):
-    processes.append(subprocess.Popen([hookgate, *arguments], env=environment, stdout=subprocess.DEVNULL, stderr=log.open("a")))
-    until(f"{arguments} is healthy", lambda: subprocess.run([hookgate, *health], env=environment, capture_output=True).returncode == 0)
+    processes.append(
+        subprocess.Popen([hookgate, *arguments], env=environment, stdout=subprocess.DEVNULL, stderr=log.open("a"))
+    )
+    until(
+        f"{arguments} is healthy",
+        lambda: subprocess.run([hookgate, *health], env=environment, capture_output=True).returncode == 0,
+    )
 
 
 def request(method, url, body, headers):
@@ -53,16 +61,21 @@ def put(path, **settings):
 
 definition = aws.client("ecs").describe_task_definition(taskDefinition="api-worker")["taskDefinition"]
 container, collector = definition["containerDefinitions"]
-policy = aws.client("iam").get_role_policy(RoleName=definition["taskRoleArn"].split("/")[-1], PolicyName="worker")["PolicyDocument"]
+policy = aws.client("iam").get_role_policy(RoleName=definition["taskRoleArn"].split("/")[-1], PolicyName="worker")[
+    "PolicyDocument"
+]
 variables = {variable["name"]: variable["value"].replace('"/config-cache/', '"./') for variable in container["environment"]}
-api_port = json.loads(os.environ["TF_VAR_with_api"])["port"]
+api_port = json.loads(terraform_variable("with_api"))["port"]
 
 worker = environment_of(aws, aws.assume("api-worker", policy)) | variables
 worker |= {secret["name"]: aws.secret(secret["valueFrom"]) for secret in container["secrets"]}
 gateway_policy = json.loads(gateway_policy)
 gateway_policy["Statement"] += [statement for statement in policy["Statement"] if statement["Sid"].startswith("Parking")]
 gateway = environment_of(aws, aws.assume("api-gateway", gateway_policy)) | variables
-gateway |= {name: os.environ[name] for name in ["API_ADMIN_TOKEN", "API_ENCRYPTION_KEY", "HOOKGATE_HISTORY_CA_BUNDLE", "GITHUB_WEBHOOK_SECRET"]}
+gateway |= {
+    name: os.environ[name]
+    for name in ["API_ADMIN_TOKEN", "API_ENCRYPTION_KEY", "HOOKGATE_HISTORY_CA_BUNDLE", "GITHUB_WEBHOOK_SECRET"]
+}
 config = ["--config", "env:HOOKGATE_CONFIG"]
 
 destination = http.server.HTTPServer(("127.0.0.1", 0), Destination)
@@ -80,14 +93,23 @@ try:
     source = put("tenants/initech/sources/github", plugin="github", secrets={"secret": [secret]})
     assert source["url"] == "https://hooks.example.com/in/initech/github", source
     signature = hmac.new(secret.encode(), body, "sha256").hexdigest()
-    headers = {"Content-Type": "application/json", "X-GitHub-Event": "push", "X-GitHub-Delivery": "1", "X-Hub-Signature-256": f"sha256={signature}"}
-    request("POST", f"http://127.0.0.1:{os.environ['TF_VAR_port']}/in/initech/github", body, headers)
+    headers = {
+        "Content-Type": "application/json",
+        "X-GitHub-Event": "push",
+        "X-GitHub-Delivery": "1",
+        "X-Hub-Signature-256": f"sha256={signature}",
+    }
+    request("POST", f"http://127.0.0.1:{terraform_variable('port')}/in/initech/github", body, headers)
     until("the event is delivered", lambda: received == [body])
 
     job = yaml.safe_load(collector["environment"][0]["value"])["receivers"]["prometheus"]["config"]["scrape_configs"][0]
     (address,) = job["static_configs"][0]["targets"]
     # The backlog's gauges need not have a series while there is no backlog.
-    kept = {name for name in job["metric_relabel_configs"][0]["regex"].split("|") if not re.search("_backlog_(events|oldest)", name)}
+    kept = {
+        name
+        for name in job["metric_relabel_configs"][0]["regex"].split("|")
+        if not re.search("_backlog_(events|oldest)", name)
+    }
     until("the worker reports the collector's metrics", lambda: kept <= {name for name, _, _ in scrape(address)})
     until(
         "the worker counts its history under the gateway's names",
