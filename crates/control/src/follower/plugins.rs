@@ -1,5 +1,5 @@
 //! Loads the uploaded plugins, one at a time. Compiling can take a minute, so it runs on a thread of its own, and delays only
-//! the tenants that begin to use the plugin.
+//! the changes to the sources that use the plugin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -40,8 +40,10 @@ pub(super) struct Replica {
     plugins: PluginReplica,
     /// The tenants that have named each plugin since the start.
     users: HashMap<String, HashSet<String>>,
-    /// The tenants whose changes wait until one of their plugins has been loaded.
-    deferred: HashSet<String>,
+    /// The rows that the host has, of the tenants that have changed since.
+    replaced: HashMap<String, Option<TenantRow>>,
+    /// The settings that the host has, of the tenants with a source whose change waits for its plugin.
+    deferred: HashMap<String, TenantDocument>,
     /// The times at which tenants must be built again, because a secret expires.
     expiries: BTreeSet<(u64, String)>,
     /// The tenants that cannot be decrypted, with the reason. The host keeps running their previous settings.
@@ -70,7 +72,8 @@ impl Replica {
         let mut replica = Self {
             plugins: PluginReplica::new(Arc::clone(&host), path),
             users: HashMap::new(),
-            deferred: HashSet::new(),
+            replaced: HashMap::new(),
+            deferred: HashMap::new(),
             settings,
             host,
             clock,
@@ -144,8 +147,8 @@ impl Replica {
         // A change to the plugins can also end a wait without loading anything, such as a rollback during a compilation.
         self.pending.extend(
             self.deferred
-                .iter()
-                .filter(|_| !self.plugins.is_busy())
+                .keys()
+                .filter(|name| !self.plugins.is_busy() && !self.unreadable.contains_key(*name))
                 .cloned(),
         );
         self.error.is_none()
@@ -235,6 +238,7 @@ impl Replica {
         if needs_snapshot(&self.settings) {
             self.snapshot.unsaved.insert(name.to_owned());
         }
+        self.replaced.entry(name.to_owned()).or_insert(before);
         self.rows.extend(row.map(|row| (name.to_owned(), row)));
     }
 
@@ -256,7 +260,10 @@ impl Replica {
                 if self.pending.remove(name) {
                     self.apply(name);
                 }
-                (!self.deferred.contains(name)).then(|| !self.unreadable.contains_key(name))
+                match self.unreadable.contains_key(name) {
+                    true => Some(false),
+                    false => (!self.deferred.contains_key(name)).then_some(true),
+                }
             }
             Awaited::Plugin(name) => {
                 (!self.plugins.is_loading(name)).then(|| !self.plugins.has_failed(name))
@@ -268,7 +275,6 @@ impl Replica {
     fn apply(&mut self, name: &str) {
         self.unreadable.remove(name);
         self.shadowed.remove(name);
-        let was_deferred = self.deferred.remove(name);
         let mut row = self.rows.get(name);
         // A deleted tenant stays known, so that its remaining events do not follow the routes of the file's tenant.
         if self.settings.file_tenants.contains_key(name)
@@ -283,19 +289,20 @@ impl Replica {
             }
             None => TenantDocument::default(),
         };
-        let mut must_wait = false;
         for plugin in document.plugins() {
-            let is_new = self
-                .users
-                .entry(plugin.to_owned())
-                .or_default()
-                .insert(name.to_owned());
-            must_wait |= (is_new || was_deferred) && self.plugins.is_loading(plugin);
+            let users = self.users.entry(plugin.to_owned()).or_default();
+            users.insert(name.to_owned());
         }
-        // A tenant that already runs with a plugin keeps its version for now, and a pause must not wait.
-        if must_wait && row.is_some_and(|row| row.state == TenantState::Active) {
-            self.deferred.insert(name.to_owned());
-            return;
+        let (deferred, replaced) = (self.deferred.remove(name), self.replaced.remove(name));
+        let is_loading = |plugin: &str| self.plugins.is_loading(plugin);
+        // A new or changed source may need the version that is being loaded.
+        if document.plugins().any(is_loading) {
+            let decrypt = |row: TenantRow| row.decrypt(&self.settings.keys).ok();
+            let running =
+                deferred.or_else(|| Some(replaced?.and_then(decrypt).unwrap_or_default()));
+            if running.is_some_and(|running| document.defer_sources(running, is_loading)) {
+                self.deferred.insert(name.to_owned(), document.clone());
+            }
         }
         let expiry = document.prune_secrets(self.clock.wall_ms());
         self.expiries

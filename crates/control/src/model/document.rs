@@ -120,6 +120,31 @@ impl TenantDocument {
         sources.filter_map(|source| source.plugin.as_deref())
     }
 
+    /// Reverts the sources whose plugin is being loaded to those of `running`, except for the values of their secrets.
+    /// Returns whether that has changed anything.
+    pub(crate) fn defer_sources(
+        &mut self,
+        mut running: Self,
+        is_loading: impl Fn(&str) -> bool,
+    ) -> bool {
+        let mut has_deferred = false;
+        self.sources.retain(|name, source| {
+            if !source.plugin.as_deref().is_some_and(&is_loading) {
+                return true;
+            }
+            let Some(mut previous) = running.sources.remove(name) else {
+                has_deferred = true;
+                return false;
+            };
+            previous.take_secrets(source);
+            has_deferred |= previous != *source;
+            *source = previous;
+            true
+        });
+        self.secrets.0.append(&mut running.secrets.0);
+        has_deferred
+    }
+
     fn all_secrets(&mut self) -> impl Iterator<Item = &mut Secret> {
         let of_sources = self
             .sources

@@ -78,7 +78,7 @@ contract! {
         assert_eq!(site.store().execute("SELECT part FROM {plugin_parts}").len(), 10);
     }
 
-    fn compiling_delays_only_the_tenants_that_begin_to_use_the_plugin(site) {
+    fn a_new_source_waits_for_its_plugin(site) {
         let (writer, reader) = (site.start(), site.start_with("reader", &[KEY]));
         let compiling = reader.host.compiler.lock().unwrap();
         writer.upload("github", "slow", 201);
@@ -94,12 +94,40 @@ contract! {
         drop(compiling);
         assert!(reader.runtime.block_on(request).unwrap());
         assert_eq!(reader.host.tenants.lock().unwrap()["acme"].plugins["github"], "slow");
+    }
 
-        let _compiling = reader.host.compiler.lock().unwrap();
-        writer.upload("github", "slower", 200);
+    fn compiling_delays_only_the_settings_of_the_plugins_sources(site) {
+        let writer = site.start().with_source();
+        writer.upload("github", "old", 201);
+        let reader = site.start_with("reader", &[KEY]);
+        let running = || {
+            reader.refresh("other");
+            reader.host.tenants.lock().unwrap()["acme"].clone()
+        };
+        let compiling = reader.host.compiler.lock().unwrap();
+        writer.upload("github", "new", 200);
         writer.admin("PUT tenants/acme/sources/gh", &source("b"), 200);
-        let changed = reader.applied("acme").unwrap();
-        assert_eq!((&*changed.secrets[0], &*changed.plugins["github"]), ("b", "slow"));
+        assert!(reader.refresh("acme"));
+        assert_eq!((&*running().secrets[0], &*running().plugins["github"]), ("b", "old"));
+
+        let mut changed = source("c");
+        changed["options"] = json!({ "only_in_the_new_version": "1" });
+        writer.admin("PUT tenants/acme/sources/gh", &changed, 200);
+        writer.admin("PUT tenants/acme/sources/added", &source("d"), 201);
+        assert!(running().section["sources"]["gh"].get("options").is_none());
+        writer.admin("PUT tenants/acme/sources/x", &json!({ "plugin": "x" }), 201);
+        writer.admin("PUT tenants/acme/routes/none", &json!({ "to": [] }), 201);
+        writer.admin("PUT tenants/acme", &json!({ "state": "paused" }), 200);
+        let Applied { state, section, secrets, .. } = running();
+        assert_eq!((state, secrets), (TenantState::Paused, vec!["c".into()]));
+        assert_eq!(section["sources"].as_table().unwrap().keys().collect::<Vec<_>>(), ["gh", "x"]);
+        assert!(section["sources"]["gh"].get("options").is_none());
+        assert_eq!(section["routes"].as_array().unwrap().len(), 1);
+
+        drop(compiling);
+        let Applied { section, secrets, plugins, .. } = reader.applied("acme").unwrap();
+        assert!(section["sources"]["gh"].get("options").is_some());
+        assert_eq!((secrets, &*plugins["github"]), (vec!["d".into(), "c".into()], "new"));
     }
 
     fn a_version_that_cannot_be_loaded_leaves_the_previous_one_and_is_reported(site) {
@@ -134,6 +162,18 @@ fn a_process_starts_with_the_plugins_of_its_snapshot() {
         restarted.host.tenants.lock().unwrap()["acme"].plugins["github"],
         "new"
     );
+}
+
+#[test]
+fn a_plugin_is_used_even_if_the_snapshot_cannot_be_written() {
+    let site = Site::postgres();
+    let process = site.start().with_source();
+    let snapshot = ControlStore::open_file(&site.directory.path().join("snapshot")).unwrap();
+    snapshot.execute("DROP TABLE {plugin_parts}");
+    process.upload("github", "new", 201);
+    assert_eq!(process.plugin_in_use().unwrap(), "new");
+    process.refresh("acme");
+    assert!(process.follower.troubles()[0].contains("the snapshot cannot be written"));
 }
 
 #[test]
