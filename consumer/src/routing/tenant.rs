@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+pub(crate) use hookgate_history::held_backlog;
+
 use super::ActiveDestination;
 use crate::route::RouteIndex;
 
@@ -24,10 +26,4 @@ pub(crate) struct TenantRouting<D> {
     /// The destinations by their full names, `TENANT/NAME`.
     pub destinations: HashMap<String, Arc<ActiveDestination<D>>>,
     pub routes: RouteIndex,
-}
-
-/// Returns the name of the backlog in which a tenant's events wait while the tenant is paused, or a worker does not know
-/// their routes. No destination of a tenant can have this name.
-pub(crate) fn held_backlog(tenant: &str) -> String {
-    format!("{tenant}/(held)")
 }

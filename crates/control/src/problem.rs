@@ -84,6 +84,14 @@ impl From<ControlError> for ApiError {
 }
 
 impl ApiError {
+    pub fn invalid_cursor() -> Self {
+        Self::at(
+            StatusCode::BAD_REQUEST,
+            "after",
+            "the value must be the `next` of a page",
+        )
+    }
+
     /// Creates an error about a field. A last line that starts with `hint: ` becomes the hint.
     pub fn at(status: StatusCode, field: &str, message: impl Into<String>) -> Self {
         let finding = Finding {

@@ -32,7 +32,7 @@ mod tests;
 pub use database::sqlite::back_up;
 pub use error::HistoryError;
 pub use payload::Payload;
-pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
+pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, held_backlog};
 pub use recorder::{Recorder, RecorderMetrics};
 pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;

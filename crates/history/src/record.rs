@@ -8,6 +8,12 @@ use hookgate_message::Message;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+/// Returns the name of the backlog in which a tenant's events wait while the tenant is paused, or a worker does not know
+/// their routes. Steps have it as their destination. No destination of a tenant can have this name.
+pub fn held_backlog(tenant: &str) -> String {
+    format!("{tenant}/(held)")
+}
+
 /// Something that the history stores.
 #[derive(Debug, Clone)]
 pub enum Record {

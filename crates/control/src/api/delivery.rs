@@ -3,6 +3,7 @@
 //! The audit record of a change is written first, so no change lacks one.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -16,6 +17,7 @@ use super::extract::{DryRun, JsonBody, ListQuery, Paging};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
+use crate::host::Host;
 use crate::host::delivery::{
     DestinationStatus, ParkedAction, ParkedPage, ParkedRequest, TestResult,
 };
@@ -28,6 +30,9 @@ const MAX_KEYS: usize = 100;
 
 /// The maximum number of events that are shown of one key. Each can have 1 MiB.
 const MAX_EVENTS: usize = 20;
+
+/// The time after which a request stops looking for more keys.
+const MAX_SCAN: Duration = Duration::from_secs(2);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -61,7 +66,6 @@ impl KeyFilter {
             ("source", &self.source),
             ("type", &self.kind),
             ("destination", &self.destination),
-            ("after", &after),
         ])?;
         Ok(ParkedRequest {
             tenant: scope.tenant.clone(),
@@ -72,7 +76,9 @@ impl KeyFilter {
             key: self.key,
             source: self.source,
             kind: self.kind,
-            after,
+            after: after
+                .map(|cursor| scope.decrypt_cursor(&cursor))
+                .transpose()?,
             limit: MAX_KEYS,
             ..ParkedRequest::default()
         })
@@ -94,10 +100,29 @@ struct ParkedChange {
     reason: Option<String>,
 }
 
+/// Joins the host's pages, so that their number does not reveal how many keys other tenants have parked.
+async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<ParkedPage> {
+    let (started, mut items) = (Instant::now(), Vec::new());
+    loop {
+        let page = host.parked(request.clone()).await?;
+        request.limit = request.limit.saturating_sub(page.items.len());
+        items.extend(page.items);
+        if page.next.is_none() || request.limit == 0 || started.elapsed() >= MAX_SCAN {
+            return Ok(ParkedPage {
+                items,
+                next: page.next,
+            });
+        }
+        request.after = page.next;
+    }
+}
+
 async fn parked(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> {
-    let mut page = tenant
-        .delivery(|host| async move { Ok(host.parked(request).await?) })
-        .await?;
+    let mut page = tenant.delivery(|host| scan(host, request)).await?;
+    page.next = page
+        .next
+        .map(|key| tenant.scope.encrypt_cursor(&key))
+        .transpose()?;
     if let Some(visible) = tenant.scope.visible() {
         // An event that was once parked for all destinations keeps that failure.
         for event in page.items.iter_mut().flat_map(|key| &mut key.events) {

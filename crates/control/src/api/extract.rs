@@ -153,18 +153,11 @@ pub(super) struct Paging {
 impl Paging {
     /// Parses `after`.
     pub fn cursor<T: std::str::FromStr>(&self) -> ApiResult<Option<T>> {
-        let invalid = |_| {
-            ApiError::at(
-                StatusCode::BAD_REQUEST,
-                "after",
-                "the value must be the `next` of a page",
-            )
-        };
         self.after
             .as_deref()
             .map(str::parse)
             .transpose()
-            .map_err(invalid)
+            .map_err(|_| ApiError::invalid_cursor())
     }
 
     pub fn limit(&self) -> ApiResult<usize> {

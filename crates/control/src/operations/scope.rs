@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use data_encoding::BASE64URL_NOPAD;
+use hookgate_history::held_backlog;
+
 use super::Control;
 use super::call::ManagedBy;
 use crate::access::{Actor, Role};
@@ -57,7 +60,7 @@ impl TenantScope {
             .destinations
             .iter()
             .cloned()
-            .chain([format!("{}/(held)", self.tenant)]);
+            .chain([held_backlog(&self.tenant)]);
         self.is_restricted().then(|| all.collect())
     }
 
@@ -85,6 +88,35 @@ impl TenantScope {
     /// Returns the tenant's settings, unless the file defines it.
     pub fn config(&self) -> Option<TenantConfig> {
         (self.managed_by == ManagedBy::Api).then(|| self.document.to_config(&self.tenant))
+    }
+
+    /// Encrypts a position among the parked keys, which may be a key that the token must not see.
+    pub fn encrypt_cursor(&self, position: &str) -> ApiResult<String> {
+        let keys = &self.settings.keys;
+        let sealed = keys.encrypt(&self.cursor_owner(), position.as_bytes())?;
+        Ok(format!(
+            "{}.{}",
+            keys.primary_id(),
+            BASE64URL_NOPAD.encode(&sealed)
+        ))
+    }
+
+    /// Reverses [`Self::encrypt_cursor`].
+    pub fn decrypt_cursor(&self, cursor: &str) -> ApiResult<String> {
+        let position = cursor.split_once('.').and_then(|(key_id, text)| {
+            let sealed = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
+            let plain = self
+                .settings
+                .keys
+                .decrypt(key_id, &self.cursor_owner(), &sealed);
+            String::from_utf8(plain.ok()?.to_vec()).ok()
+        });
+        position.ok_or_else(ApiError::invalid_cursor)
+    }
+
+    /// No tenant has this name, so a tenant's encrypted settings cannot pass for a cursor.
+    fn cursor_owner(&self) -> String {
+        format!("{}/parked", self.tenant)
     }
 
     /// Returns the author and the reason of an operation, for the records of other stores.

@@ -333,3 +333,32 @@ fn a_tenant_has_a_limited_number_and_size_of_objects_and_requests() {
     site.clock.advance(Duration::from_mins(1));
     process.expect(&token, "DELETE tenants/acme/sources/s1", &json!({}), 204);
 }
+
+#[test]
+fn the_cursor_of_the_parked_keys_hides_its_key_and_belongs_to_one_tenant() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let (token, other) = (process.tenant("acme"), process.tenant("other"));
+    let page = process.expect(
+        &token,
+        "GET tenants/acme/parked?source=endless",
+        &json!({}),
+        200,
+    );
+    let next = page["next"].as_str().unwrap();
+    assert!(!next.contains("foreign"), "{next}");
+
+    process.reload(site.settings(&[NEW_KEY, KEY]));
+    for (token, tenant, after, status) in [
+        (&token, "acme", next, 200),
+        (&token, "acme", "~foreign", 400),
+        (&other, "other", next, 400),
+    ] {
+        process.expect(
+            token,
+            &format!("GET tenants/{tenant}/parked?after={after}"),
+            &json!({}),
+            status,
+        );
+    }
+}

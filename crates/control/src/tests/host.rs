@@ -135,7 +135,15 @@ impl DeliveryHost for TestHost {
         Ok(TestResult::default())
     }
 
-    async fn parked(&self, _: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
-        Ok(ParkedPage::default())
+    /// The search for the source `endless` only ever passes over the keys of other tenants.
+    async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
+        if request.source.as_deref() != Some("endless") {
+            return Ok(ParkedPage::default());
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        Ok(ParkedPage {
+            items: Vec::new(),
+            next: Some("~foreign".into()),
+        })
     }
 }

@@ -164,3 +164,34 @@ async fn a_worker_that_is_cut_off_holds_the_events_of_a_changed_tenant_and_deliv
     }
     assert_eq!(old.mock.calls(), 0);
 }
+
+#[tokio::test]
+async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
+    let (application, database) = (
+        Application::start().await,
+        Postgres::shared().database().await.unwrap(),
+    );
+    let [site, other] = [(); 2].map(|()| site_with(&(shared(&database.url) + "[history]\n")));
+    // Only the control store is in this database, and it creates its own schema.
+    assert_eq!(site.run("migrate", 0).await, "");
+    let (gateway, running) = (site.serve().await, other.serve().await);
+    let client = Client::of(&running);
+    application.mock.refuse("/acme/orders p1", 422);
+    client.onboard("acme", &application).await;
+    send(&gateway, "acme", "p1").await;
+    site.finds("--state parked", &["p1"]).await;
+    emptied(&gateway).await;
+    gateway.kill().await.unwrap();
+
+    client.expect("DELETE tenants/acme", json!({}), 202).await;
+    until("the job ends", async || {
+        client.expect("GET tenants/acme", json!({}), 200).await["state"] == "deleted"
+    })
+    .await;
+    assert_contains(&site.run("parked list", 0).await, "acme.orders.p");
+    let _gateway = site.serve().await;
+    site.logs("the data of a deleted tenant has been removed")
+        .await;
+    assert!(!site.run("parked list", 0).await.contains("acme"));
+    site.finds("--tenant acme", &[]).await;
+}

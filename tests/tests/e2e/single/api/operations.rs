@@ -450,3 +450,77 @@ async fn a_tenant_token_sees_no_reference_that_a_worker_cannot_read() {
     ];
     assert!(!json!(seen).to_string().contains("hush"), "{seen:?}");
 }
+
+#[tokio::test]
+async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
+    let Platform {
+        gateway,
+        own,
+        other,
+        admin,
+        tenant,
+        ..
+    } = &Platform::start(None).await;
+    for (name, application, keys) in [("acme-2", other, 250), ("acme", own, 5)] {
+        application.mock.object(|_| Some("rejected"));
+        // These keys become digests, which all tenants share one range for.
+        for key in (0..keys).map(|n| format!("é{n}")) {
+            let order = world::order(&format!("{name}/orders"), SECRET, &key[2..], &key, "");
+            assert_eq!(status_of(gateway, &order).await, 202);
+        }
+    }
+    emptied(gateway).await;
+    until("the keys are parked", async || {
+        column(&admin.get("parked").await, "/key").len() == 5
+    })
+    .await;
+    let all = tenant.get("parked").await;
+    assert_eq!(
+        (column(&all, "/key").len(), &all["next"]),
+        (5, &Value::Null)
+    );
+    let first = tenant.get("parked?limit=3").await;
+    let rest = tenant
+        .get(&format!("parked?after={}", first["next"].as_str().unwrap()))
+        .await;
+    assert_eq!(
+        [column(&first, "/key"), column(&rest, "/key")].concat(),
+        column(&all, "/key")
+    );
+}
+
+#[tokio::test]
+async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
+    let (site, application) = (site_with(""), Application::start().await);
+    let gateway = site.serve().await;
+    let client = Client::of(&gateway);
+    client.onboard("acme", &application).await;
+    let settings = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", settings, 201).await;
+    let tenant = Caller(client, token["secret"].as_str().unwrap().into());
+    client.set_state("acme", "paused").await;
+    send(&gateway, "acme", "a1").await;
+    dequeued(&gateway).await;
+    // Without a route, the event is parked where it has waited.
+    client
+        .expect("DELETE tenants/acme/routes/all", json!({}), 204)
+        .await;
+    client.set_state("acme", "active").await;
+    tenant
+        .lists("parked", "/events/0/destination", &["acme/(held)"])
+        .await;
+
+    for action in ["skip", "drop"] {
+        let removed = tenant
+            .post("parked", json!({ "action": action, "filter": {} }), 200)
+            .await;
+        assert_eq!(removed["items"], json!([]));
+    }
+    client
+        .create("acme/routes/all", json!({ "to": ["app"] }))
+        .await;
+    tenant
+        .post("parked", json!({ "action": "retry", "filter": {} }), 200)
+        .await;
+    application.receives(&["acme a1"]).await;
+}
