@@ -5,6 +5,7 @@ use std::time::Duration;
 use hookgate_history::{EventRecord, Recorder, Step, StepKind};
 use hookgate_message::{METADATA_ONLY, Received};
 
+use crate::breaker::Breaker;
 use crate::event::Event;
 use crate::outcome::{FailedAttempt, FailureCause, ResponseCapture};
 
@@ -115,12 +116,13 @@ impl WorkerHistory {
         outcome: &Result<(), FailedAttempt>,
         response: ResponseCapture,
         latency: Duration,
+        (breaker, is_owned): (&Breaker, bool),
     ) {
         if self.0.is_enabled() {
-            self.0.step(
-                event,
-                attempt_step((event, destination), outcome, response, latency),
-            );
+            let mut step = attempt_step((event, destination), outcome, response, latency);
+            step.is_owned = is_owned;
+            step.is_circuit_open = outcome.is_err() && breaker.is_open();
+            self.0.step(event, step);
         }
     }
 

@@ -238,6 +238,16 @@ impl Pressure {
         self.depth.is_stale(&self.limits, self.now())
     }
 
+    /// Returns the depth that counts toward the water marks, unless it is unknown or stale.
+    pub fn depth(&self) -> Option<u64> {
+        self.depth.total().filter(|_| !self.is_stale())
+    }
+
+    /// Returns the thresholds.
+    pub fn limits(&self) -> &PressureLimits {
+        &self.limits
+    }
+
     fn feels_pressed(&self) -> bool {
         let send = Duration::from_micros(self.send_us.load(Ordering::Relaxed));
         self.load.bytes() >= self.limits.memory_budget / 4 * 3

@@ -1,6 +1,6 @@
 //! The gateway's access to the parking store: the counts for `max_backlog`, and the operations of the management API.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use hookgate_history::Recorder;
@@ -72,6 +72,40 @@ impl ParkingHandle {
                 _ => store.oldest(name).await?,
             },
         })
+    }
+
+    /// Returns the destinations that are paused or have a backlog, without the times of their oldest events.
+    pub async fn destinations(&self) -> Result<BTreeMap<String, StoredDestination>, ParkingError> {
+        let overview = self.0.backlog_store().overview().await?;
+        let settings = BacklogSettings::of(&overview)?;
+        let totals = overview
+            .totals
+            .iter()
+            .map(|((name, _), events)| (name, *events));
+        let mut found = BTreeMap::new();
+        for (name, events) in totals.chain(settings.recorded_names().map(|name| (name, 0))) {
+            let paused_since = settings.pause(name).since;
+            if events > 0 || paused_since.is_some() {
+                let empty = StoredDestination {
+                    paused_since,
+                    events: 0,
+                    oldest: None,
+                };
+                found.entry(name.clone()).or_insert(empty).events += events;
+            }
+        }
+        Ok(found)
+    }
+
+    /// Runs a command on one page of the keys of all tenants.
+    pub async fn run(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        history: Recorder,
+    ) -> Result<Report, ParkingError> {
+        let history = WorkerHistory(history);
+        Box::pin(command.page_at(&*self.0, destination, &history, wall_ms())).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.

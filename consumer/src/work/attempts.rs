@@ -283,9 +283,13 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
             .destination
             .attempt(self.event, turn, &mut response)
             .await;
-        telemetry
-            .history
-            .attempted((self.event, self.name), &outcome, response, began.elapsed());
+        telemetry.history.attempted(
+            (self.event, self.name),
+            &outcome,
+            response,
+            began.elapsed(),
+            (&self.destination.breaker, self.active.declaration.is_owned),
+        );
         self.active.attempted(
             outcome
                 .as_ref()

@@ -70,8 +70,12 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
         ("GET", ["whoami" | "providers"] | ["providers", "{name}"]) => Rule::AnyToken,
         (
             "GET",
-            ["tenants" | "tokens" | "audit" | "encryption-keys" | "plugins"]
-            | ["plugins", "{plugin}"],
+            [
+                "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
+                | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue",
+            ]
+            | ["plugins", "{plugin}"]
+            | ["deliveries", "{delivery}"],
         ) => Rule::Viewer,
         (
             "POST",
@@ -91,7 +95,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             []
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
-                | "destinations" | "routes",
+                | "destinations" | "routes" | "activity" | "health" | "backlogs",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["destinations", "{name}", "status"]

@@ -13,6 +13,7 @@ mod reply;
 mod schema;
 mod scoped;
 mod state;
+mod status;
 mod tenants;
 mod throttle;
 
@@ -56,6 +57,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(events::routes())
         .merge(replays::routes())
         .merge(delivery::routes())
+        .merge(status::routes())
         .merge(plugins::routes())
         .merge(platform::routes());
     OpenApiRouter::with_openapi(schema::base()).nest(PREFIX, all)
@@ -116,6 +118,18 @@ impl Api {
         );
         self.metrics.count_request(response.status().as_u16());
         response
+    }
+
+    /// Encrypts a value that a browser keeps, under `api.encryption_keys`. The result is safe in a cookie.
+    pub fn encrypt(&self, purpose: &str, plain: &str) -> Result<String, ControlError> {
+        let keys = &self.state.control.host.settings().keys;
+        keys.encrypt_text(&format!("//{purpose}"), plain)
+    }
+
+    /// Reverses [`Self::encrypt`]. Returns `None` if the text was changed, or its key has been removed.
+    pub fn decrypt(&self, purpose: &str, text: &str) -> Option<String> {
+        let keys = &self.state.control.host.settings().keys;
+        keys.decrypt_text(&format!("//{purpose}"), text)
     }
 
     /// Records that the data of a deleted tenant has been removed. This method blocks.

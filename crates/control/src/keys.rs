@@ -3,7 +3,7 @@
 //! A ciphertext is a random nonce, the encrypted document and the tag. The tenant's name is authenticated with it, so a
 //! document cannot be moved to another tenant.
 
-use data_encoding::HEXLOWER;
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -99,6 +99,24 @@ impl Keyring {
         let length = opened.map_err(|_| ControlError::Damaged)?.len();
         plain.truncate(length);
         Ok(plain)
+    }
+
+    /// Encrypts a value that a client keeps. The result is safe in a URL and in a cookie. `purpose` must contain a slash, so
+    /// that it is not the name of a tenant.
+    pub(crate) fn encrypt_text(&self, purpose: &str, plain: &str) -> Result<String> {
+        let sealed = self.encrypt(purpose, plain.as_bytes())?;
+        Ok(format!(
+            "{}.{}",
+            self.primary_id(),
+            BASE64URL_NOPAD.encode(&sealed)
+        ))
+    }
+
+    /// Reverses [`Self::encrypt_text`].
+    pub(crate) fn decrypt_text(&self, purpose: &str, text: &str) -> Option<String> {
+        let (key_id, sealed) = text.split_once('.')?;
+        let sealed = BASE64URL_NOPAD.decode(sealed.as_bytes()).ok()?;
+        String::from_utf8(self.decrypt(key_id, purpose, &sealed).ok()?.to_vec()).ok()
     }
 }
 

@@ -42,7 +42,7 @@ pub use follower::{Deletion, Follower};
 pub use hookgate_sql::Location;
 pub use host::delivery::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, TestResult,
+    ParkedPage, ParkedRequest, QueueStatus, TestResult,
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::{

@@ -19,12 +19,18 @@ pub struct ControlMetrics {
     pub(crate) checks: Counter,
     pub(crate) builds: Counter,
     requests: Family<[(&'static str, u16); 1], Counter>,
+    pages: Family<[(&'static str, u16); 1], Counter>,
 }
 
 impl ControlMetrics {
     /// Counts a response of the management API.
     pub fn count_request(&self, status: u16) {
         self.requests.get_or_create(&[("status", status)]).inc();
+    }
+
+    /// Counts a response of the console.
+    pub fn count_page(&self, status: u16) {
+        self.pages.get_or_create(&[("status", status)]).inc();
     }
 
     /// Adds the metrics to a registry.
@@ -85,8 +91,13 @@ impl ControlMetrics {
         );
         to.register(
             "api_requests",
-            "Requests to the management API, by status",
+            "Requests to the management API, including those that the console makes, by status",
             self.requests,
+        );
+        to.register(
+            "console_requests",
+            "Requests to the console, by status",
+            self.pages,
         );
     }
 }

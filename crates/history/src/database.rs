@@ -16,7 +16,9 @@ use uuid::Uuid;
 
 use crate::error::Result;
 
-const CATALOG_TABLES: [&str; 8] = [
+const CATALOG_TABLES: [&str; 10] = [
+    "counts",
+    "health",
     "schema_versions",
     "partitions",
     "gaps",
@@ -66,8 +68,8 @@ pub(crate) trait Database: Send {
 
     fn roll_back(&mut self) -> Result<()>;
 
-    /// Returns whether the catalog's tables exist.
-    fn has_catalog(&mut self) -> Result<bool>;
+    /// Returns whether the catalog has a table.
+    fn has_table(&mut self, name: &str) -> Result<bool>;
 
     /// Fails if this process could not create tables that can hold every record.
     fn check_usable(&mut self) -> Result<()>;

@@ -9,6 +9,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `record` | The records that gateways and workers produce |
+//! | `activity` | The counts by minute, and the latest result at each source and destination |
 //! | `recorder` | The bounded buffer, its writer thread, sampling, gaps and metrics |
 //! | `store` | Writing, searching, timelines, retention, erasure and replay jobs, for any database |
 //! | `store_thread` | Access to a store from asynchronous tasks |
@@ -17,6 +18,7 @@
 //! | `payload` | The stored form of a message, and its display without signatures |
 //! | `settings`, `error` | The settings of `[history]`, and the error type |
 
+mod activity;
 mod database;
 mod error;
 mod key;
@@ -29,6 +31,7 @@ mod store_thread;
 #[cfg(test)]
 mod tests;
 
+pub use activity::{Counts, Endpoint, Health};
 pub use database::sqlite::back_up;
 pub use error::HistoryError;
 pub use payload::Payload;
@@ -36,6 +39,7 @@ pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, hel
 pub use recorder::{Recorder, RecorderMetrics};
 pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
+pub use store::activity::{Activity, EndpointHealth, Period};
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;
 pub use store::rejections::RejectionFilter;

@@ -77,6 +77,10 @@ pub struct Step {
     pub detail: String,
     /// The replay job that made the attempt. Such a step does not change the event's state.
     pub replay: Option<u64>,
+    /// Whether an attempt's destination belongs to the event's tenant. The name of a global one may also have a slash.
+    pub is_owned: bool,
+    /// Whether the destination's circuit was open after the attempt. Only the destination's latest result keeps this.
+    pub is_circuit_open: bool,
 }
 
 impl Step {
@@ -92,6 +96,8 @@ impl Step {
             latency: None,
             detail: detail[..detail.floor_char_boundary(Self::MAX_DETAIL)].to_owned(),
             replay: None,
+            is_owned: false,
+            is_circuit_open: false,
         }
     }
 

@@ -18,6 +18,7 @@ use hookgate_process::outage::OutageLog;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::activity::{Tally, measure};
 use crate::key;
 use crate::record::{DeliveryRecord, EventRecord, Record, Step};
 use crate::settings::{HistorySettings, Location};
@@ -46,6 +47,7 @@ struct Progress {
 /// The state that a recorder shares with its writer.
 struct Shared {
     buffer: Mutex<Buffer>,
+    tally: Mutex<Tally>,
     /// Wakes the writer.
     wake: Condvar,
     progress: watch::Sender<Progress>,
@@ -57,6 +59,10 @@ struct Shared {
 impl Shared {
     fn buffer(&self) -> MutexGuard<'_, Buffer> {
         self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn tally(&self) -> MutexGuard<'_, Tally> {
+        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stops the waits of [`Recorder::flush`], and counts a gap from `since`.
@@ -104,6 +110,7 @@ impl Recorder {
         Self(Arc::new(RecorderState {
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),
+                tally: Mutex::default(),
                 wake: Condvar::new(),
                 progress: watch::Sender::default(),
                 metrics,
@@ -208,20 +215,31 @@ impl Recorder {
         });
     }
 
-    /// Returns whether to record another duplicate of an event. Anyone who has captured a delivery can repeat it.
+    /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
     pub fn samples_duplicate(&self, source: (&str, &str), id: &str) -> bool {
-        self.samples(&self.0.duplicates, (source, id))
+        self.samples(&self.0.duplicates, (source, id), |tally, now| {
+            tally.received(source, measure::DUPLICATE, now)
+        })
     }
 
-    /// Returns whether to record another rejection of this kind for a source.
+    /// Counts a rejection, and returns whether to record another one of this kind for the source.
     pub fn samples_rejection(&self, source: &str, kind: &str) -> bool {
-        self.samples(&self.0.rejections, (source, kind))
+        self.samples(&self.0.rejections, (source, kind), |tally, now| {
+            tally.rejected(source, kind, now)
+        })
     }
 
-    fn samples(&self, sampler: &Sampler, class: impl std::hash::Hash) -> bool {
+    fn samples(
+        &self,
+        sampler: &Sampler,
+        class: impl std::hash::Hash,
+        count: impl FnOnce(&mut Tally, u64),
+    ) -> bool {
         if !self.is_enabled() {
             return false;
         }
+        let now = self.0.shared.clock.wall_ms();
+        count(&mut self.0.shared.tally(), now);
         let is_sampled = sampler.admits(class, self.0.shared.clock.monotonic());
         if !is_sampled {
             self.0.shared.metrics.unsampled.inc();

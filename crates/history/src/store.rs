@@ -1,5 +1,6 @@
 //! Opens a history store, and runs its transactions. Each kind of operation has a submodule.
 
+pub(crate) mod activity;
 mod erase;
 pub(crate) mod gaps;
 pub(crate) mod partitions;
@@ -101,7 +102,7 @@ impl HistoryStore {
     fn read_version(&mut self, access: Access) -> Result<i64> {
         let database = &mut *self.database;
         database.begin(access)?;
-        if database.has_catalog()? {
+        if database.has_table("schema_versions")? {
             let sql = "SELECT coalesce(max(version), 0), coalesce(max(works_from), 0) FROM {schema_versions}";
             let versions = database
                 .query(Scope::Catalog, sql, &[])?

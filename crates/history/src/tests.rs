@@ -1,5 +1,6 @@
 //! The contract that both stores pass, and the tests of the recorder. This file contains their setup.
 
+mod activity;
 mod recorder;
 mod replays;
 mod retention;
@@ -181,7 +182,10 @@ impl Sample {
             tenant: self.source.split('/').next().unwrap().into(),
             at: key::time(self.delivery) + u64::from(after),
             serial: after,
-            step: Step::new(kind, destination, detail),
+            step: Step {
+                is_owned: destination == "acme/app",
+                ..Step::new(kind, destination, detail)
+            },
         }
     }
 

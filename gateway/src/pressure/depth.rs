@@ -16,6 +16,7 @@ const STALE_AFTER: u32 = 6;
 #[derive(Debug, Default)]
 struct DepthReading {
     level: PressureLevel,
+    total: Option<u64>,
     /// The time of the reading, in milliseconds on the monotonic clock.
     at: u64,
     /// The depth at which the queue became full.
@@ -61,6 +62,7 @@ impl DepthGate {
         let largest = by_tenant.map(|depths| largest(depths, low / 2));
         self.0.store(Arc::new(DepthReading {
             level,
+            total: Some(total),
             at: now,
             full_from,
             largest,
@@ -74,6 +76,10 @@ impl DepthGate {
             at: now,
             ..DepthReading::default()
         }));
+    }
+
+    pub fn total(&self) -> Option<u64> {
+        self.0.load().total
     }
 
     pub fn is_stale(&self, limits: &PressureLimits, now: u64) -> bool {

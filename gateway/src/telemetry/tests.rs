@@ -37,6 +37,7 @@ fn used() -> Telemetry {
     telemetry.reloaded(true);
     telemetry.backup_ended(true);
     telemetry.control_metrics().count_request(200);
+    telemetry.control_metrics().count_page(200);
     telemetry
 }
 

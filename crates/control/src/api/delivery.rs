@@ -41,6 +41,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(resume_destination))
         .routes(routes!(test_destination))
         .routes(routes!(list_parked_keys, change_parked_keys))
+        .routes(routes!(list_all_parked_keys))
 }
 
 /// Selects parked keys. A key must match every condition that is set.
@@ -153,6 +154,12 @@ async fn list_parked_keys(
         ..filter.within(&tenant.scope, paging.after)?
     };
     parked(&tenant, request).await
+}
+
+/// Lists the parked keys of all tenants. The filter `source` matches `TENANT/SOURCE`.
+#[utoipa::path(get, path = "/parked", tag = "parked", params(KeyFilter, Paging), responses((status = OK, description = "One page", body = ParkedPage)))]
+async fn list_all_parked_keys(all: Scoped, query: ListQuery<KeyFilter>) -> ApiResult<Response> {
+    list_parked_keys(all, query).await
 }
 
 /// Retries parked keys, stops their retry, or removes their events.

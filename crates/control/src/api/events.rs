@@ -1,4 +1,4 @@
-//! The routes for a tenant's events and rejected deliveries.
+//! The routes for the events and rejected deliveries of one tenant, or of all.
 
 use std::sync::Arc;
 
@@ -23,13 +23,16 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(list_events))
         .routes(routes!(get_timeline))
         .routes(routes!(list_rejections))
+        .routes(routes!(list_all_events))
+        .routes(routes!(get_any_timeline))
+        .routes(routes!(list_all_rejections))
 }
 
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct SourceFilter {
-    /// The name of the source.
+    /// The name of the source. Without a tenant in the path, write `TENANT/SOURCE`.
     source: Option<String>,
 }
 
@@ -87,4 +90,25 @@ async fn list_rejections(
     });
     let (items, next) = read.await?;
     Ok(reply::json(StatusCode::OK, &RejectionList { items, next }))
+}
+
+/// Searches the history for the events of all tenants, newest first.
+#[utoipa::path(get, path = "/events", tag = "events", params(EventFilter, Paging), responses((status = OK, description = "One page", body = EventList)))]
+async fn list_all_events(all: Scoped, query: ListQuery<EventFilter>) -> ApiResult<Response> {
+    list_events(all, query).await
+}
+
+/// Returns the timeline of a delivery to any tenant.
+#[utoipa::path(
+    get, path = "/deliveries/{delivery}", tag = "events", params(("delivery" = String, Path)),
+    responses((status = OK, description = "The timeline", body = Timeline)),
+)]
+async fn get_any_timeline(all: Scoped, Path(delivery): Path<String>) -> ApiResult<Response> {
+    get_timeline(all, Path((String::new(), delivery))).await
+}
+
+/// Lists the rejected deliveries of all tenants, and those to unknown paths.
+#[utoipa::path(get, path = "/rejections", tag = "events", params(SourceFilter, Paging), responses((status = OK, description = "One page", body = RejectionList)))]
+async fn list_all_rejections(all: Scoped, query: ListQuery<SourceFilter>) -> ApiResult<Response> {
+    list_rejections(all, query).await
 }

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
+use crate::operations::activity::Period;
 use crate::operations::events::EventState;
 use crate::problem::ProblemDetails;
 
@@ -18,7 +19,7 @@ pub(super) static DOCUMENT: LazyLock<Value> = LazyLock::new(super::openapi);
         version = "1",
         description = "Manages the tenants of a Hookgate gateway, with their sources, destinations, routes, limits, tokens, plugins, events, replays and parked keys."
     ),
-    components(schemas(ProblemDetails, EventState))
+    components(schemas(ProblemDetails, EventState, Period))
 )]
 struct BaseDocument;
 

@@ -9,10 +9,11 @@ use hookgate_history::HistoryStore;
 use super::extract::actor;
 use super::state::{ApiState, turn};
 use crate::host::Host;
+use crate::operations::Control;
 use crate::operations::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult};
 
-/// The tenant in a request's path, which exists. Its operations complete even if the client disconnects.
+/// The tenant in a request's path, which exists, or else all tenants. Its operations complete even if the client disconnects.
 #[derive(Clone)]
 pub(super) struct Scoped {
     state: Arc<ApiState>,
@@ -45,6 +46,10 @@ impl Scoped {
             Some(tenant) => Some(turn(self.state.limits.of_tenant(tenant).acquire_owned()).await?),
             None => None,
         })
+    }
+
+    pub fn control(&self) -> &Control {
+        &self.state.control
     }
 
     pub fn now(&self) -> u64 {

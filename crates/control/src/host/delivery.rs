@@ -1,5 +1,7 @@
 //! The interface to the parking store and the destinations. A tenant's destination is named `TENANT/NAME`.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -22,6 +24,12 @@ pub trait DeliveryHost {
     /// Returns a destination's pause and backlog.
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError>;
 
+    /// Returns the destinations that are paused or have a backlog, without `backlog_since`.
+    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError>;
+
+    /// Returns the latest reading of the queue's depth.
+    fn queue(&self) -> QueueStatus;
+
     /// Pauses or resumes a destination for all workers.
     async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError>;
 
@@ -34,6 +42,19 @@ pub trait DeliveryHost {
 
     /// Lists or changes one page of a tenant's parked keys.
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;
+}
+
+/// The depth of the queue, and the marks from which it limits new events.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub struct QueueStatus {
+    /// The number of messages. Missing if it has not been read recently.
+    pub depth: Option<u64>,
+    /// The depth from which each tenant is limited to its fair share.
+    pub low_water: u64,
+    /// The depth from which new events get 429.
+    pub high_water: u64,
+    /// `open`, `shared` or `full`. This also reflects the gateway's own load.
+    pub pressure: &'static str,
 }
 
 /// The state of a destination, which all workers share.
@@ -82,7 +103,7 @@ pub enum ParkedAction {
 /// Selects a tenant's parked keys, and may change them.
 #[derive(Debug, Clone, Default)]
 pub struct ParkedRequest {
-    /// The tenant's name.
+    /// The tenant's name, or nothing for all tenants.
     pub tenant: String,
     /// Selects only the events that are parked for one of these destinations alone.
     pub destinations: Option<Vec<String>>,
@@ -130,6 +151,8 @@ pub struct ParkedKey {
     pub since: Timestamp,
     /// The number of its events. An event counts once for each destination.
     pub count: u64,
+    /// The tenant's name.
+    pub tenant: String,
     /// The name of the source.
     pub source: String,
     /// Its first events, in order. Only a request for one key returns more than one, or their bodies.

@@ -92,7 +92,7 @@ impl EventFilter {
             .destination
             .map(|name| scope.named_destination("destination", &name));
         Ok(Filter {
-            tenant: Some(scope.tenant.clone()),
+            tenant: scope.only().map(str::to_owned),
             source: self.source,
             kind: self.kind,
             id: self.id,
@@ -129,6 +129,7 @@ pub(crate) struct Event {
     /// The id of the delivery that queued the event, by which its timeline is read.
     delivery: String,
     received_at: Timestamp,
+    tenant: String,
     source: String,
     #[serde(rename = "type")]
     kind: String,
@@ -152,6 +153,11 @@ fn source_name(source: &str) -> String {
     source.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
+/// Removes the source from `TENANT/SOURCE`.
+fn tenant_name(source: &str) -> String {
+    source.split('/').next().unwrap_or_default().to_owned()
+}
+
 impl Event {
     /// `visible` is the result of [`TenantScope::visible`].
     pub fn of(mut event: EventSummary, visible: Option<&[String]>) -> Self {
@@ -163,6 +169,7 @@ impl Event {
         Self {
             delivery: event.delivery.to_string(),
             received_at: Timestamp(event.received_at),
+            tenant: tenant_name(&event.source),
             source: source_name(&event.source),
             kind: event.kind,
             id: event.id,
@@ -207,6 +214,7 @@ pub(crate) struct EventList {
 /// Everything that is stored about an event.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Timeline {
+    tenant: String,
     source: String,
     /// Missing if only duplicates or rejections are stored.
     event: Option<Event>,
@@ -295,6 +303,8 @@ pub(crate) struct RejectedDelivery {
     /// The id that the sender received in the `hookgate-delivery` header.
     pub delivery: String,
     received_at: Timestamp,
+    /// Empty, like `source`, if the path matched no source.
+    tenant: String,
     source: String,
     /// The HTTP status of the response.
     status: u64,
@@ -304,6 +314,9 @@ pub(crate) struct RejectedDelivery {
     reason: Option<String>,
     /// The change to the source that would make the signature match.
     hint: Option<String>,
+    /// The other results of the diagnosis: `url`, `encoding`, `has_headers`, `near` and `odd_secret`, as in the log. A tenant
+    /// token does not see the last two.
+    diagnosis: BTreeMap<String, String>,
 }
 
 pub(crate) fn search(
@@ -340,6 +353,7 @@ pub(crate) fn timeline(
         });
     }
     Ok(Timeline {
+        tenant: tenant_name(&timeline.source),
         source: source_name(&timeline.source),
         event: timeline
             .event
@@ -359,14 +373,30 @@ pub(crate) fn rejections(
     (after, limit): (Option<Uuid>, usize),
 ) -> ApiResult<Vec<RejectedDelivery>> {
     let found =
-        store.tenant_rejections(&scope.tenant, source, after.unwrap_or(Uuid::max()), limit)?;
+        store.tenant_rejections(scope.only(), source, after.unwrap_or(Uuid::max()), limit)?;
     let convert = |stored: &serde_json::Value| {
         let text = |pointer| Some(stored.pointer(pointer)?.as_str()?.to_owned());
         let status = stored["status"].as_u64().unwrap_or_default();
+        let (source, fields) = (
+            text("/source").unwrap_or_default(),
+            ["url", "encoding", "has_headers", "near", "odd_secret"],
+        );
+        let shown = fields
+            .into_iter()
+            .take(if scope.is_restricted() { 3 } else { 5 });
         RejectedDelivery {
+            diagnosis: shown
+                .filter_map(|field| {
+                    Some((
+                        field.to_owned(),
+                        stored["explanation"][field].as_str()?.to_owned(),
+                    ))
+                })
+                .collect(),
+            tenant: tenant_name(&source),
             delivery: text("/delivery").unwrap_or_default(),
             received_at: Timestamp(stored["received_at"].as_u64().unwrap_or_default()),
-            source: source_name(&text("/source").unwrap_or_default()),
+            source: source_name(&source),
             status,
             kind: text("/kind").unwrap_or_default(),
             reason: text("/reason").filter(|_| status < 500 || !scope.is_restricted()),

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use data_encoding::BASE64URL_NOPAD;
 use hookgate_history::held_backlog;
 
 use super::Control;
@@ -15,9 +14,10 @@ use crate::problem::{ApiError, ApiResult};
 /// The maximum length of the reason for an operation.
 const MAX_REASON: usize = 500;
 
-/// An existing tenant, as one token sees it.
+/// An existing tenant, or all tenants, as one token sees them.
 pub(crate) struct TenantScope {
     pub actor: Actor,
+    /// The tenant's name, or nothing for all tenants.
     pub tenant: String,
     /// The tenant's destinations, as `TENANT/NAME`.
     pub destinations: Vec<String>,
@@ -28,7 +28,11 @@ pub(crate) struct TenantScope {
 
 impl Control {
     pub fn scope(&self, actor: Actor, tenant: String) -> ApiResult<TenantScope> {
-        let ((document, managed_by), settings) = (self.document(&tenant)?, self.host.settings());
+        let (document, managed_by) = match tenant.is_empty() && actor.role != Role::Tenant {
+            true => (TenantDocument::default(), ManagedBy::File),
+            false => self.document(&tenant)?,
+        };
+        let settings = self.host.settings();
         let names = document
             .destinations
             .keys()
@@ -48,6 +52,30 @@ impl Control {
 }
 
 impl TenantScope {
+    /// Returns the tenant's name, unless the scope has all tenants.
+    pub fn only(&self) -> Option<&str> {
+        Some(self.tenant.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// Returns the destinations that are listed even if nothing is stored about them: the tenant's, or else the global ones.
+    pub fn listed_destinations(&self) -> Vec<String> {
+        match self.only() {
+            Some(_) => self.destinations.clone(),
+            None => self.settings.global_destinations.iter().cloned().collect(),
+        }
+    }
+
+    /// Returns the tenant that a destination belongs to, or `None` for a global one.
+    pub fn owner_of(&self, destination: &str) -> Option<String> {
+        let (tenant, _) = destination.split_once('/')?;
+        (!self.settings.global_destinations.contains(destination)).then(|| tenant.to_owned())
+    }
+
+    /// Returns whether the tenant has a source.
+    pub fn has_source(&self, name: &str) -> bool {
+        self.document.sources.contains_key(name)
+    }
+
     /// Returns whether the token sees only the tenant's own destinations.
     pub fn is_restricted(&self) -> bool {
         self.actor.role == Role::Tenant
@@ -92,30 +120,22 @@ impl TenantScope {
 
     /// Encrypts a position among the parked keys, which may be a key that the token must not see.
     pub fn encrypt_cursor(&self, position: &str) -> ApiResult<String> {
-        let keys = &self.settings.keys;
-        let sealed = keys.encrypt(&self.cursor_owner(), position.as_bytes())?;
-        Ok(format!(
-            "{}.{}",
-            keys.primary_id(),
-            BASE64URL_NOPAD.encode(&sealed)
-        ))
+        Ok(self
+            .settings
+            .keys
+            .encrypt_text(&self.cursor_purpose(), position)?)
     }
 
     /// Reverses [`Self::encrypt_cursor`].
     pub fn decrypt_cursor(&self, cursor: &str) -> ApiResult<String> {
-        let position = cursor.split_once('.').and_then(|(key_id, text)| {
-            let sealed = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
-            let plain = self
-                .settings
-                .keys
-                .decrypt(key_id, &self.cursor_owner(), &sealed);
-            String::from_utf8(plain.ok()?.to_vec()).ok()
-        });
+        let position = self
+            .settings
+            .keys
+            .decrypt_text(&self.cursor_purpose(), cursor);
         position.ok_or_else(ApiError::invalid_cursor)
     }
 
-    /// No tenant has this name, so a tenant's encrypted settings cannot pass for a cursor.
-    fn cursor_owner(&self) -> String {
+    fn cursor_purpose(&self) -> String {
         format!("{}/parked", self.tenant)
     }
 

@@ -40,6 +40,17 @@ const RULES: &str = "
     post tenants/{tenant}/replays/{replay}/cancel o
     get tenants/{tenant}/parked vo
     post tenants/{tenant}/parked o
+    get tenants/{tenant}/activity vo
+    get tenants/{tenant}/health vo
+    get tenants/{tenant}/backlogs vo
+    get activity v
+    get health v
+    get backlogs v
+    get queue v
+    get events v
+    get deliveries/{delivery} v
+    get rejections v
+    get parked v
     get plugins v
     get plugins/{plugin} v
     put plugins/{plugin}
@@ -361,4 +372,33 @@ fn the_cursor_of_the_parked_keys_hides_its_key_and_belongs_to_one_tenant() {
             status,
         );
     }
+}
+
+#[test]
+fn a_tenant_token_sees_only_its_own_backlogs() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    for name in ["app", "idle"] {
+        process.admin(
+            &format!("PUT tenants/acme/destinations/{name}"),
+            &json!({}),
+            201,
+        );
+    }
+    let own = process.expect(&token, "GET tenants/acme/backlogs", &json!({}), 200);
+    assert_eq!(
+        column(&own, "name"),
+        ["acme/app", "acme/idle", "acme/(held)"]
+    );
+    assert_eq!(
+        column(&process.get("backlogs"), "name"),
+        [
+            "acme/global",
+            "archive",
+            "acme/(held)",
+            "acme/app",
+            "other/app"
+        ]
+    );
 }

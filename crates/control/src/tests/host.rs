@@ -123,6 +123,23 @@ impl DeliveryHost for TestHost {
         Ok(DestinationStatus::default())
     }
 
+    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+        let names = [
+            "archive",
+            "acme/global",
+            "acme/app",
+            "acme/(held)",
+            "other/app",
+        ];
+        Ok(names
+            .map(|name| (name.into(), DestinationStatus::default()))
+            .into())
+    }
+
+    fn queue(&self) -> QueueStatus {
+        QueueStatus::default()
+    }
+
     async fn set_paused(&self, _: &str, _: bool) -> Result<(), DeliveryError> {
         Ok(())
     }

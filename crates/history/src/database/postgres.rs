@@ -96,8 +96,8 @@ impl Database for Postgres {
         Ok(self.connection.batch("ROLLBACK")?)
     }
 
-    fn has_catalog(&mut self) -> Result<bool> {
-        Ok(self.connection.has_table(&self.schema, "schema_versions")?)
+    fn has_table(&mut self, name: &str) -> Result<bool> {
+        Ok(self.connection.has_table(&self.schema, name)?)
     }
 
     fn check_usable(&mut self) -> Result<()> {

@@ -194,11 +194,11 @@ impl Database for Sqlite {
         self.end("ROLLBACK")
     }
 
-    fn has_catalog(&mut self) -> Result<bool> {
+    fn has_table(&mut self, name: &str) -> Result<bool> {
         let tables = self.query(
             Scope::Catalog,
-            "SELECT 1 FROM sqlite_schema WHERE name = 'schema_versions'",
-            &[],
+            "SELECT 1 FROM sqlite_schema WHERE name = $1",
+            &[name.into()],
         )?;
         Ok(!tables.is_empty())
     }

@@ -1,10 +1,11 @@
-//! The thread that writes the buffered records, stores gaps, and maintains the partitions.
+//! The thread that writes the buffered records and the counts, stores gaps, and maintains the partitions.
 
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::buffer::{Batch, Change, Target};
 use super::{FLUSH_TIMEOUT, Shared};
+use crate::activity::Tally;
 use crate::error::Result;
 use crate::record::Record;
 use crate::settings::Retention;
@@ -22,11 +23,20 @@ const MAX_RETRY: Duration = Duration::from_mins(2);
 /// The longest and the shortest interval between checks of the partitions.
 const MAINTENANCE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(200));
 
+/// The interval at which the counts are stored.
+const ACTIVITY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The number of tenants whose counts are stored between two batches, which workers may be waiting for.
+const TENANTS_AT_ONCE: usize = 200;
+
 pub(super) struct Writer {
     shared: Arc<Shared>,
     target: Option<Target>,
     store: Option<HistoryStore>,
     next_maintenance: Instant,
+    next_activity: Instant,
+    /// The counts that are due.
+    unwritten: Tally,
     /// The size of the records that have been written since the last check of the partitions.
     written_bytes: u64,
 }
@@ -38,6 +48,8 @@ impl Writer {
             target: None,
             store: None,
             next_maintenance: Instant::now(),
+            next_activity: Instant::now(),
+            unwritten: Tally::default(),
             written_bytes: 0,
         }
     }
@@ -51,9 +63,37 @@ impl Writer {
                 progress.is_behind &= !is_keeping_up;
                 self.shared.metrics.behind.set(progress.is_behind.into());
             });
+            for record in &batch.records {
+                self.shared.tally().record(record);
+            }
+            self.write_activity();
             if is_closed {
                 return;
             }
+        }
+    }
+
+    /// Stores a part of the counts if they are due. After a failure they are discarded, because adding them again could
+    /// double them.
+    fn write_activity(&mut self) {
+        if Instant::now() < self.next_activity {
+            return;
+        }
+        if self.unwritten.0.is_empty() {
+            self.unwritten = std::mem::take(&mut self.shared.tally());
+        }
+        let part = self.unwritten.split_off(TENANTS_AT_ONCE);
+        if self.unwritten.0.is_empty() {
+            self.next_activity = Instant::now() + ACTIVITY_INTERVAL;
+        }
+        let may_create = matches!(self.target, Some((_, Some(_))));
+        let store = self
+            .store
+            .as_mut()
+            .filter(|_| may_create && !part.0.is_empty());
+        if let Some(Err(error)) = store.map(|store| store.write_activity(&part)) {
+            self.store = None;
+            tracing::warn!(%error, "the counts of the last seconds cannot be written to the history");
         }
     }
 
@@ -62,6 +102,7 @@ impl Writer {
         let shared = &self.shared;
         let mut idle = self
             .next_maintenance
+            .min(self.next_activity)
             .saturating_duration_since(Instant::now());
         if shared.progress.borrow().is_behind {
             idle = idle.min(LINGER);

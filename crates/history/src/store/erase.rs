@@ -157,6 +157,14 @@ impl HistoryStore {
                 Scope::Catalog,
                 &[(ADD_ERASURE, vec![row![last, Uuid::nil(), tenant, now]])],
             )?;
+            if database.has_table("health")? {
+                for sql in [
+                    "DELETE FROM {counts} WHERE tenant = $1",
+                    "DELETE FROM {health} WHERE tenant = $1",
+                ] {
+                    database.query(Scope::Catalog, sql, &[tenant.into()])?;
+                }
+            }
             Ok(partitions.clone())
         })?;
         let (parameters, mut erased) = (row![tenant, last].0, 0);

@@ -24,26 +24,30 @@ fn parse(row: &Row) -> Result<Json> {
 
 impl HistoryStore {
     /// Returns up to `limit` of a tenant's rejections whose delivery ids are below `before`, newest first. `source` is the
-    /// name of one of its sources.
+    /// name of one of its sources. Without a tenant, all rejections are included, and `source` is `TENANT/SOURCE`.
     pub fn tenant_rejections(
         &mut self,
-        tenant: &str,
+        tenant: Option<&str>,
         source: Option<&str>,
         before: Uuid,
         limit: usize,
     ) -> Result<Vec<Json>> {
         // The index has the source, but not the tenant. `0` is the character after `/`.
-        let (low, high) = match source {
-            Some(source) => (format!("{tenant}/{source}"), format!("{tenant}/{source}")),
-            None => (format!("{tenant}/"), format!("{tenant}0")),
+        let (low, high) = match (tenant, source) {
+            (Some(tenant), Some(source)) => {
+                (format!("{tenant}/{source}"), format!("{tenant}/{source}"))
+            }
+            (Some(tenant), None) => (format!("{tenant}/"), format!("{tenant}0")),
+            (None, Some(source)) => (source.to_owned(), source.to_owned()),
+            (None, None) => (String::new(), char::MAX.to_string()),
         };
-        let parameters = row![before, &*low, &*high, tenant];
+        let parameters = row![before, &*low, &*high, tenant.unwrap_or_default()];
         self.transact(Access::Read, |database, partitions| {
             let mut found = Vec::new();
             for partition in partitions.between(Uuid::nil(), before).iter().rev() {
                 let sql = format!(
                     "SELECT rejection FROM {{deliveries}} WHERE status >= 400 AND delivery < $1 AND source BETWEEN $2 AND $3
-                     AND tenant = $4 ORDER BY delivery DESC LIMIT {}",
+                     AND $4 IN ('', tenant) ORDER BY delivery DESC LIMIT {}",
                     limit - found.len()
                 );
                 for row in database.query(partition.scope(), &sql, &parameters.0)? {

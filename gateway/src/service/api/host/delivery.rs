@@ -1,17 +1,18 @@
 //! Runs the management API's operations on destinations and parked keys. The worker may be another process, with which this
 //! one shares only the parking store.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use async_trait::async_trait;
 use data_encoding::BASE64;
 use hookgate_consumer::event::Event;
-use hookgate_consumer::hosted::{ParkingHandle, SampleResult};
+use hookgate_consumer::hosted::{ParkingHandle, SampleResult, StoredDestination};
 use hookgate_consumer::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_consumer::parking::{self, KeyState, ParkingError};
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, TenantConfig, TestResult, Timestamp,
+    ParkedPage, ParkedRequest, QueueStatus, TenantConfig, TestResult, Timestamp,
 };
 use hookgate_process::clock::millis;
 
@@ -36,6 +37,15 @@ impl TenantHost {
             .and_then(|slot| slot.get().map(ParkingHandle::of));
         (local.or_else(|| self.remote_parking.clone()))
             .ok_or(DeliveryError::Unsupported(NO_PARKING))
+    }
+}
+
+fn destination_status(stored: &StoredDestination) -> DestinationStatus {
+    DestinationStatus {
+        paused: stored.paused_since.is_some(),
+        paused_since: stored.paused_since.map(Timestamp),
+        backlog_events: stored.events,
+        backlog_since: stored.oldest.map(Timestamp),
     }
 }
 
@@ -83,12 +93,18 @@ fn parked_key(row: Row) -> ParkedKey {
     for event in &mut events {
         event.destination.take_if(|name| name.is_empty());
     }
+    let (tenant, source) = row
+        .source
+        .trim_start_matches('/')
+        .split_once('/')
+        .unwrap_or_default();
     ParkedKey {
         key: row.key,
         retrying: row.state == KeyState::Retry,
         since: Timestamp(row.since),
         count: row.events,
-        source: row.source.rsplit('/').next().unwrap_or_default().to_owned(),
+        tenant: tenant.to_owned(),
+        source: source.to_owned(),
         events,
     }
 }
@@ -97,12 +113,29 @@ fn parked_key(row: Row) -> ParkedKey {
 impl DeliveryHost for TenantHost {
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
         let stored = self.parking()?.destination(name).await.map_err(failed)?;
-        Ok(DestinationStatus {
-            paused: stored.paused_since.is_some(),
-            paused_since: stored.paused_since.map(Timestamp),
-            backlog_events: stored.events,
-            backlog_since: stored.oldest.map(Timestamp),
-        })
+        Ok(destination_status(&stored))
+    }
+
+    async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
+        let stored = self
+            .parking()?
+            .destinations()
+            .await
+            .map_err(failed)?
+            .into_iter();
+        Ok(stored
+            .map(|(name, stored)| (name, destination_status(&stored)))
+            .collect())
+    }
+
+    fn queue(&self) -> QueueStatus {
+        let status = self.gateway.upgrade().map(|gateway| QueueStatus {
+            depth: gateway.pressure.depth(),
+            low_water: gateway.pressure.limits().low_water,
+            high_water: gateway.pressure.limits().high_water,
+            pressure: gateway.pressure.level().name(),
+        });
+        status.unwrap_or_default()
     }
 
     async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError> {
@@ -165,13 +198,24 @@ impl DeliveryHost for TenantHost {
             reason: request.reason,
         };
         let (parking, history) = (self.parking()?, self.recorder().unwrap_or_default());
-        let run = parking.run_for_tenant(
-            command,
-            &request.tenant,
-            request.destinations.as_deref(),
-            history,
-        );
-        let report = run.await.map_err(failed)?;
+        let destinations = request.destinations.as_deref();
+        let report = match request.tenant.as_str() {
+            "" => {
+                parking
+                    .run(
+                        &command,
+                        destinations.and_then(<[_]>::first).map(String::as_str),
+                        history,
+                    )
+                    .await
+            }
+            tenant => {
+                parking
+                    .run_for_tenant(command, tenant, destinations, history)
+                    .await
+            }
+        };
+        let report = report.map_err(failed)?;
         Ok(ParkedPage {
             items: report.keys.into_iter().map(parked_key).collect(),
             next: report.next,

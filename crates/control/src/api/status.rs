@@ -1,0 +1,146 @@
+//! The routes that show the state of one tenant, or of all: counts, health, backlogs and the queue.
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::extract::QueryParameters;
+use super::reply;
+use super::scoped::Scoped;
+use super::state::ApiState;
+use crate::host::delivery::{DestinationStatus, QueueStatus};
+use crate::operations::activity::{self, Activity, Health, MAX_LISTED, Period};
+use crate::problem::ApiResult;
+use crate::time::Timestamp;
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new()
+        .routes(routes!(get_activity))
+        .routes(routes!(get_total_activity))
+        .routes(routes!(get_health))
+        .routes(routes!(get_overall_health))
+        .routes(routes!(list_backlogs))
+        .routes(routes!(list_all_backlogs))
+        .routes(routes!(get_queue))
+}
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct PeriodParameter {
+    /// Default `hour`.
+    period: Option<Period>,
+}
+
+/// The events that wait for a destination.
+#[derive(Serialize, ToSchema)]
+struct Backlog {
+    /// Missing for a global destination.
+    tenant: Option<String>,
+    /// The destination's full name. The events of a paused tenant wait in `TENANT/(held)`.
+    name: String,
+    /// The number of events, without the parked ones.
+    events: u64,
+    /// The start of the destination's pause.
+    paused_since: Option<Timestamp>,
+}
+
+/// The backlogs of several destinations.
+#[derive(Serialize, ToSchema)]
+struct BacklogList {
+    items: Vec<Backlog>,
+}
+
+/// Counts a tenant's deliveries and attempts over time.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/activity", tag = "status", params(("tenant" = String, Path), PeriodParameter),
+    responses((status = OK, description = "The counts", body = Activity)),
+)]
+async fn get_activity(
+    tenant: Scoped,
+    QueryParameters(query): QueryParameters<PeriodParameter>,
+) -> ApiResult<Response> {
+    let (period, now) = (query.period.unwrap_or_default(), tenant.now());
+    let counts = tenant.history(move |store, scope| activity::activity(store, scope, period, now));
+    Ok(reply::json(StatusCode::OK, &counts.await?))
+}
+
+/// Counts the deliveries and attempts of all tenants over time.
+#[utoipa::path(get, path = "/activity", tag = "status", params(PeriodParameter), responses((status = OK, description = "The counts", body = Activity)))]
+async fn get_total_activity(
+    all: Scoped,
+    query: QueryParameters<PeriodParameter>,
+) -> ApiResult<Response> {
+    get_activity(all, query).await
+}
+
+/// Returns the latest results at a tenant's sources and destinations.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/health", tag = "status", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The results", body = Health)),
+)]
+async fn get_health(tenant: Scoped) -> ApiResult<Response> {
+    let copy = tenant.clone();
+    let health = tenant.history(move |store, scope| copy.control().health(store, scope));
+    Ok(reply::json(StatusCode::OK, &health.await?))
+}
+
+/// Returns the latest results at the global destinations, and at up to 50 sources and 50 destinations of tenants that have
+/// failed within 24 hours and not succeeded since.
+#[utoipa::path(get, path = "/health", tag = "status", responses((status = OK, description = "The results", body = Health)))]
+async fn get_overall_health(all: Scoped) -> ApiResult<Response> {
+    get_health(all).await
+}
+
+/// Lists a tenant's destinations with their backlogs and pauses.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/backlogs", tag = "status", params(("tenant" = String, Path)),
+    responses((status = OK, description = "The backlogs", body = BacklogList)),
+)]
+async fn list_backlogs(tenant: Scoped) -> ApiResult<Response> {
+    let scope = &tenant.scope;
+    let mut stored = tenant
+        .delivery(|host| async move { Ok(host.backlogs().await?) })
+        .await?;
+    let backlog = |(name, status): (String, DestinationStatus)| Backlog {
+        tenant: scope.owner_of(&name),
+        name,
+        events: status.backlog_events,
+        paused_since: status.paused_since,
+    };
+    let listed = scope.listed_destinations().into_iter();
+    let mut items: Vec<_> = listed
+        .map(|name| {
+            stored
+                .remove_entry(&name)
+                .unwrap_or_else(|| (name, DestinationStatus::default()))
+        })
+        .map(backlog)
+        .collect();
+    let mut others: Vec<_> = stored.into_iter().map(backlog).collect();
+    others.retain(|other| {
+        scope
+            .only()
+            .is_none_or(|tenant| other.name == hookgate_history::held_backlog(tenant))
+    });
+    others.sort_by_key(|other| std::cmp::Reverse(other.events));
+    items.extend(others.into_iter().take(MAX_LISTED));
+    Ok(reply::json(StatusCode::OK, &BacklogList { items }))
+}
+
+/// Lists the global destinations, and the 50 destinations of tenants that are paused or have the largest backlogs.
+#[utoipa::path(get, path = "/backlogs", tag = "status", responses((status = OK, description = "The backlogs", body = BacklogList)))]
+async fn list_all_backlogs(all: Scoped) -> ApiResult<Response> {
+    list_backlogs(all).await
+}
+
+/// Returns the depth of the shared queue, as this gateway last read it, and the water marks.
+#[utoipa::path(get, path = "/queue", tag = "status", responses((status = OK, description = "The queue", body = QueueStatus)))]
+async fn get_queue(all: Scoped) -> Response {
+    reply::json(StatusCode::OK, &all.control().host.queue())
+}

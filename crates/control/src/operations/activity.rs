@@ -1,0 +1,167 @@
+//! The counts of deliveries and attempts over time, and the latest results at sources and destinations.
+
+use hookgate_history::{self as history, Counts, Endpoint, EndpointHealth, HistoryStore};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Control;
+use super::events::{Gap, gaps};
+use super::scope::TenantScope;
+use crate::problem::ApiResult;
+use crate::time::Timestamp;
+
+/// The maximum number of tenants' sources, destinations or backlogs in a list for all tenants.
+pub(crate) const MAX_LISTED: usize = 50;
+
+/// The time for which a failure keeps a source or a destination in the list for all tenants, in milliseconds.
+const RECENT: u64 = 24 * 60 * 60 * 1000;
+
+/// The last 60 minutes, 24 hours or 7 days, in steps of a minute, an hour or four hours.
+#[derive(Clone, Copy, Default, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Period {
+    #[default]
+    Hour,
+    Day,
+    Week,
+}
+
+/// The counts from one time on. An event is delivered once for each of its destinations. Replays do not count.
+#[derive(Serialize, ToSchema)]
+struct ActivityCounts {
+    start: Timestamp,
+    accepted: u64,
+    duplicate: u64,
+    rejected: u64,
+    delivered: u64,
+    /// The number of attempts that failed.
+    failed: u64,
+    /// The median time from arrival to delivery. It is an estimate, within a factor of two.
+    latency_p50_ms: Option<u64>,
+    /// The 95th percentile of that time.
+    latency_p95_ms: Option<u64>,
+}
+
+/// The counts of a period. Each process adds its own every 5 seconds.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Activity {
+    total: ActivityCounts,
+    /// The steps of the period, oldest first. The last has not ended.
+    steps: Vec<ActivityCounts>,
+    gaps: Vec<Gap>,
+}
+
+/// The latest results at a source or a destination.
+#[derive(Serialize, ToSchema)]
+struct LatestResults {
+    /// Missing for a global destination.
+    tenant: Option<String>,
+    /// A source's name, or a destination's full name.
+    name: String,
+    /// Whether the latest delivery or attempt failed.
+    failing: bool,
+    /// Whether the latest attempt left the circuit open at its worker, which then only sends probes.
+    circuit_open: bool,
+    succeeded_at: Option<Timestamp>,
+    failed_at: Option<Timestamp>,
+    /// For a source: the `kind` of the latest rejection.
+    cause: Option<String>,
+    /// For a destination: the HTTP status of the latest failure.
+    status: Option<u16>,
+    /// For a destination: the `delivery` of the event that failed last.
+    delivery: Option<String>,
+}
+
+/// The sources and destinations that have had a delivery or an attempt.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Health {
+    sources: Vec<LatestResults>,
+    destinations: Vec<LatestResults>,
+}
+
+impl From<EndpointHealth> for LatestResults {
+    fn from(
+        EndpointHealth {
+            tenant,
+            name,
+            health,
+        }: EndpointHealth,
+    ) -> Self {
+        Self {
+            tenant: Some(tenant).filter(|name| !name.is_empty()),
+            name,
+            failing: health.is_failing(),
+            circuit_open: health.is_failing() && health.is_circuit_open,
+            succeeded_at: Timestamp::optional(health.succeeded_at),
+            failed_at: Timestamp::optional(health.failed_at),
+            status: Some(health.status).filter(|status| *status != 0),
+            delivery: (!health.event.is_nil()).then(|| health.event.to_string()),
+            cause: Some(health.cause).filter(|cause| !cause.is_empty()),
+        }
+    }
+}
+
+pub(crate) fn activity(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    period: Period,
+    now: u64,
+) -> ApiResult<Activity> {
+    let period = match period {
+        Period::Hour => history::Period::Hour,
+        Period::Day => history::Period::Day,
+        Period::Week => history::Period::Week,
+    };
+    let stored = store.activity(scope.only(), !scope.is_restricted(), period, now)?;
+    let convert = |(index, counts): (u64, &Counts)| ActivityCounts {
+        start: Timestamp(stored.start + index * stored.step),
+        accepted: counts.accepted,
+        duplicate: counts.duplicate,
+        rejected: counts.rejected,
+        delivered: counts.delivered(),
+        failed: counts.failed,
+        latency_p50_ms: counts.latency(50),
+        latency_p95_ms: counts.latency(95),
+    };
+    Ok(Activity {
+        total: convert((0, &stored.total)),
+        steps: (0..).zip(&stored.steps).map(convert).collect(),
+        gaps: gaps(&store.gaps(stored.start, now)?),
+    })
+}
+
+impl Control {
+    /// The history also has the results of objects that have since been deleted, which are left out.
+    pub fn health(&self, store: &mut HistoryStore, scope: &TenantScope) -> ApiResult<Health> {
+        let (mut sources, mut destinations) = (
+            store.health(scope.only(), Endpoint::Source)?,
+            store.health(scope.only(), Endpoint::Destination)?,
+        );
+        let listed = scope.listed_destinations();
+        sources.retain(|source| scope.has_source(&source.name));
+        destinations.retain(|destination| listed.contains(&destination.name));
+        if scope.only().is_none() {
+            let since = self.clock.wall_ms().saturating_sub(RECENT);
+            let owner =
+                |found: &EndpointHealth| self.scope(scope.actor.clone(), found.tenant.clone());
+            let failing = store
+                .failing(Endpoint::Source, since, MAX_LISTED)?
+                .into_iter();
+            sources.extend(
+                failing
+                    .filter(|found| owner(found).is_ok_and(|owner| owner.has_source(&found.name))),
+            );
+            let failing = store
+                .failing(Endpoint::Destination, since, MAX_LISTED)?
+                .into_iter();
+            destinations.extend(failing.filter(|found| {
+                owner(found).is_ok_and(|owner| owner.destinations.contains(&found.name))
+            }));
+        }
+        let convert = |all: Vec<EndpointHealth>| all.into_iter().map(LatestResults::from).collect();
+        Ok(Health {
+            sources: convert(sources),
+            destinations: convert(destinations),
+        })
+    }
+}
