@@ -8,7 +8,7 @@ CACHED := $(shell python3 -c 'import shutil; dict[str, int]' 2>/dev/null && echo
 # The plugins whose published signatures the demo sends.
 DEMO := github hmac shopify slack standard-webhooks stripe
 
-.PHONY: help setup backends build plugins languages demo story shop test install-check chaos model fuzz bench lint deny semver \
+.PHONY: help setup backends build plugins languages demo console story shop test install-check chaos model fuzz bench lint deny semver \
 	infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
@@ -17,7 +17,7 @@ help: ## List the targets
 setup: ## Install what the build needs in addition to cargo (safe to repeat)
 	@scripts/setup-build.sh
 
-backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB and an AWS emulator
+backends: ## Install the servers that tests use: Redis, PostgreSQL, PgBouncer, DuckDB, an AWS emulator and Chromium
 	@scripts/setup-backends.sh
 
 build: setup ## Build the gateway with its providers, the worker and the demo (development profile, shared with the tests)
@@ -32,6 +32,10 @@ languages: plugins ## Build, test and measure the plugins in JavaScript and Pyth
 
 demo: build ## Send real webhooks through Hookgate to an application, with two crashes and a poison event
 	$(TARGET)/debug/demo $(DEMO)
+
+console: build ## Serve the web console with sample tenants and live traffic, and print a sign-in link
+	@. scripts/install.sh && { command -v node >/dev/null || apt_install "which sends the sample traffic" nodejs; }
+	@node tests/console/run.mjs
 
 story: backends build ## Compare naive and correct handling of six webhook problems; UPDATE=1 writes docs/guides/story.md
 	@$(TARGET)/debug/story $(if $(UPDATE),>$(TARGET)/story.md && cp $(TARGET)/story.md docs/guides/story.md)

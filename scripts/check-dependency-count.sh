@@ -12,6 +12,7 @@ crates() { cargo tree --locked --edges normal --prefix none --format '{p}' -p "$
 # The history adds its own crate, lz4_flex, and rusqlite with six dependencies. In the worker it also adds zstd with two
 # dependencies, which the gateway already links.
 # The management API adds its own crate, axum, utoipa and their dependencies. rpds and hookgate-sql are in both programs.
+# The console adds its own crate, and maud with two dependencies for its macro.
 # The `hookgate` program includes the worker, and therefore its PostgreSQL client.
 is_over=0
 while read -r package budget; do
@@ -22,7 +23,7 @@ while read -r package budget; do
         echo "hint: \`cargo tree --edges normal -p $package --invert CRATE\` shows why CRATE is a dependency"
     fi
 done <<'BUDGETS'
-hookgate 372
+hookgate 376
 hookgate-consumer 234
 hookgate-freshness 107
 hookgate-message 25

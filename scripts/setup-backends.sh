@@ -18,3 +18,5 @@ npm_install docs/guides/consumers "$target/node" "the TypeScript example consume
 pip_install tests/applications/requirements.txt "$target/applications/venv" "the Python test application's libraries"
 npm_install tests/applications "$target/applications" "the JavaScript test application's libraries"
 pip_install tests/management/requirements.txt "$target/management/venv" "the OpenAPI tools that test the management API"
+[ -n "${CHROMIUM:-}" ] || command -v chromium >/dev/null 2>&1 || apt_install "in which the console is tested" chromium
+npm_install tests/console "$target/console" "the browser driver and the accessibility checker"

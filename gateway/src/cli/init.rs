@@ -206,7 +206,7 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
     let token = init.config.with_file_name("admin.key");
     writeln!(
         out,
-        "\nThe management API is at http://127.0.0.1:8082/api/v1, and its admin token is in {}.",
+        "\nThe console is at http://127.0.0.1:8082 and the management API at /api/v1 there. The admin token is in {}.",
         token.display()
     )?;
     let named = match init.config == Path::new("hookgate.toml") {

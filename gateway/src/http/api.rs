@@ -1,15 +1,16 @@
-//! Serves the management API on one of the gateway's listeners.
+//! Serves the management API and the console on one of the gateway's listeners.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use hookgate_control::{Api, ApiBody};
+use hookgate_console::Console;
+use hookgate_control::ApiBody;
 use http::{Request, Response};
 use hyper::body::{Body as _, Incoming};
 
 use super::{MemoryAccount, RequestHandler, closing};
 
-impl RequestHandler for Api {
+impl RequestHandler for Console {
     type Body = ApiBody;
 
     const NEEDS_PEER: bool = true;

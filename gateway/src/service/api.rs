@@ -8,6 +8,7 @@ mod providers;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_console::Console;
 use hookgate_consumer::hosted::ParkingHandle;
 use hookgate_control::{Api, ControlSettings, Follower, Host as _};
 use hookgate_plugin_host::Sandbox;
@@ -27,6 +28,8 @@ const TICK: Duration = Duration::from_secs(1);
 /// The management API, and the tenants that it defines.
 pub(super) struct ApiService {
     pub handler: Arc<Api>,
+    /// Serves the listener, and passes the requests under `/api` to `handler`.
+    pub console: Arc<Console>,
     pub follower: Follower,
     host: Arc<TenantHost>,
 }
@@ -72,10 +75,11 @@ impl ApiService {
         let handler = Arc::new(Api::new(
             Arc::clone(&host) as _,
             follower.clone(),
-            clock,
-            metrics,
+            Arc::clone(&clock),
+            metrics.clone(),
         ));
         Ok(Some(Arc::new(Self {
+            console: Arc::new(Console::new(Arc::clone(&handler), clock, metrics)),
             handler,
             follower,
             host,

@@ -110,7 +110,7 @@ impl Service {
         limits: &http::ConnectionLimits,
         stopped: watch::Receiver<()>,
     ) -> Option<JoinHandle<()>> {
-        let (listener, handler) = (listener?, Arc::clone(&self.api.as_ref()?.handler));
+        let (listener, handler) = (listener?, Arc::clone(&self.api.as_ref()?.console));
         let limits = http::ConnectionLimits {
             max_connections: API_CONNECTIONS,
             ..limits.clone()

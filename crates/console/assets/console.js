@@ -1,0 +1,61 @@
+// Keeps pages up to date. Everything else works without this script.
+'use strict';
+
+const REGION = '[data-refresh]';
+
+// Replacing the region would take away the reader's selection.
+function isInUse(region) {
+  const selection = getSelection();
+  return document.hidden || (!selection.isCollapsed && region.contains(selection.anchorNode));
+}
+
+function replace(region, fresh) {
+  const link = region.contains(document.activeElement) && document.activeElement.getAttribute('href');
+  const target = link && [...fresh.querySelectorAll('a')].find((other) => other.getAttribute('href') === link);
+  // A link with the keyboard's focus must not disappear.
+  if (link && !target && document.activeElement.matches(':focus-visible')) return;
+  if (!fresh.isEqualNode(region)) region.replaceWith(fresh);
+  if (target) target.focus({ preventScroll: true });
+}
+
+async function refresh(region) {
+  const response = await fetch(location.href, { signal: AbortSignal.timeout(30000) });
+  // The session has ended.
+  if (response.redirected) return location.reload();
+  const page = new DOMParser().parseFromString(await response.text(), 'text/html');
+  const fresh = page.querySelector(REGION);
+  // The work that the page follows has ended, which also changes its buttons.
+  if (!fresh && response.ok && 'reload' in region.dataset) return location.reload();
+  if (!fresh) throw new Error(response.statusText);
+  replace(region, fresh);
+}
+
+async function follow() {
+  for (let region; (region = document.querySelector(REGION)); ) {
+    await new Promise((resolve) => setTimeout(resolve, region.dataset.refresh * 1000));
+    if (isInUse(region)) continue;
+    document.getElementById('stale').hidden = await refresh(region).then(() => true, () => false);
+  }
+}
+
+// A link may have a token in its fragment, which is never sent to a server. Signing in still takes a click.
+const token = document.getElementById('token');
+if (token && location.hash.startsWith('#token=')) {
+  token.value = new URLSearchParams(location.hash.slice(1)).get('token');
+  history.replaceState(null, '', location.pathname + location.search);
+}
+
+// Empty fields would clutter a URL that people share.
+addEventListener('formdata', ({ target, formData }) => {
+  if (target.method !== 'get') return;
+  for (const [name, value] of [...formData]) if (value === '') formData.delete(name);
+}, true);
+
+addEventListener('keydown', ({ key }) => {
+  const question = key === 'Escape' && document.querySelector('details.confirm[open]');
+  if (!question) return;
+  question.open = false;
+  question.querySelector('summary').focus();
+});
+
+follow();

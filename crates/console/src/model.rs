@@ -1,0 +1,239 @@
+//! The parts of the API's responses that pages use. The OpenAPI document describes the fields.
+
+use std::collections::BTreeMap;
+
+use hookgate_control::Timestamp;
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+pub(crate) struct List<T> {
+    pub items: Vec<T>,
+    pub next: Option<String>,
+    #[serde(default)]
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Gap {
+    pub start: Timestamp,
+    pub end: Timestamp,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Actor {
+    pub name: String,
+    pub role: String,
+    pub tenant: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Tenant {
+    pub name: String,
+    pub state: String,
+    pub managed_by: String,
+    pub updated_at: Option<Timestamp>,
+}
+
+/// A source or a destination.
+#[derive(Deserialize)]
+pub(crate) struct TenantObject {
+    pub name: String,
+    pub url: Option<String>,
+    pub settings: ObjectSettings,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ObjectSettings {
+    pub plugin: Option<String>,
+    pub url: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Activity {
+    pub total: Counts,
+    pub steps: Vec<Counts>,
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Counts {
+    pub start: Timestamp,
+    pub accepted: u64,
+    pub duplicate: u64,
+    pub rejected: u64,
+    pub delivered: u64,
+    pub failed: u64,
+    pub latency_p50_ms: Option<u64>,
+    pub latency_p95_ms: Option<u64>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Queue {
+    pub depth: Option<u64>,
+    pub low_water: u64,
+    pub high_water: u64,
+    pub pressure: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Health {
+    pub sources: Vec<LatestResults>,
+    pub destinations: Vec<LatestResults>,
+}
+
+#[derive(Clone, Default, Deserialize)]
+pub(crate) struct LatestResults {
+    pub tenant: Option<String>,
+    pub name: String,
+    pub failing: bool,
+    pub circuit_open: bool,
+    pub succeeded_at: Option<Timestamp>,
+    pub failed_at: Option<Timestamp>,
+    pub cause: Option<String>,
+    pub status: Option<u16>,
+    pub delivery: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Backlog {
+    pub tenant: Option<String>,
+    pub name: String,
+    pub events: u64,
+    pub paused_since: Option<Timestamp>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Event {
+    pub delivery: String,
+    pub received_at: Timestamp,
+    pub tenant: String,
+    pub source: String,
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub id: String,
+    pub provider_id: String,
+    pub key: Option<String>,
+    pub group: String,
+    pub idempotency_key: String,
+    pub body_bytes: u64,
+    pub state: Option<String>,
+    pub destinations: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Timeline {
+    pub tenant: String,
+    pub source: String,
+    pub event: Option<Event>,
+    pub request: Option<StoredRequest>,
+    pub entries: Vec<TimelineEntry>,
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct StoredRequest {
+    pub line: String,
+    pub headers: Vec<String>,
+    pub flags: Vec<String>,
+    body: Option<String>,
+    body_base64: Option<String>,
+}
+
+impl StoredRequest {
+    pub fn take_body(&mut self) -> Vec<u8> {
+        let decode = || {
+            data_encoding::BASE64
+                .decode(self.body_base64.take()?.as_bytes())
+                .ok()
+        };
+        self.body
+            .take()
+            .map(String::into_bytes)
+            .or_else(decode)
+            .unwrap_or_default()
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct TimelineEntry {
+    pub at: Timestamp,
+    pub kind: String,
+    pub destination: Option<String>,
+    pub replay: Option<u64>,
+    pub status: Option<u16>,
+    pub latency_ms: Option<f64>,
+    pub detail: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Rejection {
+    pub delivery: String,
+    pub received_at: Timestamp,
+    pub tenant: String,
+    pub source: String,
+    pub status: u16,
+    pub kind: String,
+    pub reason: Option<String>,
+    pub hint: Option<String>,
+    pub diagnosis: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ParkedKey {
+    pub key: String,
+    pub tenant: String,
+    pub source: String,
+    pub retrying: bool,
+    pub since: Timestamp,
+    pub count: u64,
+    pub events: Vec<ParkedEvent>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ParkedEvent {
+    pub id: String,
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub destination: Option<String>,
+    pub error: Option<String>,
+    pub attempts: Option<u32>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct TestResult {
+    pub delivered: bool,
+    pub latency_ms: u64,
+    pub error: Option<String>,
+    pub hint: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ReplayPreview {
+    pub events: u64,
+    pub without_body: u64,
+    pub is_complete: bool,
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Replay {
+    pub id: u64,
+    pub state: String,
+    pub created_at: Timestamp,
+    pub created_by: String,
+    pub reason: String,
+    pub filter: BTreeMap<String, Option<String>>,
+    pub to: Option<String>,
+    pub new_key: bool,
+    pub total: u64,
+    pub counts: BTreeMap<String, u64>,
+    pub waiting_for: Vec<String>,
+    pub failures: Option<Vec<ReplayFailure>>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ReplayFailure {
+    pub destination: String,
+    pub event: Event,
+    pub attempt: Option<TimelineEntry>,
+}

@@ -1,0 +1,22 @@
+//! One module for each section of the console.
+
+pub(crate) mod destinations;
+pub(crate) mod event;
+pub(crate) mod events;
+pub(crate) mod overview;
+pub(crate) mod parked;
+pub(crate) mod rejections;
+pub(crate) mod replays;
+pub(crate) mod sign_in;
+pub(crate) mod sources;
+pub(crate) mod tenants;
+
+use crate::visit::{Visit, with_query};
+
+/// Returns the API's target for the page of a list that the visit's `after` selects.
+fn page_of(visit: &Visit, path: &str, filter: &[(&str, &str)]) -> String {
+    with_query(
+        path,
+        &[filter, &[("limit", "50")], &visit.fields.select(&["after"])].concat(),
+    )
+}

@@ -1,0 +1,256 @@
+//! Shows the health, backlog and circuit of destinations, and pauses, resumes and tests a tenant's.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::event;
+use crate::client::{Problem, Result};
+use crate::model::{Backlog, Health, LatestResults, List, TenantObject, TestResult};
+use crate::view::components::{action_button, badge, empty, notice, table};
+use crate::view::format::{ago, number};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, link, segment, with_query};
+
+/// The combined knowledge of the history and the parking store, either of which may be unavailable.
+#[derive(Default)]
+pub(super) struct Destination {
+    pub latest: LatestResults,
+    pub backlog: Option<u64>,
+    is_paused: bool,
+    has_history: bool,
+}
+
+impl Destination {
+    pub fn state(&self) -> &'static str {
+        match &self.latest {
+            _ if self.is_paused => "paused",
+            _ if self.latest.name.ends_with("/(held)") => "waiting",
+            _ if !self.has_history => "unknown",
+            LatestResults { failing: true, .. } => "failing",
+            LatestResults {
+                succeeded_at: Some(_),
+                ..
+            } => "healthy",
+            _ if self.backlog > Some(0) => "waiting",
+            _ => "unused",
+        }
+    }
+
+    /// A global destination has no page, so its link leads to its latest failure, or else to its events.
+    pub fn url(&self) -> String {
+        let LatestResults { tenant, name, .. } = &self.latest;
+        match (
+            name.split_once('/').filter(|_| tenant.is_some()),
+            &self.latest.delivery,
+        ) {
+            (Some((tenant, "(held)")), _) => link(Some(tenant), "/events?state=waiting"),
+            (Some((tenant, name)), _) => {
+                link(Some(tenant), &format!("/destinations/{}", segment(name)))
+            }
+            (None, Some(delivery)) if self.latest.failing => {
+                link(None, &format!("/deliveries/{}", segment(delivery)))
+            }
+            (None, _) => link(None, &with_query("/events", &[("destination", name)])),
+        }
+    }
+
+    fn circuit(&self) -> &'static str {
+        match self.latest.succeeded_at.or(self.latest.failed_at) {
+            _ if self.latest.circuit_open => "Open",
+            Some(_) => "Closed",
+            None => "–",
+        }
+    }
+}
+
+/// Returns the destinations in the order of their names, with those that need attention first.
+pub(super) fn combine(
+    health: &Result<Health>,
+    backlogs: &Result<List<Backlog>>,
+) -> Vec<Destination> {
+    let mut all = BTreeMap::<&str, Destination>::new();
+    for backlog in backlogs.iter().flat_map(|backlogs| &backlogs.items) {
+        let latest = LatestResults {
+            tenant: backlog.tenant.clone(),
+            name: backlog.name.clone(),
+            ..LatestResults::default()
+        };
+        let (is_paused, has_history) = (backlog.paused_since.is_some(), health.is_ok());
+        all.insert(
+            &backlog.name,
+            Destination {
+                latest,
+                backlog: Some(backlog.events),
+                is_paused,
+                has_history,
+            },
+        );
+    }
+    for latest in health.iter().flat_map(|health| &health.destinations) {
+        let destination = all.entry(&latest.name).or_default();
+        (destination.latest, destination.has_history) = (latest.clone(), true);
+    }
+    let mut all: Vec<_> = all.into_values().collect();
+    all.sort_by_key(|destination| (!destination.latest.failing, !destination.is_paused));
+    all
+}
+
+/// Describes the latest failure.
+pub(super) fn failure(latest: &LatestResults) -> String {
+    latest
+        .status
+        .map_or("No response".into(), |status| format!("HTTP {status}"))
+}
+
+fn row(visit: &Visit, destination: &Destination) -> Markup {
+    let latest = &destination.latest;
+    html! {
+        tr {
+            td { a href=(destination.url()) { bdi { (latest.name) } } @if latest.tenant.is_none() { " " span.muted { "global" } } }
+            td data-label="Health" { (badge(destination.state())) }
+            td data-label="Circuit" { (destination.circuit()) }
+            td data-label="Backlog" { (destination.backlog.map_or("–".into(), number)) }
+            td data-label="Last delivery" { @if latest.succeeded_at.or(latest.failed_at).is_some() { (ago(latest.succeeded_at, visit.now)) } @else { "–" } }
+            td data-label="Last failure" { span { @if latest.failed_at.is_some() { (failure(latest)) ", " (ago(latest.failed_at, visit.now)) } @else { "–" } } }
+        }
+    }
+}
+
+/// Also returns the notices about stores that are unavailable. Fails if neither has answered.
+async fn read(visit: &Visit) -> Result<(Vec<Destination>, Markup)> {
+    let (health, backlogs) = (visit.get("/health").await, visit.get("/backlogs").await);
+    let problems: Vec<&Problem> = health
+        .as_ref()
+        .err()
+        .into_iter()
+        .chain(backlogs.as_ref().err())
+        .collect();
+    match problems[..] {
+        [first, _] => Err(first.clone()),
+        _ => Ok((
+            combine(&health, &backlogs),
+            html! { @for problem in problems { (problem) } },
+        )),
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let (all, notices) = read(&visit).await?;
+    let body = html! {
+        div data-refresh="5" {
+            (notices)
+            div.card.flush {
+                @if !all.is_empty() {
+                    (table(&["Name", "Health", "Circuit", "Backlog", "Last delivery", "Last failure"], html! { @for destination in &all { (row(&visit, destination)) } }))
+                } @else if visit.tenant.is_some() {
+                    (empty("This tenant has no destinations", html! { "A destination is the URL that events are delivered to. Add one with " code { "hookgate destinations create" } " or the API." }))
+                } @else {
+                    (empty("No destination needs attention", html! { a href="/console/tenants" { "Choose a tenant" } " to see all of its destinations." }))
+                }
+            }
+        }
+        @if visit.tenant.is_none() {
+            p.muted { "This list has the global destinations, and those of tenants that are failing, are paused or have a backlog." }
+        }
+    };
+    Page::new("Destinations", body).into()
+}
+
+/// Shows the response of the latest failure, unless the history no longer has its event.
+async fn latest_failure(visit: &Visit, latest: &LatestResults) -> Option<Markup> {
+    let delivery = latest.delivery.as_deref()?;
+    let timeline = event::timeline(visit, delivery).await.ok()?;
+    let entry = timeline.entries.iter().rfind(|entry| {
+        entry.kind == "failed" && entry.destination.as_ref() == Some(&latest.name)
+    })?;
+    Some(html! {
+        section.card {
+            h2 { "Latest failure" }
+            div.outcome { (ago(Some(entry.at), visit.now)) (event::outcome(entry)) }
+            p { a href=(visit.link(&format!("/deliveries/{}", segment(delivery)))) { "Open the event" } }
+        }
+    })
+}
+
+async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
+    let path = format!("/destinations/{}", segment(&visit.object));
+    let (object, name): (TenantObject, _) = (
+        visit.get(&path).await?,
+        format!(
+            "{}/{}",
+            visit.tenant.as_deref().unwrap_or_default(),
+            visit.object
+        ),
+    );
+    let (all, notices) = read(visit).await?;
+    let destination = all
+        .into_iter()
+        .find(|found| found.latest.name == name)
+        .unwrap_or_default();
+    let (latest, failure) = (
+        &destination.latest,
+        latest_failure(visit, &destination.latest).await,
+    );
+    let body = html! {
+        (message) (notices)
+        @if destination.is_paused {
+            (notice("warn", "this destination is paused", Some("its events wait in the backlog until it is resumed")))
+        } @else if latest.circuit_open {
+            (notice("warn", "the circuit is open", Some("Hookgate sends probes, and delivers the backlog in order as soon as one succeeds")))
+        }
+        dl.card.facts {
+            div { dt { "Health" } dd { (badge(destination.state())) } }
+            div { dt { "Circuit" } dd { (destination.circuit()) } }
+            div { dt { "Backlog" } dd { (destination.backlog.map_or("–".into(), number)) } }
+            div { dt { "Last delivery" } dd { @if destination.has_history { (ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
+            @if let Some(url) = &object.settings.url { div.whole { dt { "URL" } dd.mono { bdi { (url) } } } }
+        }
+        (failure.unwrap_or_default())
+    };
+    let (url, only_this) = (visit.link(&path), [("destination", &object.name)]);
+    let actions = html! {
+        a.button href=(with_query(&visit.link("/events"), &only_this)) { "Events" }
+        @if visit.can_act() {
+            (action_button(&url, "test", "Send a test event", "", &[]))
+            @if destination.is_paused { (action_button(&url, "resume", "Resume", "primary", &[])) } @else { (action_button(&url, "pause", "Pause", "", &[])) }
+        }
+    };
+    Page::new(name, body).with_actions(actions).into()
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    details(&visit, Markup::default()).await
+}
+
+pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
+    let path = format!("/destinations/{}", segment(&visit.object));
+    match visit.fields.get("action") {
+        Some(action @ ("pause" | "resume")) => {
+            visit
+                .post::<IgnoredAny>(&format!("{path}/{action}"), &json!({}))
+                .await?;
+            Ok(Reply::Redirect(visit.link(&path)))
+        }
+        Some("test") => {
+            let result: TestResult = visit.post(&format!("{path}/test"), &json!({})).await?;
+            let message = match result.delivered {
+                true => notice(
+                    "good",
+                    &format!("the test event was delivered in {} ms", result.latency_ms),
+                    None,
+                ),
+                false => notice(
+                    "bad",
+                    &format!("the test failed: {}", result.error.unwrap_or_default()),
+                    result.hint.as_deref(),
+                ),
+            };
+            details(&visit, message).await
+        }
+        _ => Err(Problem::not_found("action")),
+    }
+}

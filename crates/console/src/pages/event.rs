@@ -1,0 +1,155 @@
+//! Shows one event: its timeline with the responses, its headers and its payload.
+
+use std::sync::Arc;
+
+use bytesize::ByteSize;
+use hookgate_control::Timestamp;
+use maud::{Markup, html};
+
+use super::parked;
+use crate::client::{Problem, Result};
+use crate::model::{Event, StoredRequest, Timeline, TimelineEntry};
+use crate::view::components::{badge, empty, gaps};
+use crate::view::format::{count, rfc3339, time, time_part};
+use crate::view::layout::{Page, Reply};
+use crate::view::payload;
+use crate::visit::{Visit, link, segment, with_query};
+
+/// The number of entries that are shown at each end of a long timeline.
+const EACH_END: usize = 50;
+
+pub(super) async fn timeline(visit: &Visit, delivery: &str) -> Result<Timeline> {
+    visit
+        .get(&format!("/deliveries/{}", segment(delivery)))
+        .await
+}
+
+/// Shows an entry's status, latency and response.
+pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
+    html! {
+        @if let Some(status) = entry.status { span { "HTTP " (status) } }
+        @if let Some(latency) = entry.latency_ms { span.muted { (format!("{latency:.0} ms")) } }
+        @if let Some(detail) = &entry.detail { samp { (detail) } }
+    }
+}
+
+fn entries(timeline: &Timeline) -> Markup {
+    let (all, omitted) = (
+        &timeline.entries,
+        timeline.entries.len().saturating_sub(2 * EACH_END),
+    );
+    html! {
+        ol.timeline {
+            @for (index, entry) in all.iter().enumerate() {
+                @if omitted > 0 && index == EACH_END { li.muted { (count(omitted as u64, "step")) " not shown" } }
+                @if !(EACH_END..EACH_END + omitted).contains(&index) {
+                    li {
+                        (badge(&entry.kind))
+                        @if let Some(destination) = &entry.destination { bdi { (destination) } }
+                        @if let Some(job) = entry.replay { span.muted { "replay " (job) } }
+                        (outcome(entry))
+                        time.muted datetime=(rfc3339(entry.at)) { (time_part(entry.at, 5..23)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn facts(visit: &Visit, event: &Event) -> Markup {
+    let search = |name, value: &str| {
+        link(
+            Some(&event.tenant),
+            &with_query("/events", &[(name, value)]),
+        )
+    };
+    html! {
+        dl.card.facts {
+            div { dt { "State" } dd { (badge(event.state.as_deref().unwrap_or("accepted"))) } }
+            div { dt { "Source" } dd { a href=(search("source", &event.source)) { (visit.source_name(&event.tenant, &event.source)) } } }
+            div { dt { "Received (UTC)" } dd { (time(event.received_at)) } }
+            div { dt { "Size" } dd { (ByteSize(event.body_bytes)) } }
+            div { dt { "Event id" } dd.mono { bdi { (event.provider_id) } } }
+            @if let Some(key) = &event.key { div { dt { "Ordering key" } dd.mono { a href=(search("key", key)) { bdi { (key) } } } } }
+            div { dt { "Idempotency key" } dd.mono { (event.idempotency_key) } }
+            @for (name, state) in &event.destinations { div { dt { "At " bdi { (name) } } dd { (badge(state)) } } }
+        }
+    }
+}
+
+fn request(mut request: StoredRequest) -> Markup {
+    html! {
+        section.card { h2 { "Payload" } (payload::show(&request.take_body())) }
+        section.card {
+            h2 { "Request" }
+            p.mono { bdi { (request.line) } }
+            dl.headers.mono {
+                @for (name, value) in request.headers.iter().filter_map(|line| line.split_once(": ")) { dt { bdi { (name) } } dd { bdi { (value) } } }
+            }
+            @if !request.flags.is_empty() { p { "Flags: " (request.flags.join(", ")) } }
+            p.muted { "Signatures and tokens are never shown." }
+        }
+    }
+}
+
+fn actions(visit: &Visit, event: &Event, has_body: bool) -> Markup {
+    let (since, until) = (
+        rfc3339(event.received_at),
+        rfc3339(Timestamp(event.received_at.0 + 1)),
+    );
+    let only_this = [
+        ("source", &event.source),
+        ("id", &event.id),
+        ("since", &since),
+        ("until", &until),
+    ];
+    html! {
+        @if event.state.as_deref() == Some("parked") { a.button href=(parked::url(&event.tenant, &event.group)) { "Open the parked key" } }
+        @if has_body {
+            a.button href=(visit.link(&format!("/deliveries/{}/payload", segment(&event.delivery)))) { "Download" }
+            @if visit.can_act() { a.button.primary href=(link(Some(&event.tenant), &with_query("/replays/new", &only_this))) { "Replay…" } }
+        }
+    }
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let mut timeline = timeline(&visit, &visit.object).await?;
+    let (stored, event) = (timeline.request.take(), timeline.event.as_ref());
+    let buttons = event.map(|event| actions(&visit, event, stored.is_some()));
+    let body = html! {
+        (gaps(&timeline.gaps))
+        @if let Some(event) = event { (facts(&visit, event)) }
+        div.columns {
+            section.card { h2 { "Timeline (UTC)" } (entries(&timeline)) }
+            div {
+                @match (stored, event) {
+                    (Some(stored), _) => (request(stored)),
+                    (None, Some(_)) => div.card.flush { (empty("The payload is not stored", "This source has store_bodies = false, so the event cannot be replayed.")) },
+                    (None, None) => div.card.flush { (empty("No event is stored", "This delivery was rejected, or repeated an event that the history no longer has.")) },
+                }
+            }
+        }
+    };
+    let title = match event {
+        Some(event) => event.kind.clone(),
+        None => format!(
+            "Delivery to {}",
+            visit.source_name(&timeline.tenant, &timeline.source)
+        ),
+    };
+    Page::new(title, body)
+        .with_actions(buttons.unwrap_or_default())
+        .into()
+}
+
+pub(crate) async fn download(visit: Arc<Visit>) -> Result<Reply> {
+    let timeline = timeline(&visit, &visit.object).await?;
+    let (event, mut request) = timeline
+        .event
+        .zip(timeline.request)
+        .ok_or_else(|| Problem::not_found("payload"))?;
+    Ok(Reply::Download(
+        format!("{}.payload", segment(&event.delivery)),
+        request.take_body(),
+    ))
+}

@@ -1,0 +1,153 @@
+//! Searches the history for events.
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+
+use super::page_of;
+use crate::client::Result;
+use crate::model::{Event, List};
+use crate::view::components::{badge, empty, field, gaps, pager, table};
+use crate::view::format::time;
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment, with_query};
+
+/// The fields of a search, which have the names of the API's parameters.
+pub(super) const FILTER: [&str; 9] = [
+    "id",
+    "source",
+    "type",
+    "state",
+    "key",
+    "destination",
+    "field",
+    "since",
+    "until",
+];
+
+const STATES: [&str; 6] = [
+    "queued",
+    "waiting",
+    "parked",
+    "delivered",
+    "dropped",
+    "rerouted",
+];
+
+/// Returns the search in the API's form. A browser's date field has no time zone, and may have no seconds.
+pub(super) fn filter(visit: &Visit) -> Vec<(&'static str, String)> {
+    let convert = |(name, value): (&'static str, &str)| match name {
+        "since" | "until" if value.len() == 16 => (name, format!("{value}:00Z")),
+        "since" | "until" if !value.ends_with('Z') => (name, format!("{value}Z")),
+        _ => (name, value.to_owned()),
+    };
+    visit
+        .fields
+        .select(&FILTER)
+        .into_iter()
+        .map(convert)
+        .collect()
+}
+
+fn form(visit: &Visit) -> Markup {
+    let has_more = !visit.fields.select(&FILTER[4..]).is_empty();
+    html! {
+        form.filters role="search" {
+            (field(visit, "id", "Event id", "The provider's id"))
+            (field(visit, "source", "Source", if visit.tenant.is_some() { "" } else { "tenant/source" }))
+            (field(visit, "type", "Type", "github.*"))
+            label {
+                span { "State" }
+                select name="state" {
+                    option value="" { "Any" }
+                    @for state in STATES { option selected[visit.fields.get("state") == Some(state)] { (state) } }
+                }
+            }
+            @if visit.fields.get("live").is_some() { input type="hidden" name="live" value="1"; }
+            div.actions { button.button.primary { "Search" } a.button href=(visit.link("/events")) { "Clear" } }
+            details open[has_more] {
+                summary { "More filters" }
+                div.filters {
+                    (field(visit, "key", "Ordering key", ""))
+                    (field(visit, "destination", "Destination", ""))
+                    (field(visit, "field", "JSON field", "/customer=cus_123"))
+                    @for (name, label) in [("since", "From (UTC)"), ("until", "Until (UTC)")] {
+                        label {
+                            span { (label) }
+                            input type="datetime-local" step="any" name=(name) value=[visit.fields.get(name).map(|time| time.trim_end_matches('Z'))];
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn row(visit: &Visit, event: &Event) -> Markup {
+    html! {
+        tr {
+            td.clip { a href=(visit.link(&format!("/deliveries/{}", segment(&event.delivery)))) { bdi { (event.kind) } } }
+            td data-label="State" { (badge(event.state.as_deref().unwrap_or("accepted"))) }
+            td data-label="Source" { (visit.source_name(&event.tenant, &event.source)) }
+            td.clip.mono data-label="Id" { bdi { (event.provider_id) } }
+            td.clip.mono data-label="Key" { bdi { (event.key.as_deref().unwrap_or_default()) } }
+            td data-label="Received" { (time(event.received_at)) }
+        }
+    }
+}
+
+fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Markup {
+    html! {
+        (gaps(&events.gaps))
+        div.card.flush {
+            @if !events.items.is_empty() {
+                (table(&["Type", "State", "Source", "Id", "Key", "Received (UTC)"], html! { @for event in &events.items { (row(visit, event)) } }))
+            } @else if given.is_empty() {
+                (empty("No events yet", html! {
+                    "Events appear here when a source accepts them. If a provider has sent one, look at the "
+                    a href=(visit.link("/rejections")) { "rejections" } "."
+                }))
+            } @else {
+                (empty("No event matches", "Values must match exactly, except that a type may end with *. Remove a filter, or widen the period."))
+            }
+        }
+        (pager(visit, "/events", given, events.next.as_deref()))
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let (given, filter, is_live) = (
+        visit.fields.select(&FILTER),
+        filter(&visit),
+        visit.fields.get("live").is_some(),
+    );
+    let filter: Vec<_> = filter
+        .iter()
+        .map(|(name, value)| (*name, value.as_str()))
+        .collect();
+    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &filter)).await;
+    let body = html! {
+        (form(&visit))
+        div data-refresh=[is_live.then_some(2)] {
+            @match &events {
+                Ok(events) => (results(&visit, events, &given)),
+                Err(problem) => (problem),
+            }
+        }
+    };
+    let own = visit.link("/events");
+    let actions = html! {
+        @if visit.tenant.is_some() && visit.can_act() && events.is_ok() {
+            a.button href=(with_query(&visit.link("/replays/new"), &filter)) { "Replay these…" }
+        }
+        @if is_live {
+            a.button.live href=(with_query(&own, &given)) { "Stop live tail" }
+        } @else {
+            a.button href=(with_query(&own, &[&given[..], &[("live", "1")]].concat())) { "Live tail" }
+        }
+    };
+    Page::new("Events", body)
+        .with_actions(actions)
+        .with_status_of(&events)
+        .into()
+}

@@ -1,0 +1,268 @@
+//! The first page: what needs attention, the charts, and the queue.
+
+use std::sync::Arc;
+
+use maud::{Markup, Render, html};
+
+use super::destinations::{self, Destination};
+use super::parked;
+use crate::client::{Problem, Result};
+use crate::model::{Activity, Backlog, Health, LatestResults, List, ParkedKey, Queue, Tenant};
+use crate::view::chart::{Chart, Series, queue_gauge};
+use crate::view::components::{badge, empty, gaps, notice};
+use crate::view::format::{ago, count, duration, number};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, link, with_query};
+
+/// The maximum number of problems of each kind that are listed.
+const MAX_SHOWN: usize = 5;
+
+const PERIODS: [(&str, &str); 3] = [
+    ("hour", "Last hour"),
+    ("day", "24 hours"),
+    ("week", "7 days"),
+];
+
+const CHARTS: [Chart; 3] = [
+    Chart {
+        title: "Deliveries from providers",
+        series: &[
+            Series {
+                label: "Accepted",
+                class: "accepted",
+                value: |counts| Some(counts.accepted),
+            },
+            Series {
+                label: "Duplicate",
+                class: "duplicate",
+                value: |counts| Some(counts.duplicate),
+            },
+            Series {
+                label: "Rejected",
+                class: "rejected",
+                value: |counts| Some(counts.rejected),
+            },
+        ],
+        format: number,
+        is_stacked: true,
+    },
+    Chart {
+        title: "Attempts at destinations",
+        series: &[
+            Series {
+                label: "Delivered",
+                class: "delivered",
+                value: |counts| Some(counts.delivered),
+            },
+            Series {
+                label: "Failed",
+                class: "rejected",
+                value: |counts| Some(counts.failed),
+            },
+        ],
+        format: number,
+        is_stacked: true,
+    },
+    Chart {
+        title: "Time from arrival to delivery",
+        series: &[
+            Series {
+                label: "Median",
+                class: "accepted",
+                value: |counts| counts.latency_p50_ms,
+            },
+            Series {
+                label: "95th percentile",
+                class: "mark",
+                value: |counts| counts.latency_p95_ms,
+            },
+        ],
+        format: duration,
+        is_stacked: false,
+    },
+];
+
+fn item(
+    state: &str,
+    name: &str,
+    description: impl Render,
+    (url, action): (String, &str),
+) -> Markup {
+    html! { li { (badge(state)) div { a href=(url) { bdi { (name) } span.action { (action) } } p { (description) } } } }
+}
+
+fn destination_item(visit: &Visit, destination: &Destination) -> Markup {
+    let latest = &destination.latest;
+    let description = html! {
+        @if latest.failing { (destinations::failure(latest)) ", " (ago(latest.failed_at, visit.now)) ". " }
+        @if let Some(events @ 1..) = destination.backlog { (count(events, "event")) " waiting." }
+    };
+    item(
+        destination.state(),
+        &latest.name,
+        description,
+        (destination.url(), "Open the destination"),
+    )
+}
+
+fn key_item(visit: &Visit, key: &ParkedKey) -> Markup {
+    let error = key.events.first().and_then(|event| event.error.as_deref());
+    let description = html! { (count(key.count, "event")) ", parked " (ago(Some(key.since), visit.now)) @if let Some(error) = error { ": " bdi { (error) } } };
+    item(
+        "parked",
+        &key.key,
+        description,
+        (parked::url(&key.tenant, &key.key), "Retry or skip"),
+    )
+}
+
+fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
+    let name = visit.source_name(source.tenant.as_deref().unwrap_or_default(), &source.name);
+    let description = html! { "The latest delivery was rejected as " (source.cause.as_deref().unwrap_or_default()) ", " (ago(source.failed_at, visit.now)) "." };
+    let url = link(
+        source.tenant.as_deref(),
+        &with_query("/rejections", &[("source", &source.name)]),
+    );
+    item("rejecting", &name, description, (url, "See the cause"))
+}
+
+fn attention(
+    visit: &Visit,
+    health: &Result<Health>,
+    backlogs: &Result<List<Backlog>>,
+    keys: &Result<List<ParkedKey>>,
+) -> Markup {
+    let mut troubled = destinations::combine(health, backlogs);
+    troubled.retain(|destination| matches!(destination.state(), "failing" | "paused"));
+    let rejecting: Vec<_> = health
+        .iter()
+        .flat_map(|health| &health.sources)
+        .filter(|source| source.failing)
+        .collect();
+    let parked: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
+    let more = [
+        (
+            troubled.len() > MAX_SHOWN,
+            "/destinations",
+            "More destinations",
+        ),
+        (
+            keys.as_ref().is_ok_and(|keys| keys.next.is_some()),
+            "/parked",
+            "More parked keys",
+        ),
+        (
+            rejecting.len() > MAX_SHOWN,
+            "/rejections",
+            "More rejections",
+        ),
+    ];
+    html! {
+        section.card.attention {
+            h2 { "Needs attention" }
+            @if troubled.is_empty() && rejecting.is_empty() && parked.is_empty() {
+                p.muted {
+                    @if health.is_err() || keys.is_err() {
+                        "This list is incomplete, for the reason above."
+                    } @else if keys.as_ref().is_ok_and(|keys| keys.next.is_some()) {
+                        "The search for parked keys has not finished."
+                    } @else {
+                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries."
+                    }
+                }
+            } @else {
+                ul {
+                    @for destination in troubled.iter().take(MAX_SHOWN) { (destination_item(visit, destination)) }
+                    @for key in parked { (key_item(visit, key)) }
+                    @for source in rejecting.iter().take(MAX_SHOWN) { (source_item(visit, source)) }
+                }
+            }
+            @for (_, path, label) in more.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
+        }
+    }
+}
+
+fn queue_card(queue: &Queue) -> Markup {
+    let (state, meaning) = match queue.pressure.as_str() {
+        "open" => ("accepting", "Backpressure is off."),
+        "shared" => (
+            "limited",
+            "The busiest tenants are limited to a fair share.",
+        ),
+        _ => (
+            "full",
+            "New events get 429, so that their providers retry later.",
+        ),
+    };
+    html! {
+        section.card.chart {
+            h2 { "Queue" }
+            dl.legend {
+                div { dt.accepted { "Depth" } dd { (queue.depth.map_or("Unknown".into(), number)) } }
+                div { dt.mark { "Low water" } dd { (number(queue.low_water)) } }
+                div { dt.rejected { "High water" } dd { (number(queue.high_water)) } }
+            }
+            (queue_gauge(queue))
+            p { (badge(state)) " " (meaning) }
+            p.muted { "Fair shares apply from the low water mark, and 429 from the high one. Backlogs do not count." }
+        }
+    }
+}
+
+fn first_steps(visit: &Visit) -> Markup {
+    let advice = match visit.tenant.is_some() {
+        true => {
+            html! { "Give the URL of " a href=(visit.link("/sources")) { "a source" } " to its provider, or choose a longer period." }
+        }
+        false => {
+            html! { a href="/console/tenants" { "Choose a tenant" } " to find the URLs of its sources, or choose a longer period." }
+        }
+    };
+    html! { div.card.flush { (empty("No deliveries in this period", advice)) } }
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let (tenant, queue) = match visit.tenant {
+        Some(_) => (Some(visit.get::<Tenant>("").await?), None),
+        None => (None, Some(visit.get::<Queue>("/queue").await?)),
+    };
+    let period = visit.fields.get("period").unwrap_or("hour");
+    let activity: Result<Activity> = visit
+        .get(&with_query("/activity", &[("period", period)]))
+        .await;
+    // A store that has just failed is not asked again, because each call may wait for a timeout.
+    let health = match &activity {
+        Ok(_) => visit.get("/health").await,
+        Err(problem) => Err(problem.clone()),
+    };
+    let backlogs = visit.get("/backlogs").await;
+    let keys = match &backlogs {
+        Ok(_) => visit.get(&format!("/parked?limit={MAX_SHOWN}")).await,
+        Err(problem) => Err(Problem::clone(problem)),
+    };
+    let body = html! {
+        div data-refresh="5" {
+            @if let Some(tenant) = tenant.filter(|tenant| tenant.state != "active") {
+                (notice("warn", &format!("this tenant is {}", tenant.state), Some("its events are not delivered")))
+            }
+            @for problem in health.as_ref().err().into_iter().chain(keys.as_ref().err()) { (problem) }
+            (attention(&visit, &health, &backlogs, &keys))
+            @if let Ok(Activity { total, gaps: found, .. }) = &activity {
+                (gaps(found))
+                @if total.accepted + total.duplicate + total.rejected + total.delivered + total.failed == 0 { (first_steps(&visit)) }
+            }
+            div.charts {
+                @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }
+                @if let Some(queue) = &queue { (queue_card(queue)) }
+            }
+        }
+    };
+    let periods = html! {
+        nav.segments aria-label="Period" {
+            @for (name, label) in PERIODS {
+                a href=(visit.link(&format!("?period={name}"))) aria-current=[(name == period).then_some("true")] { (label) }
+            }
+        }
+    };
+    Page::new("Overview", body).with_actions(periods).into()
+}

@@ -1,0 +1,134 @@
+//! Lists parked keys, and retries, skips or drops the events of one.
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use serde_json::json;
+
+use super::page_of;
+use crate::client::{Problem, Result};
+use crate::model::{List, ParkedEvent, ParkedKey};
+use crate::view::components::{action_button, badge, confirmation, empty, notice, pager, table};
+use crate::view::format::{ago, count, number};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, link, with_query};
+
+pub(super) fn url(tenant: &str, key: &str) -> String {
+    link(Some(tenant), &with_query("/parked/key", &[("key", key)]))
+}
+
+fn state(key: &ParkedKey) -> Markup {
+    badge(if key.retrying { "retrying" } else { "parked" })
+}
+
+fn key_row(visit: &Visit, key: &ParkedKey) -> Markup {
+    html! {
+        tr {
+            td.clip.mono { a href=(url(&key.tenant, &key.key)) { bdi { (key.key) } } }
+            td data-label="State" { (state(key)) }
+            td data-label="Source" { (visit.source_name(&key.tenant, &key.source)) }
+            td data-label="Events" { (number(key.count)) }
+            td.clip data-label="Error" { bdi { (key.events.first().and_then(|event| event.error.as_deref()).unwrap_or_default()) } }
+            td data-label="Parked" { (ago(Some(key.since), visit.now)) }
+        }
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let keys: List<ParkedKey> = visit.get(&page_of(&visit, "/parked", &[])).await?;
+    let body = html! {
+        div.card.flush {
+            @if !keys.items.is_empty() {
+                (table(&["Key", "State", "Source", "Events", "Error", "Parked"], html! { @for key in &keys.items { (key_row(&visit, key)) } }))
+            } @else if keys.next.is_some() {
+                (empty("No key was found yet", "The search continues on the next page."))
+            } @else {
+                (empty("No key is parked", "If a destination rejects an event for good, that event and the later ones of its key wait here for you."))
+            }
+        }
+        (pager(&visit, "/parked", &[], keys.next.as_deref()))
+    };
+    Page::new("Parked keys", body).into()
+}
+
+fn event_row(visit: &Visit, key: &ParkedKey, event: &ParkedEvent) -> Markup {
+    html! {
+        tr {
+            td.clip { a href=(with_query(&visit.link("/events"), &[("source", &key.source), ("id", &event.id)])) { bdi { (event.kind) } } }
+            td.clip.mono data-label="Id" { bdi { (event.id) } }
+            td data-label="Destination" { bdi { (event.destination.as_deref().unwrap_or("–")) } }
+            td data-label="Attempts" { (event.attempts.unwrap_or(0)) }
+            td.wide data-label="Error" {
+                @if let Some(error) = &event.error { samp { (error) } } @else { span.muted { "Waits for an earlier event" } }
+            }
+        }
+    }
+}
+
+fn actions(visit: &Visit, key: &ParkedKey) -> Markup {
+    let (url, hidden) = (visit.link("/parked/key"), [("key", key.key.as_str())]);
+    let button = |action, label, class| action_button(&url, action, label, class, &hidden);
+    let question = format!(
+        "Remove {} of this key without delivering anything?",
+        count(key.count, "event")
+    );
+    html! {
+        (confirmation("Drop", &question, button("drop", "Drop all events", "danger")))
+        (confirmation("Skip", "Remove the event that failed without delivering it, and retry the others?", button("skip", "Skip the event", "danger")))
+        @if key.retrying { (button("stop", "Stop retrying", "")) } @else { (button("retry", "Retry", "primary")) }
+    }
+}
+
+fn chosen_key(visit: &Visit) -> Result<&str> {
+    visit
+        .fields
+        .get("key")
+        .ok_or_else(|| Problem::not_found("key"))
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let name = chosen_key(&visit)?;
+    let found: List<ParkedKey> = visit.get(&with_query("/parked", &[("key", name)])).await?;
+    let key = found.items.first();
+    let body = html! {
+        div data-refresh=[key.is_some_and(|key| key.retrying).then_some(1)] data-reload {
+            @if visit.fields.get("unchanged").is_some() {
+                (notice("warn", "nothing was changed", Some("someone else may have been first, or these events are not yours to remove")))
+            }
+            @if let Some(key) = key {
+                dl.card.facts {
+                    div { dt { "State" } dd { (state(key)) } }
+                    div { dt { "Source" } dd { (key.source) } }
+                    div { dt { "Events" } dd { (number(key.count)) } }
+                    div { dt { "Parked" } dd { (ago(Some(key.since), visit.now)) } }
+                }
+                div.card.flush { (table(&["Type", "Id", "Destination", "Attempts", "Error"], html! { @for event in &key.events { (event_row(&visit, key, event)) } })) }
+                p.muted { "Fix the cause at the destination, then retry. The events are delivered in order." }
+            } @else {
+                div.card.flush { (empty("This key is not parked", html! {
+                    a href=(with_query(&visit.link("/events"), &[("key", name)])) { "Its events" } " show what became of them."
+                })) }
+            }
+        }
+    };
+    let buttons = key
+        .filter(|_| visit.can_act())
+        .map(|key| actions(&visit, key));
+    Page::new(name, body)
+        .with_actions(buttons.unwrap_or_default())
+        .into()
+}
+
+pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
+    let key = chosen_key(&visit)?;
+    let change = json!({ "action": visit.fields.get("action"), "filter": { "key": key } });
+    let changed: List<ParkedKey> = visit.post("/parked", &change).await?;
+    let note = if changed.items.is_empty() {
+        "&unchanged=1"
+    } else {
+        ""
+    };
+    Ok(Reply::Redirect(
+        visit.link(&with_query("/parked/key", &[("key", key)])) + note,
+    ))
+}

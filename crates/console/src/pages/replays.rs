@@ -1,0 +1,202 @@
+//! Previews, creates, follows and cancels a tenant's replay jobs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hookgate_control::Timestamp;
+use maud::{Markup, html};
+use serde_json::json;
+
+use super::{event, events, page_of};
+use crate::client::Result;
+use crate::model::{List, Replay, ReplayPreview, TenantObject};
+use crate::view::components::{
+    action_button, badge, confirmation, empty, field, gaps, notice, pager, table,
+};
+use crate::view::format::{count, number, rfc3339, time};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, segment, with_query};
+
+fn conditions<'a>(filter: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
+    html! { @for (name, value) in filter { div { dt { "Filter: " (name) } dd.mono { bdi { (value) } } } } }
+}
+
+fn progress(job: &Replay) -> Markup {
+    let done: u64 = job.counts.values().sum();
+    html! { span { progress max=(job.total.max(1)) value=(done) aria-label="Progress" {} " " (number(done)) " of " (number(job.total)) } }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let jobs: List<Replay> = visit.get(&page_of(&visit, "/replays", &[])).await?;
+    let rows = html! {
+        @for job in &jobs.items {
+            tr {
+                td { a href=(visit.link(&format!("/replays/{}", job.id))) { "Replay " (job.id) } }
+                td data-label="State" { (badge(&job.state)) }
+                td data-label="Progress" { (progress(job)) }
+                td data-label="To" { bdi { (job.to.as_deref().unwrap_or("The current routes")) } }
+                td.clip data-label="Reason" { bdi { (job.reason) } }
+                td data-label="Created" { (time(job.created_at)) }
+            }
+        }
+    };
+    let body = html! {
+        div.card.flush {
+            @if jobs.items.is_empty() {
+                (empty("No replays yet", html! { "To send past events again, " a href=(visit.link("/events")) { "search for them" } " and choose Replay." }))
+            } @else {
+                (table(&["Job", "State", "Progress", "To", "Reason", "Created (UTC)"], rows))
+            }
+        }
+        (pager(&visit, "/replays", &[], jobs.next.as_deref()))
+    };
+    Page::new("Replays", body).into()
+}
+
+fn form(
+    visit: &Visit,
+    filter: &BTreeMap<&str, String>,
+    destinations: &[&str],
+    events: u64,
+) -> Markup {
+    let searched = filter.get("destination").map(String::as_str);
+    let chosen = searched.map(|name| {
+        name.rsplit('/')
+            .next()
+            .filter(|own| destinations.contains(own))
+            .unwrap_or(name)
+    });
+    // Without a destination, the API would use that of the search.
+    let has_routes = visit.is_operator() && searched.is_none();
+    html! {
+        form.card.stack method="post" action=(visit.link("/replays")) {
+            @for (name, value) in filter { input type="hidden" name=(name) value=(value); }
+            label {
+                span { "Send to" }
+                select name="to" required[!has_routes] {
+                    @if has_routes {
+                        option value="" { "The current routes" }
+                    } @else if chosen.is_none() && destinations.len() > 1 {
+                        option value="" { "Choose a destination" }
+                    }
+                    @for name in destinations.iter().copied().chain(chosen.filter(|name| !destinations.contains(name))) {
+                        option value=(name) selected[chosen == Some(name)] { (name) }
+                    }
+                }
+            }
+            (field(visit, "reason", "Reason", "Stored with the job"))
+            label.check {
+                input type="checkbox" name="new_key" value="1";
+                span { "Use new idempotency keys, so that the application processes the events again" }
+            }
+            div.actions { button.button.primary { "Replay " (count(events, "event")) } }
+        }
+    }
+}
+
+pub(crate) async fn preview(visit: Arc<Visit>) -> Result<Reply> {
+    let mut filter: BTreeMap<_, _> = events::filter(&visit).into_iter().collect();
+    // The job must not include events that arrive after this preview.
+    let now = rfc3339(Timestamp(visit.now));
+    filter.entry("until").or_insert(now);
+    let destinations: List<TenantObject> = visit.get("/destinations").await?;
+    let names: Vec<_> = destinations
+        .items
+        .iter()
+        .map(|destination| destination.name.as_str())
+        .collect();
+    let preview: ReplayPreview = visit
+        .post(
+            "/replays?dry_run=true",
+            &json!({ "filter": filter, "to": names.first() }),
+        )
+        .await?;
+    let pairs: Vec<_> = filter
+        .iter()
+        .map(|(name, value)| (*name, value.as_str()))
+        .collect();
+    let body = html! {
+        (gaps(&preview.gaps))
+        @if !preview.is_complete { (notice("warn", "there are more events than could be counted", Some("the job sends all of them"))) }
+        @if preview.without_body > 0 { (notice("warn", &format!("{} cannot be sent", count(preview.without_body, "event")), Some("the history has no payload for them"))) }
+        dl.card.facts {
+            div { dt { "Selected" } dd { a href=(with_query(&visit.link("/events"), &pairs)) { (count(preview.events, "event")) } } }
+            (conditions(pairs.iter().copied()))
+        }
+        @if preview.events == 0 {
+            div.card.flush { (empty("No event matches", html! { a href=(visit.link("/events")) { "Search again" } "." })) }
+        } @else {
+            (form(&visit, &filter, &names, preview.events - preview.without_body))
+        }
+    };
+    Page::new("New replay", body).into()
+}
+
+pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
+    let (fields, filter) = (
+        &visit.fields,
+        events::filter(&visit)
+            .into_iter()
+            .collect::<BTreeMap<_, _>>(),
+    );
+    let settings = json!({ "filter": filter, "to": fields.get("to"), "reason": fields.get("reason"), "new_key": fields.get("new_key").is_some() });
+    let job: Replay = visit.post("/replays", &settings).await?;
+    Ok(Reply::Redirect(visit.link(&format!("/replays/{}", job.id))))
+}
+
+fn failures(visit: &Visit, job: &Replay) -> Markup {
+    let all = job.failures.as_deref().unwrap_or_default();
+    let rows = html! {
+        @for failure in all {
+            tr {
+                td.clip { a href=(visit.link(&format!("/deliveries/{}", segment(&failure.event.delivery)))) { bdi { (failure.event.provider_id) } } }
+                td data-label="Destination" { bdi { (failure.destination) } }
+                td.wide data-label="Response" { div.outcome { @if let Some(attempt) = &failure.attempt { (event::outcome(attempt)) } } }
+            }
+        }
+    };
+    html! { @if !all.is_empty() { div.card.flush { (table(&["Event that stopped its key", "Destination", "Response"], rows)) } } }
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let path = format!("/replays/{}", segment(&visit.object));
+    let job: Replay = visit.get(&path).await?;
+    let is_running = matches!(job.state.as_str(), "waiting" | "selecting" | "running");
+    let body = html! {
+        div data-refresh=[is_running.then_some(1)] data-reload {
+            @if is_running && !job.waiting_for.is_empty() {
+                (notice("warn", &format!("the job waits for {}", job.waiting_for.join(", ")), Some("it continues when the destination is resumed or recovers")))
+            }
+            dl.card.facts {
+                div { dt { "State" } dd { (badge(&job.state)) } }
+                div { dt { "Progress" } dd { (progress(&job)) } }
+                @for (outcome, events) in job.counts.iter().filter(|(_, events)| **events > 0) { div { dt.capital { (outcome) } dd { (number(*events)) } } }
+            }
+            (failures(&visit, &job))
+            dl.card.facts {
+                div { dt { "To" } dd { bdi { (job.to.as_deref().unwrap_or("The current routes")) } } }
+                div { dt { "Idempotency keys" } dd { @if job.new_key { "New" } @else { "Original" } } }
+                div { dt { "Created (UTC)" } dd { (time(job.created_at)) } }
+                div { dt { "By" } dd { bdi { (job.created_by) } } }
+                @if !job.reason.is_empty() { div { dt { "Reason" } dd { bdi { (job.reason) } } } }
+                (conditions(job.filter.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)))))
+            }
+        }
+    };
+    let actions = html! {
+        @if is_running && visit.can_act() {
+            (confirmation("Cancel", "Stop this replay? It cannot be continued.", action_button(&visit.link(&path), "cancel", "Cancel the replay", "danger", &[])))
+        }
+    };
+    Page::new(format!("Replay {}", job.id), body)
+        .with_actions(actions)
+        .into()
+}
+
+pub(crate) async fn cancel(visit: Arc<Visit>) -> Result<Reply> {
+    let path = format!("/replays/{}", segment(&visit.object));
+    visit
+        .post::<Replay>(&format!("{path}/cancel"), &json!({}))
+        .await?;
+    Ok(Reply::Redirect(visit.link(&path)))
+}

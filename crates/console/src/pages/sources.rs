@@ -1,0 +1,55 @@
+//! Lists a tenant's sources with their URLs and latest results.
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+
+use crate::client::Result;
+use crate::model::{Health, LatestResults, List, TenantObject};
+use crate::view::components::{badge, empty, table};
+use crate::view::format::ago;
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, with_query};
+
+fn row(visit: &Visit, source: &TenantObject, health: Option<&Health>) -> Markup {
+    let search = |path| with_query(&visit.link(path), &[("source", &source.name)]);
+    let latest = health.map(|health| {
+        let found = health
+            .sources
+            .iter()
+            .find(|latest| latest.name == source.name);
+        found.cloned().unwrap_or_default()
+    });
+    html! {
+        tr {
+            td { a href=(search("/events")) { (source.name) } }
+            td data-label="Health" { @match &latest {
+                Some(LatestResults { failing: true, .. }) => a href=(search("/rejections")) { (badge("rejecting")) },
+                Some(LatestResults { succeeded_at: Some(_), .. }) => (badge("healthy")),
+                Some(_) => (badge("unused")),
+                None => (badge("unknown")),
+            } }
+            td data-label="Provider" { bdi { (source.settings.plugin.as_deref().unwrap_or_default()) } }
+            td.wide data-label="URL" { code.selectable { (source.url.as_deref().unwrap_or_default()) } }
+            td data-label="Last accepted" { @if let Some(latest) = &latest { (ago(latest.succeeded_at, visit.now)) } }
+        }
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let sources: List<TenantObject> = visit.get("/sources").await?;
+    let health: Result<Health> = visit.get("/health").await;
+    let body = html! {
+        @if let Err(problem) = &health { (problem) }
+        div.card.flush {
+            @if sources.items.is_empty() {
+                (empty("There are no sources yet", html! { "A source is the URL that a provider sends to. Add one with " code { "hookgate sources create" } " or the API." }))
+            } @else {
+                (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
+                    @for source in &sources.items { (row(&visit, source, health.as_ref().ok())) }
+                }))
+            }
+        }
+    };
+    Page::new("Sources", body).into()
+}

@@ -1,0 +1,71 @@
+//! Lists the tenants, so that an operator can choose one.
+
+use std::sync::Arc;
+
+use maud::html;
+
+use crate::client::Result;
+use crate::model::{List, Tenant};
+use crate::view::components::{badge, empty, field, pager, table};
+use crate::view::format::ago;
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, link, with_query};
+
+/// Returns a text that sorts directly before the names that start with `prefix`.
+fn before(prefix: &str) -> String {
+    let mut text = prefix.to_owned();
+    let last = text
+        .pop()
+        .and_then(|last| char::from_u32(u32::from(last).checked_sub(1)?));
+    text.extend(last.into_iter().chain(['~']));
+    text
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    let prefix = visit.fields.get("name").unwrap_or_default().to_lowercase();
+    let first = if prefix.is_empty() {
+        String::new()
+    } else {
+        before(&prefix)
+    };
+    let after = visit.fields.get("after").unwrap_or(&first);
+    let mut tenants: List<Tenant> = visit
+        .get(&with_query(
+            "/tenants",
+            &[("after", after), ("limit", "50")],
+        ))
+        .await?;
+    tenants
+        .items
+        .retain(|tenant| tenant.name.starts_with(&prefix));
+    let next = tenants
+        .next
+        .as_deref()
+        .filter(|next| next.starts_with(&prefix));
+    let rows = html! {
+        @for tenant in &tenants.items {
+            tr {
+                td { a href=(link(Some(&tenant.name), "")) { (tenant.name) } }
+                td data-label="State" { (badge(&tenant.state)) }
+                td data-label="Defined in" { @if tenant.managed_by == "file" { "The configuration file" } @else { "The API" } }
+                td data-label="Last change" { @if tenant.updated_at.is_some() { (ago(tenant.updated_at, visit.now)) } }
+            }
+        }
+    };
+    let body = html! {
+        form.filters role="search" { (field(&visit, "name", "Name starts with", "")) div.actions { button.button.primary { "Search" } } }
+        div.card.flush {
+            @if !tenants.items.is_empty() {
+                (table(&["Name", "State", "Defined in", "Last change"], rows))
+            } @else if prefix.is_empty() {
+                (empty("There are no tenants yet", html! { "Create one with " code { "hookgate tenants create NAME" } "." }))
+            } @else {
+                (empty("No tenant matches", "Enter the start of a name, or nothing to list all tenants."))
+            }
+        }
+        (pager(&visit, "/tenants", &visit.fields.select(&["name"]), next))
+    };
+    Page::new("Tenants", body)
+        .with_actions(html! { a.button href="/console" { "Overview of all tenants" } })
+        .into()
+}

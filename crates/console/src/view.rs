@@ -1,0 +1,7 @@
+//! The layout, and the components that pages share.
+
+pub(crate) mod chart;
+pub(crate) mod components;
+pub(crate) mod format;
+pub(crate) mod layout;
+pub(crate) mod payload;

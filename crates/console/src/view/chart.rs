@@ -1,0 +1,153 @@
+//! Draws charts as SVG. The drawing stretches to its container, so its labels are HTML.
+
+use maud::{Markup, html};
+
+use super::format::{number, time_part};
+use crate::model::{Activity, Counts, Queue};
+
+/// The height of a drawing, and the width of one step, in the drawing's units.
+const HEIGHT: u64 = 1000;
+const STEP: u64 = 10;
+
+/// One value of each step.
+pub(crate) struct Series {
+    pub label: &'static str,
+    /// The class that sets the colour.
+    pub class: &'static str,
+    pub value: fn(&Counts) -> Option<u64>,
+}
+
+pub(crate) struct Chart {
+    pub title: &'static str,
+    pub series: &'static [Series],
+    pub format: fn(u64) -> String,
+    /// Whether the series are stacked bars, and not lines.
+    pub is_stacked: bool,
+}
+
+/// Returns the top of an axis: an even number with one significant digit.
+fn axis_top(largest: u64) -> u64 {
+    let unit = 10_u64.pow(largest.max(1).ilog10());
+    (largest.max(1).div_ceil(unit) * unit).next_multiple_of(2)
+}
+
+impl Chart {
+    fn values<'a>(&'a self, counts: &'a Counts) -> impl Iterator<Item = u64> + 'a {
+        self.series
+            .iter()
+            .map(|series| (series.value)(counts).unwrap_or(0))
+    }
+
+    fn text(&self, series: &Series, counts: &Counts) -> String {
+        (series.value)(counts).map_or_else(|| "–".to_owned(), self.format)
+    }
+
+    fn describe(&self, counts: &Counts) -> String {
+        let parts: Vec<_> = self
+            .series
+            .iter()
+            .map(|series| format!("{}: {}", series.label, self.text(series, counts)))
+            .collect();
+        parts.join(", ")
+    }
+
+    fn bar(&self, x: u64, counts: &Counts, top: u64) -> Markup {
+        let mut y = HEIGHT;
+        // A single failure among thousands of events stays visible.
+        let parts = self.series.iter().zip(self.values(counts)).filter(|(_, value)| *value > 0).map(|(series, value)| {
+            let height = (value * HEIGHT / top).max(8);
+            y = y.saturating_sub(height);
+            html! { rect class=(series.class) x=(x + 1) y=(y) width=(STEP - 2) height=(height) {} }
+        });
+        html! { @for part in parts { (part) } }
+    }
+
+    /// Returns a path that is interrupted where there is no value. A lone value is a dot.
+    fn line(series: &Series, steps: &[Counts], top: u64) -> String {
+        let mut is_joined = false;
+        let points = (0..).zip(steps).filter_map(|(index, counts)| {
+            let value = (series.value)(counts);
+            let command = if std::mem::replace(&mut is_joined, value.is_some()) {
+                'L'
+            } else {
+                'M'
+            };
+            Some(format!(
+                "{command}{} {}h0",
+                index * STEP + STEP / 2,
+                HEIGHT - value? * HEIGHT / top
+            ))
+        });
+        points.collect()
+    }
+
+    pub fn draw(&self, activity: &Activity) -> Markup {
+        let steps = &activity.steps;
+        let heights = steps.iter().map(|counts| match self.is_stacked {
+            true => self.values(counts).sum(),
+            false => self.values(counts).max().unwrap_or(0),
+        });
+        let (top, width) = (
+            axis_top(heights.max().unwrap_or(0)),
+            steps.len() as u64 * STEP,
+        );
+        let is_long = steps
+            .last()
+            .is_some_and(|last| last.start.0 - activity.total.start.0 > 86_400_000);
+        let label = |counts: &Counts| time_part(counts.start, if is_long { 5..16 } else { 11..16 });
+        html! {
+            section.card.chart {
+                h2 { (self.title) }
+                dl.legend {
+                    @for series in self.series {
+                        div { dt class=(series.class) { (series.label) } dd { (self.text(series, &activity.total)) } }
+                    }
+                }
+                div.plot {
+                    div.y-axis aria-hidden="true" { @for value in [top, top / 2, 0] { span { ((self.format)(value)) } } }
+                    svg viewBox={ "0 0 " (width) " " (HEIGHT) } preserveAspectRatio="none" role="img" aria-label={ (self.title) " over time. " (self.describe(&activity.total)) } {
+                        path.grid d={ "M0 0H" (width) "M0 " (HEIGHT / 2) "H" (width) "M0 " (HEIGHT) "H" (width) } {}
+                        @for series in self.series.iter().filter(|_| !self.is_stacked) {
+                            path class={ "line " (series.class) } d=(Self::line(series, steps, top)) {}
+                        }
+                        @for (index, counts) in (0_u64..).zip(steps) {
+                            @if self.is_stacked { (self.bar(index * STEP, counts, top)) }
+                            rect.hover x=(index * STEP) y="0" width=(STEP) height=(HEIGHT) { title { (label(counts)) " UTC\n" (self.describe(counts)) } }
+                        }
+                    }
+                    div.x-axis aria-hidden="true" {
+                        @for counts in [steps.first(), steps.get(steps.len() / 2), steps.last()].into_iter().flatten() { span { (label(counts)) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Draws the queue's depth on a scale that ends a little after the high water mark.
+pub(crate) fn queue_gauge(queue: &Queue) -> Markup {
+    let end = u128::from(queue.high_water.max(1)) * 11 / 10;
+    let x = |depth: u64| (u128::from(depth) * 1000 / end).min(1000);
+    let depth = queue.depth.unwrap_or(0);
+    html! {
+        svg.gauge viewBox="0 0 1000 24" preserveAspectRatio="none" role="img" aria-label={ (number(depth)) " of " (number(queue.high_water)) " messages" } {
+            rect.track x="0" y="6" width="1000" height="12" {}
+            rect.accepted x="0" y="6" width=(x(depth).max(u128::from(depth.min(3)))) height="12" {}
+            path.line.mark d={ "M" (x(queue.low_water)) " 0V24" } {}
+            path.line.rejected d={ "M" (x(queue.high_water)) " 0V24" } {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_axis_covers_its_values_and_has_a_whole_middle() {
+        assert_eq!(
+            [0, 1, 3, 9, 10, 11, 250, 9001].map(axis_top),
+            [2, 2, 4, 10, 10, 20, 300, 10_000]
+        );
+    }
+}

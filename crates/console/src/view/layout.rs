@@ -1,0 +1,167 @@
+//! Puts a page into the frame that all pages share, and converts it to a response.
+
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Redirect, Response};
+use maud::{DOCTYPE, Markup, Render, html};
+
+use crate::client::{Problem, Result};
+use crate::visit::{Visit, link};
+
+/// The path and the label of each section, and whether it exists only for one tenant.
+const SECTIONS: [(&str, &str, bool); 7] = [
+    ("", "Overview", false),
+    ("events", "Events", false),
+    ("rejections", "Rejections", false),
+    ("sources", "Sources", true),
+    ("destinations", "Destinations", false),
+    ("parked", "Parked keys", false),
+    ("replays", "Replays", true),
+];
+
+pub(crate) struct Page {
+    pub title: String,
+    /// The links and buttons beside the title.
+    pub actions: Markup,
+    pub body: Markup,
+    pub status: StatusCode,
+}
+
+/// The result of a page's handler.
+pub(crate) enum Reply {
+    Page(Page),
+    Redirect(String),
+    /// A file's name and its content.
+    Download(String, Vec<u8>),
+}
+
+impl Page {
+    pub fn new(title: impl Into<String>, body: Markup) -> Self {
+        Self {
+            title: title.into(),
+            actions: Markup::default(),
+            body,
+            status: StatusCode::OK,
+        }
+    }
+
+    pub fn with_actions(self, actions: Markup) -> Self {
+        Self { actions, ..self }
+    }
+
+    /// Takes the status of the call on which the page's content depends.
+    pub fn with_status_of<T>(self, result: &Result<T>) -> Self {
+        Self {
+            status: result.as_ref().err().map_or(self.status, Problem::status),
+            ..self
+        }
+    }
+
+    fn of_problem(problem: &Problem) -> Self {
+        let title = problem.status().canonical_reason().unwrap_or("Error");
+        let body = html! { (problem) p { a href="/console" { "Go to the overview" } } };
+        Self {
+            status: problem.status(),
+            ..Self::new(title, body)
+        }
+    }
+}
+
+impl From<Page> for Result<Reply> {
+    fn from(page: Page) -> Self {
+        Ok(Reply::Page(page))
+    }
+}
+
+fn document(status: StatusCode, title: &str, body: impl Render) -> Response {
+    let markup = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Hookgate" }
+                link rel="icon" href="/console/assets/icon.svg";
+                link rel="stylesheet" href="/console/assets/console.css";
+                script defer src="/console/assets/console.js" {}
+            }
+            (body)
+        }
+    };
+    (
+        status,
+        [(header::CONTENT_TYPE, "text/html; charset=utf-8")],
+        markup.into_string(),
+    )
+        .into_response()
+}
+
+fn brand() -> Markup {
+    html! { a.brand href="/console" { img src="/console/assets/icon.svg" alt="" width="22" height="22"; "Hookgate" } }
+}
+
+/// Responds with a page that needs no session.
+pub(crate) fn bare(page: &Page) -> Response {
+    let body = html! { body.bare { main.card { (brand()) h1 { (page.title) } (page.body) } } };
+    document(page.status, &page.title, body)
+}
+
+pub(crate) fn bare_problem(problem: &Problem) -> Response {
+    bare(&Page::of_problem(problem))
+}
+
+fn sidebar(visit: &Visit, section: &str) -> Markup {
+    // A tenant's token always gets its own links, also on the error page for another tenant's URL.
+    let tenant = visit.actor.tenant.as_deref().or(visit.tenant.as_deref());
+    let current = |path: &str| {
+        (path == section || (path, section) == ("events", "deliveries")).then_some("page")
+    };
+    html! {
+        header.sidebar {
+            (brand())
+            div.scope {
+                strong { (tenant.unwrap_or("All tenants")) }
+                @if visit.is_operator() {
+                    a href="/console/tenants" aria-current=[current("tenants")] { @if tenant.is_some() { "Switch" } @else { "Choose" } }
+                }
+            }
+            nav aria-label="Sections" {
+                @for (path, label, _) in SECTIONS.iter().filter(|(.., needs_tenant)| tenant.is_some() || !needs_tenant) {
+                    a href=(link(tenant, format!("/{path}").trim_end_matches('/'))) aria-current=[current(path)] { (label) }
+                }
+            }
+            form.account method="post" action="/console/sign-out" {
+                span { bdi { (visit.actor.name) } small { (visit.actor.role) } }
+                button.button { "Sign out" }
+            }
+        }
+    }
+}
+
+/// `section` is the first segment of the path after the tenant.
+pub(crate) fn respond(visit: &Visit, section: &str, reply: Result<Reply>) -> Response {
+    let page = match reply {
+        Ok(Reply::Page(page)) => page,
+        Ok(Reply::Redirect(url)) => return Redirect::to(&url).into_response(),
+        Ok(Reply::Download(name, content)) => {
+            let disposition = format!("attachment; filename=\"{name}\"");
+            let headers = [
+                (header::CONTENT_TYPE, "application/octet-stream"),
+                (header::CONTENT_DISPOSITION, &disposition),
+            ];
+            return (headers, content).into_response();
+        }
+        Err(problem) => Page::of_problem(&problem),
+    };
+    let body = html! {
+        body {
+            a.skip href="#content" { "Skip to the content" }
+            (sidebar(visit, section))
+            main #content {
+                div.title { h1 { (page.title) } div.actions { (page.actions) } }
+                div #stale .notice.warn role="status" hidden { "This page cannot be updated now. It keeps trying." }
+                (page.body)
+            }
+        }
+    };
+    document(page.status, &page.title, body)
+}

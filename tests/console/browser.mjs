@@ -1,0 +1,21 @@
+// Starts Chromium, and signs in to the console.
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { delimiter, join } from 'node:path';
+
+import { TARGET } from './sample.mjs';
+
+export const requireTool = createRequire(join(TARGET, 'console/'));
+
+/** Starts the browser that `CHROMIUM` names, or else `chromium` on the path. */
+export function launch() {
+  const executablePath = process.env.CHROMIUM ?? process.env.PATH.split(delimiter).map((directory) => join(directory, 'chromium')).find(existsSync);
+  if (!executablePath) throw new Error('Chromium is not installed: run `make backends`, or set CHROMIUM');
+  return requireTool('playwright-core').chromium.launch({ executablePath });
+}
+
+export async function signIn(page, token) {
+  await page.getByLabel('Token').fill(token);
+  await page.getByRole('button', { name: 'Sign in' }).click();
+  await page.getByRole('button', { name: 'Sign out' }).waitFor();
+}

@@ -1,0 +1,22 @@
+// `make console`: serves the console with sample tenants and live traffic, until it is interrupted.
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { Sample } from './sample.mjs';
+
+const sample = new Sample();
+let isRunning = true;
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (isRunning = false));
+try {
+  await sample.start();
+  await sample.populate();
+  console.log(`Sign in at ${sample.origin}/console/sign-in#token=${sample.token}\nCtrl-C stops the gateway and removes its data.`);
+  while (isRunning) {
+    await sample.sendNext();
+    await sleep(400 + 300 * Math.sin(Date.now() / 100_000));
+  }
+} catch (error) {
+  // Ctrl-C also reaches the gateway, so the last request may fail.
+  if (isRunning) throw error;
+} finally {
+  await sample.stop();
+}
