@@ -156,7 +156,7 @@ impl Tally {
     pub fn received(&mut self, (tenant, source): (&str, &str), measure: u32, at: u64) {
         update(&mut self.0, tenant, |tally| {
             update(&mut tally.count(at, measure).sources, source, |health| {
-                health.succeed(at)
+                health.succeed(at);
             });
         });
     }

@@ -218,14 +218,14 @@ impl Recorder {
     /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
     pub fn samples_duplicate(&self, source: (&str, &str), id: &str) -> bool {
         self.samples(&self.0.duplicates, (source, id), |tally, now| {
-            tally.received(source, measure::DUPLICATE, now)
+            tally.received(source, measure::DUPLICATE, now);
         })
     }
 
     /// Counts a rejection, and returns whether to record another one of this kind for the source.
     pub fn samples_rejection(&self, source: &str, kind: &str) -> bool {
         self.samples(&self.0.rejections, (source, kind), |tally, now| {
-            tally.rejected(source, kind, now)
+            tally.rejected(source, kind, now);
         })
     }
 
