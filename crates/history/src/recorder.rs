@@ -16,7 +16,7 @@ use hookgate_message::Received;
 use hookgate_process::clock::{SharedClock, SystemClock, millis};
 use hookgate_process::outage::OutageLog;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::activity::{Tally, measure};
 use crate::key;
@@ -42,6 +42,8 @@ struct Progress {
     finished: u64,
     /// Set from a failure or a timeout until the store responds quickly again.
     is_behind: bool,
+    /// The number of times that all counts have been stored on request, or given up.
+    count_flushes: u64,
 }
 
 /// The state that a recorder shares with its writer.
@@ -289,16 +291,29 @@ impl Recorder {
         }
     }
 
-    /// Waits a few seconds for the remaining records at shutdown, and logs what is lost.
+    /// Waits a few seconds for the remaining records and counts at shutdown, and logs what is lost.
     pub async fn close(&self) {
         if !self.is_enabled() {
             return;
         }
         let shared = &self.0.shared;
         let (target, mut progress) = (self.hurry(), shared.progress.subscribe());
+        let (flushes, deadline) = (
+            progress.borrow().count_flushes,
+            Instant::now() + CLOSE_TIMEOUT,
+        );
+        shared.buffer().are_counts_due = true;
+        shared.wake.notify_one();
         let stored =
             progress.wait_for(|progress| progress.finished >= target && !progress.is_behind);
-        if timeout(CLOSE_TIMEOUT, stored).await.is_err() {
+        if timeout_at(deadline, stored).await.is_ok() {
+            let counted = progress.wait_for(|progress| progress.count_flushes > flushes);
+            if timeout_at(deadline, counted).await.is_err() {
+                tracing::warn!(
+                    "the counts of the last seconds were not written to the history in time"
+                );
+            }
+        } else {
             let unwritten = target.saturating_sub(shared.progress.borrow().finished);
             let gap = shared.buffer().unstored_gap().map(|(_, gap)| gap);
             let (lost, since_ms) = (

@@ -33,6 +33,8 @@ pub(super) struct Buffer {
     stored_gap: Option<(i64, Gap)>,
     pub change: Option<Change>,
     pub is_closed: bool,
+    /// Asks the writer to store all counts once it has taken the last record.
+    pub are_counts_due: bool,
 }
 
 /// Records that the writer has taken.
@@ -41,6 +43,8 @@ pub(super) struct Batch {
     pub bytes: usize,
     /// The number of records that have ever been added, up to the last of these.
     pub end: u64,
+    /// Whether all counts are to be stored after these records.
+    pub are_counts_due: bool,
 }
 
 impl Buffer {
@@ -69,7 +73,7 @@ impl Buffer {
 
     /// Returns whether the writer has work that must not wait for more records.
     pub fn is_urgent(&self) -> bool {
-        self.is_urgent || self.is_closed || self.change.is_some()
+        self.is_urgent || self.is_closed || self.are_counts_due || self.change.is_some()
     }
 
     pub fn take(&mut self) -> Batch {
@@ -85,6 +89,7 @@ impl Buffer {
             records,
             bytes,
             end: self.pushed - self.records.len() as u64,
+            are_counts_due: self.records.is_empty() && std::mem::take(&mut self.are_counts_due),
         }
     }
 

@@ -66,19 +66,32 @@ impl Writer {
             for record in &batch.records {
                 self.shared.tally().record(record);
             }
-            self.write_activity();
+            if batch.are_counts_due {
+                self.flush_activity();
+            } else if Instant::now() >= self.next_activity {
+                self.write_activity();
+            }
             if is_closed {
                 return;
             }
         }
     }
 
-    /// Stores a part of the counts if they are due. After a failure they are discarded, because adding them again could
-    /// double them.
-    fn write_activity(&mut self) {
-        if Instant::now() < self.next_activity {
-            return;
+    /// Stores the counts that are due, and then those that have been collected since.
+    fn flush_activity(&mut self) {
+        for _ in 0..2 {
+            self.write_activity();
+            while !self.unwritten.0.is_empty() {
+                self.write_activity();
+            }
         }
+        self.shared
+            .progress
+            .send_modify(|progress| progress.count_flushes += 1);
+    }
+
+    /// Stores a part of the counts. After a failure they are discarded, because adding them again could double them.
+    fn write_activity(&mut self) {
         if self.unwritten.0.is_empty() {
             self.unwritten = std::mem::take(&mut self.shared.tally());
         }

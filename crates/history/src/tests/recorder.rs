@@ -38,12 +38,20 @@ fn gap_after_recovery(site: &Site, runtime: &Runtime, count: usize) -> Gap {
 }
 
 contract! {
-    fn closing_stores_the_remaining_records(site) {
+    fn closing_stores_the_remaining_records_and_counts(site) {
         let mut store = site.store();
         let (recorder, runtime) = recorder(&site.location);
         recorder.event(Sample::new("a", 0).event());
         runtime.block_on(recorder.close());
         assert_eq!(ids(&mut store, &Filter::default()), ["a"]);
+
+        // These are more tenants than one write takes, and no record wakes the writer.
+        for tenant in 0..250 {
+            recorder.samples_duplicate((&format!("t{tenant}"), "x"), "a");
+        }
+        runtime.block_on(recorder.close());
+        let total = store.activity(None, true, Period::Hour, START + 5000).unwrap().total;
+        assert_eq!((total.accepted, total.duplicate), (1, 250));
     }
 
     fn only_one_flush_waits_for_a_locked_store_and_nothing_is_lost(site) {
